@@ -1,6 +1,7 @@
 """Locks, elections, sessions, counters and conditions on revisions."""
 
 import asyncio
+import math
 import os
 import signal
 import socket
@@ -12,6 +13,7 @@ import pytest
 from regatta_client import Aborted
 from regatta_client import AsyncClient
 from regatta_client import Client
+from regatta_client import DeadlineExceeded
 from regatta_client import FailedPrecondition
 from regatta_client import Key
 from regatta_client import Put
@@ -97,6 +99,26 @@ def test_a_lock_that_somebody_deletes_is_lost(db: Client) -> None:
         assert not lock.is_held
 
 
+def test_nobody_holds_a_lock_before_its_table_is_there(db: Client) -> None:
+    assert db.lock("name", table="missing").holder() is None
+    assert db.election("name", table="missing").leader() is None
+    with pytest.raises(DeadlineExceeded, match=r"nobody leads after 0\.3 s"):
+        db.election("name", table="missing").wait_for_leader(0.3)
+
+
+def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> None:
+    first, second = (db.lock("name", table="deleted", ttl_s=ttl_s) for ttl_s in (6, 60))
+    db.table("deleted").put("other", "")  # the new table's first token is a lower one
+    first.acquire()
+    waiter = threading.Thread(target=second.acquire)
+    waiter.start()
+    time.sleep(0.2)
+    db.tables.delete("deleted")
+    waiter.join(30)
+    assert second.is_held
+    assert first.wait_until_lost(30)
+
+
 def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
     ca = node.certificate.certificate_path
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -148,9 +170,10 @@ def test_an_election_has_one_leader(node: Daemon) -> None:
     async def run() -> None:
         address, ca = f"localhost:{node.port}", node.certificate.certificate_path
         async with AsyncClient(address, ca=ca) as client:
-            election = client.election("chief")
+            election = client.election("chief", table="first election")
             assert await election.leader() is None
-            waiting = asyncio.create_task(election.wait_for_leader(5))
+            waiting = asyncio.create_task(election.wait_for_leader(math.inf))
+            await asyncio.sleep(0.2)
             async with election.campaign("ada"):
                 assert (await waiting).value == b"ada"
                 other = asyncio.create_task(election.campaign("bob").acquire())

@@ -15,13 +15,14 @@ from regatta_client.arguments import Text
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
 from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NotFound
 from regatta_client.errors import OutOfRange
 from regatta_client.errors import RegattaError
 from regatta_client.tries import PASSING
 from regatta_client.values import Pair
 
 look_s = 5.0  # between two tries, if no change was seen
-PAUSE_S = 0.1  # before the next one, if no node has answered
+PAUSE_S = 0.1  # before the next one, if no node has answered or the table is missing
 
 
 class AsyncLock:
@@ -91,8 +92,8 @@ class AsyncLock:
                     change.value is None for change in update.changes
                 ):
                     break
-        except OutOfRange:
-            pass  # so much was written since that it is time for another try
+        except (OutOfRange, NotFound):
+            pass  # the changes are gone, or the whole table: it is time for another try
         finally:
             watch.close()
 
@@ -107,7 +108,7 @@ class AsyncLock:
 
     async def holder(self) -> Pair | None:
         """Return the pair of whoever holds the lock; its create_revision is the token."""
-        return await self._table.get(self.name, linearizable=True)
+        return await holder_of(self._table, self.name)
 
     async def __aenter__(self) -> Self:
         await self.acquire()
@@ -139,22 +140,43 @@ class AsyncElection:
 
     async def leader(self) -> Pair | None:
         """Return the pair of the leader, whose create_revision is its token; None without one."""
-        return await self._table.get(self.name, linearizable=True)
+        return await holder_of(self._table, self.name)
 
     async def wait_for_leader(self, timeout_s: float) -> Pair:
         """Return the pair of the leader as soon as there is one. Raises DeadlineExceeded."""
+        check_seconds("timeout_s", timeout_s)
         until_s = time.monotonic() + timeout_s
-        watch = self._table.watch(self.name, state=True, progress_s=max(timeout_s, 0.1))
+        while (leader := await self._watch_for_leader(until_s)) is None:
+            if time.monotonic() >= until_s:
+                raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
+            await asyncio.sleep(PAUSE_S)
+        return leader
+
+    async def _watch_for_leader(self, until_s: float) -> Pair | None:
+        """Return the pair of the leader; None at that time, or if the table is missing."""
+        left_s = min(until_s - time.monotonic(), look_s)
+        until_s = time.monotonic() + left_s
+        watch = self._table.watch(self.name, state=True, progress_s=max(left_s, 0.1))
         try:
             async for update in watch.updates():
                 for change in update.changes:
                     if change.pair is not None:
                         return change.pair
-                if time.monotonic() >= until_s:
+                if update.kind != "state-begin" and time.monotonic() >= until_s:
                     break
+        except NotFound:
+            pass  # the first candidate creates it
         finally:
             watch.close()
-        raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
+        return None
+
+
+async def holder_of(table: AsyncTable, name: bytes) -> Pair | None:
+    """Return the pair of a lock. Its table is missing until the first lock is taken."""
+    try:
+        return await table.get(name, linearizable=True)
+    except NotFound:
+        return None
 
 
 def own_name() -> str:

@@ -10,6 +10,7 @@ from regatta_client.arguments import to_bytes
 from regatta_client.arguments import to_ttl_ms
 from regatta_client.background import Background
 from regatta_client.blocking.table import Table
+from regatta_client.errors import NotFound
 from regatta_client.errors import RegattaError
 from regatta_client.operations import Delete
 from regatta_client.operations import Key
@@ -101,6 +102,8 @@ class Session:
             is_there = kept.table.renew(
                 kept.key, self.ttl_s, kept.revision, timeout_s=max(timeout_s, 0.0)
             )
+        except NotFound:  # the table
+            is_there = False
         except RegattaError:
             return False
         if is_there:
