@@ -35,14 +35,23 @@ def daemon(stopped_daemon: Daemon) -> Daemon:
 
 
 def share_fixtures(items: Iterable[pytest.Item]) -> None:
-    """Have one process run all tests that need the same costly fixture.
+    """Have one process run all tests that need the same costly fixture, in their order.
 
-    Each would have a broker of its own, and they would wait while one compiles the codec.
+    Else each process makes its own, and what a test finds in a shared node differs from run to run.
     """
     for item in items:
-        if isinstance(item, pytest.Function):
-            for name in {"broker", "codec"}.intersection(item.fixturenames):
-                item.add_marker(pytest.mark.xdist_group(name))
+        if isinstance(item, pytest.Function) and (name := _shared_by(item)):
+            item.add_marker(pytest.mark.xdist_group(name))
+
+
+def _shared_by(item: pytest.Function) -> str:
+    """Return a name for the tests that share a fixture with this one; none if it has a group."""
+    if item.get_closest_marker("xdist_group"):
+        return ""
+    for name in {"broker", "codec"}.intersection(item.fixturenames):
+        return name
+    fixtures = item._fixtureinfo.name2fixturedefs.values()
+    return item.module.__name__ if any(found[-1].scope == "module" for found in fixtures) else ""
 
 
 @pytest.fixture(scope="session")

@@ -18,9 +18,9 @@ from tests.command.watching import client_of
 certificate = fixtures.certificate
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A node that these tests share; Maintenance needs a token there."""
+    """A node that the tests of a module share; Maintenance needs a token there."""
     place = tmp_path_factory.mktemp("node")
     with Daemon(place, certificate, "--maintenance.token=sesame") as daemon:
         yield daemon
