@@ -1,11 +1,12 @@
 """Decides which pairs expire when, by what a node knows. It has no clock and does no I/O."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from regatta.expiry.clock_check import ClockCheck
 from regatta.expiry.outages import Outage
 from regatta.expiry.outages import Uptime
+from regatta.expiry.outages import detection_ms
 
 beat_ms = 250  # between two beats
 standstill_ms = 1000  # without a beat: this process stood still, or the time has jumped
@@ -25,6 +26,7 @@ class Cluster(NamedTuple):
     node_count: int
     ahead_ms: int  # the cluster's time, of this machine's clock
     is_sure: bool  # of the cluster's time
+    made_up_ms: Mapping[int, int]  # `led_made_up_ms` of the other nodes
 
     @property
     def has_majority(self) -> bool:
@@ -67,11 +69,28 @@ class Table:
         self.uptime.note(now_ms, is_alive=is_alive, goes_on=runs and is_same)
         if is_alive:
             self._leader = leader
-        outage = self.uptime.outage
-        if outage and not self.leads and now_ms > outage.end_ms + settle_ms:
-            self.uptime.make_up(outage)  # its leader has done that
+        if not self.leads:
+            self._leave_outage(now_ms, cluster.made_up_ms.get(leader, 0))
         if self.first_ms > now_ms - tolerance_ms:
             self.clean_ms = now_ms
+
+    def _leave_outage(self, now_ms: int, told_ms: int) -> None:
+        """Forget what the leader has made up for, or never had: this node alone may have been away.
+
+        A leader may tell a time at which it had lost its majority, and not noticed yet.
+        """
+        outage, told_ms = self.uptime.outage, told_ms - detection_ms
+        if outage is None:
+            return
+        if now_ms > outage.end_ms + settle_ms:
+            self.uptime.make_up(outage)
+        elif outage.begin_ms < told_ms <= now_ms:
+            self.uptime.make_up(Outage(outage.begin_ms, min(told_ms, outage.end_ms)))
+
+
+def made_up_ms(tables: Iterable[Table]) -> int:
+    """Return up to when nothing is yet to be made up for in any of the tables; 0 without one."""
+    return min((table.uptime.made_up_ms for table in tables), default=0)
 
 
 class Decisions:
@@ -81,7 +100,10 @@ class Decisions:
         """*alive_ms* is when this node was alive before: 0 if unknown, None for a new node."""
         self.tables: dict[int, Table] = {}  # by group
         self.check = ClockCheck()
-        self._alive_ms = alive_ms
+        self._before_ms = alive_ms
+        # When this node was last alive with deadlines, for the next start; 0 if that is unknown.
+        # What is yet to be made up for must not be forgotten.
+        self.alive_ms = alive_ms or 0
         self._beat_ms = 0
         self._runs_since_ms = 0
         self._looked_ms = 0
@@ -103,6 +125,8 @@ class Decisions:
         for group, table in self.tables.items():
             table.note(found[group], cluster, now_ms, runs=runs)
         self._looked_ms = now_ms
+        if self.tables:
+            self.alive_ms = made_up_ms(self.tables.values())
         if not cluster.is_sure:
             return []
         led = [group for group, table in self.tables.items() if table.leads]
@@ -113,7 +137,7 @@ class Decisions:
     def _alive_ms_of_new(self, now_ms: int) -> int:
         """Return when a table that wasn't there at the last look could be written to."""
         is_settled = self._settled_ms is not None and now_ms > self._settled_ms
-        return now_ms if self._alive_ms is None or is_settled else self._alive_ms
+        return now_ms if self._before_ms is None or is_settled else self._before_ms
 
     def _job(self, group: int, until_ms: int) -> Job | None:
         table = self.tables[group]
@@ -141,12 +165,9 @@ class Decisions:
                 table.uptime.make_up(job.outage)
 
     @property
-    def alive_ms(self) -> int:
-        """When this node was alive, to be remembered for the next start; 0 without deadlines.
-
-        What is yet to be made up for must not be forgotten.
-        """
-        return min((table.uptime.made_up_ms for table in self.tables.values()), default=0)
+    def led_made_up_ms(self) -> int:
+        """Up to when nothing is yet to be made up for in the tables that this node leads, or 0."""
+        return made_up_ms(table for table in self.tables.values() if table.leads)
 
     def late_ms(self, now_ms: int) -> int:
         """Return for how long pairs have been due in the tables that this node leads."""

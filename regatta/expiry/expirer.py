@@ -161,6 +161,8 @@ class Expirer:
         }
         jobs = self.decisions.look(now_ms, self._cluster(), found)
         self._file.note(self._alive())
+        if self._driver.other_nodes:
+            self._driver.conditions.own.made_up_ms = self.decisions.led_made_up_ms
         for job in jobs:
             table_log = TableLog(self._driver, self._data, replicas[job.group], first[job.group][0])
             self._begin(loop, self._do(table_log, job))
@@ -173,8 +175,8 @@ class Expirer:
     def _cluster(self) -> Cluster:
         others = self._driver.other_nodes
         reachable = {self._node, *filter(self._driver.is_reachable, others)}
-        time = self._time
-        return Cluster(self._node, reachable, 1 + len(others), time.ahead_ms, time.is_sure)
+        time, told_ms = self._time, self._driver.conditions.made_up_ms if others else {}
+        return Cluster(self._node, reachable, 1 + len(others), time.ahead_ms, time.is_sure, told_ms)
 
     async def _do(self, table_log: TableLog, job: Job) -> None:
         is_done = False

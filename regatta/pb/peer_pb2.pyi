@@ -66,20 +66,22 @@ class Handshake(_message.Message):
     def __init__(self, version: _Optional[int] = ..., cluster_id: _Optional[int] = ..., node_id: _Optional[int] = ..., to_node_id: _Optional[int] = ..., directory_id: _Optional[bytes] = ..., boot_id: _Optional[bytes] = ..., epoch: _Optional[int] = ..., refusal: _Optional[str] = ..., asks: _Optional[bool] = ..., features: _Optional[int] = ..., address: _Optional[str] = ..., client_url: _Optional[str] = ..., name: _Optional[str] = ..., release: _Optional[str] = ..., is_removed: _Optional[bool] = ..., refusal_kind: _Optional[_Union[Refusal, str]] = ..., asks_permission: _Optional[bool] = ..., run: _Optional[int] = ..., earlier_runs: _Optional[bytes] = ..., has_begun: _Optional[bool] = ..., members_as_of: _Optional[int] = ..., members: _Optional[_Union[_members_pb2.Members, _Mapping]] = ...) -> None: ...
 
 class Condition(_message.Message):
-    __slots__ = ("trouble", "unheard", "behind", "serves", "releases", "time_ms")
+    __slots__ = ("trouble", "unheard", "behind", "serves", "releases", "time_ms", "made_up_ms")
     TROUBLE_FIELD_NUMBER: _ClassVar[int]
     UNHEARD_FIELD_NUMBER: _ClassVar[int]
     BEHIND_FIELD_NUMBER: _ClassVar[int]
     SERVES_FIELD_NUMBER: _ClassVar[int]
     RELEASES_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    MADE_UP_MS_FIELD_NUMBER: _ClassVar[int]
     trouble: str
     unheard: _containers.RepeatedScalarFieldContainer[int]
     behind: _containers.RepeatedScalarFieldContainer[int]
     serves: bool
     releases: _containers.RepeatedScalarFieldContainer[int]
     time_ms: int
-    def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ...) -> None: ...
+    made_up_ms: int
+    def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
     __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup")

@@ -46,6 +46,11 @@ class Conditions:
         """Return the copied bytes and the total bytes of the tables that a node is copying."""
         return self._copied.get(node, (0, 0))
 
+    @property
+    def made_up_ms(self) -> dict[int, int]:
+        """Up to when each other node has made up for outages of the tables that it leads."""
+        return {node: said.made_up_ms for node, said in self._reported.items()}
+
     def is_reachable(self, node: int) -> bool:
         """Return whether messages arrive in both directions between this node and another one."""
         return self._is_reachable(node) and self._node not in self._reported[node].unheard

@@ -144,6 +144,7 @@ class Node:
         is_new = alive is None and not self._pairs.deadlines
         self.decisions = decisions.Decisions(None if is_new else alive.time_ms if alive else 0)
         self._next_look_ms = 0
+        self._told_ms: dict[int, int] = {}  # up to when others have made up for outages
         if self.simulation.is_alone:
             self.pairs()  # a start applies the log
         self.after(self.simulation.random.randint(1, 250), self._beat)
@@ -183,14 +184,15 @@ class Node:
             if node.is_running and simulation.connected(self, node):
                 delay_ms = simulation.delay_ms()
                 if delay_ms is not None:
-                    node.hear(self.id, time_ms, delay_ms)
+                    node.hear(self.id, time_ms, self.decisions.led_made_up_ms, delay_ms)
 
-    def hear(self, sender: int, time_ms: int, delay_ms: int) -> None:
+    def hear(self, sender: int, time_ms: int, made_up_ms: int, delay_ms: int) -> None:
         """Get a keepalive after a while."""
 
         def take(early_ms: int = 0) -> None:
             leads = self.simulation.catalogue.known[self.id] == sender
             self.time.hear(sender, time_ms and time_ms - early_ms, leads=leads)
+            self._told_ms[sender] = made_up_ms
 
         if delay_ms < 100 and self.is_up:
             take(delay_ms)  # saves an event
@@ -218,7 +220,7 @@ class Node:
         reachable = [node.id for node in simulation.nodes.values() if self.reaches(node)]
         facts = decisions.Cluster(
             *(self.id, reachable, len(simulation.nodes)),
-            *(self.time.ahead_ms, self.time.is_sure),
+            *(self.time.ahead_ms, self.time.is_sure, self._told_ms),
         )
         jobs = self.decisions.look(now_ms, facts, found)
         clock = self.clock

@@ -72,7 +72,7 @@ FAULTS = [
     Fault(
         "a restart is no outage",
         decisions,
-        "return now_ms if self._alive_ms is None or is_settled else self._alive_ms",
+        "return now_ms if self._before_ms is None or is_settled else self._before_ms",
         "return now_ms",
         seed=0,
     ),

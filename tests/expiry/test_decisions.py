@@ -2,6 +2,8 @@
 
 from collections.abc import Collection
 
+import pytest
+
 from regatta.expiry.decisions import Cluster
 from regatta.expiry.decisions import Deadlines
 from regatta.expiry.decisions import Decisions
@@ -11,6 +13,7 @@ from regatta.expiry.decisions import tolerance_ms
 from regatta.expiry.outages import detection_ms
 
 GROUP, START_MS, LATER_MS = 10001, 1_000_000, 10**9
+ALL_THERE = Cluster(1, (1, 2, 3), 3, 0, is_sure=True, made_up_ms={})
 
 
 class Node:
@@ -27,10 +30,11 @@ class Node:
         ahead_ms: int = 0,
         *,
         is_sure: bool = True,
+        told_ms: int = 0,
     ) -> list[Job]:
         self.now_ms += beat_ms
         self.decisions.beat(self.now_ms)
-        cluster = Cluster(1, reachable, 3, ahead_ms, is_sure)
+        cluster = Cluster(1, reachable, 3, ahead_ms, is_sure, {2: told_ms})
         return self.decisions.look(self.now_ms, cluster, {GROUP: Deadlines(first_ms, leader)})
 
 
@@ -81,6 +85,31 @@ def test_followers_leave_outages_to_their_leader() -> None:
     assert job.outage.length_ms == beat_ms + detection_ms
 
 
+@pytest.mark.parametrize(
+    ("told_ms", "begin_ms"),
+    [
+        (START_MS, START_MS - detection_ms),
+        (START_MS - 20_000, START_MS - 20_000 - detection_ms),  # it has an outage of its own
+        (0, START_MS - 50_000 - detection_ms),  # it knows of no deadlines
+        (START_MS + 60_000, START_MS - 50_000 - detection_ms),  # the time has gone back since
+    ],
+)
+def test_a_node_that_was_away_takes_its_leaders_word(told_ms: int, begin_ms: int) -> None:
+    node = Node(alive_ms=START_MS - 50_000)
+    assert node.look(2, told_ms=told_ms) == []
+    assert node.decisions.led_made_up_ms == 0
+    (job,) = node.look(1)
+    assert job.outage == (begin_ms, node.now_ms)
+    assert node.decisions.led_made_up_ms == begin_ms + detection_ms
+
+
+def test_a_moment_without_deadlines_does_not_make_the_next_outage_a_long_one() -> None:
+    node = Node()
+    node.look(1)
+    node.decisions.look(node.now_ms + beat_ms, ALL_THERE, {})
+    assert node.decisions.alive_ms == node.now_ms
+
+
 def test_an_outage_is_remembered_until_it_is_made_up_for() -> None:
     node = Node(alive_ms=START_MS - 50_000)
     (job,) = node.look(1)
@@ -92,7 +121,7 @@ def test_an_outage_is_remembered_until_it_is_made_up_for() -> None:
 
 def test_a_table_that_comes_soon_after_a_start_is_as_old_as_others() -> None:
     node = Node(alive_ms=0)
-    node.decisions.look(START_MS, Cluster(1, (1, 2, 3), 3, 0, is_sure=True), {})
+    node.decisions.look(START_MS, ALL_THERE, {})
     (job,) = node.look(1)
     assert job.outage is not None
     assert job.outage.begin_ms == 0
