@@ -18,7 +18,12 @@ from regatta_client import FailedPrecondition
 from regatta_client import Key
 from regatta_client import Put
 from regatta_client import Table
+from regatta_client.address import parse_address
+from regatta_client.blocking.session import job_keys_min
+from regatta_client.tries import Node
+from regatta_client.tries import Tries
 from testing.daemon import Daemon
+from testing.nodes import wait_until
 
 THREADS, STEPS = 8, 50
 
@@ -164,6 +169,28 @@ def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> 
         assert table["mine"] == b"1"
         assert not session.is_lost
     assert "mine" not in table
+
+
+def test_a_session_keeps_more_keys_than_one_job_renews(db: Client, table: Table) -> None:
+    keys = [f"mine {number}" for number in range(2 * job_keys_min + 1)]
+    with db.session(ttl_s=3) as session:
+        for key in keys:
+            session.put(table, key, "1")
+        first = {pair.key: pair.deadline_ms for pair in table.scan(prefix="mine")}
+        wait_until(
+            lambda: all(pair.deadline_ms > first[pair.key] for pair in table.scan(prefix="mine")),
+            "renewals",
+        )
+        assert table.count(prefix="mine") == len(keys)
+
+
+@pytest.mark.parametrize(("count", "share"), [(1, 1), (2, 1 / 2), (3, 1 / 2), (5, 1 / 3)])
+def test_a_renewal_leaves_time_only_for_as_many_nodes_as_may_be_down(
+    count: int, share: float
+) -> None:
+    nodes = [Node(parse_address(f"localhost:{port + 1}")) for port in range(count)]
+    tries = Tries(nodes, 3600, is_read=False, is_renewal=True)
+    assert tries.share_s() == pytest.approx(3600 * share, rel=0.01)
 
 
 def test_an_election_has_one_leader(node: Daemon) -> None:

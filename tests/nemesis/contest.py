@@ -174,7 +174,7 @@ def judge_writes(signs: list[Sign]) -> Iterator[str]:
 def judge_losses(signs: list[Sign]) -> Iterator[str]:
     """Yield who has lost something though it could write all the time, and so renew it.
 
-    From one renewal to the end there are two thirds of the time to live, for three nodes.
+    From one renewal to the end there are two thirds of the time to live, for two tries.
     """
     held = {sign.token: sign for sign in signs if sign.what == "held"}
     for lost in signs:
@@ -188,7 +188,7 @@ def judge_losses(signs: list[Sign]) -> Iterator[str]:
                 and sign.at_s > lost.at_s - 1.5 * ttl_s
             ]
             pauses_s = [after - before for before, after in pairwise([*written, lost.at_s])]
-            if pauses_s and max(pauses_s) < ttl_s / 6 and written[0] < lost.at_s - ttl_s:
+            if pauses_s and max(pauses_s) < ttl_s / 4 and written[0] < lost.at_s - ttl_s:
                 yield f"{lost}, though no write took longer than {max(pauses_s):.2f} s"
 
 

@@ -40,14 +40,18 @@ class Node:
 
 
 class Tries:
-    """The tries of one call. Only reads may be sent twice."""
+    """The tries of one call. Only reads and renewals may be sent twice."""
 
-    def __init__(self, nodes: Sequence[Node], timeout_s: float, *, is_read: bool) -> None:
+    def __init__(
+        self, nodes: Sequence[Node], timeout_s: float, *, is_read: bool, is_renewal: bool = False
+    ) -> None:
         """*nodes* begin with the one whose turn it is."""
         check_seconds("timeout_s", timeout_s)
         now_s = time.monotonic()
         self._nodes = sorted(nodes, key=lambda node: node.avoided_until_s > now_s)
-        self._is_read = is_read
+        self._may_repeat = is_read or is_renewal
+        # Among so many nodes is one that can answer: any node a read, one of most a renewal.
+        self._enough = len(nodes) // 2 + 1 if is_renewal else len(nodes) if is_read else 1
         self._deadline_s = now_s + min(timeout_s, endless_s)  # gRPC knows no endless time
         self._failed = 0
         self._missing: RevisionMissing | None = None  # what a node has said
@@ -62,9 +66,8 @@ class Tries:
         return max(self._deadline_s - time.monotonic(), 0.0)
 
     def share_s(self) -> float:
-        """Return how much of it this try may take: a read leaves some to nodes not yet asked."""
-        unasked = len(self._nodes) - self._failed if self._is_read else 1
-        return self.left_s() / max(unasked, 1)
+        """Return how much of it this try may take: some is left to nodes not yet asked."""
+        return self.left_s() / max(self._enough - self._failed, 1)
 
     def wait_s(self, failure: Any) -> float:
         """Return how long to wait until the next try. Raises what is wrong if there is none."""
@@ -80,7 +83,7 @@ class Tries:
         if self._missing and rounds:  # it has waited long enough
             raise self._missing from None
         # Without a connection nothing was sent: a write may go to nodes that are not yet asked.
-        may_go_on = self._is_read or (isinstance(error, NoConnection) and others)
+        may_go_on = self._may_repeat or (isinstance(error, NoConnection) and others)
         wait_s = 0.0 if others else jitter(first_wait_s * 2 ** (rounds - 1))
         if not may_go_on or rounds == rounds_max or wait_s >= self.left_s():
             raise error from None

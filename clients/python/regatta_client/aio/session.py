@@ -1,6 +1,7 @@
 """Sessions: keys that are there as long as the program is."""
 
 import time
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -17,6 +18,8 @@ from regatta_client.operations import Put
 
 renewals = 3  # in the time that a key has to live
 retries = 20  # likewise, while no node answers
+job_keys_per_s = 4  # of that time: a renewal may wait for others at the node
+job_keys_min = 16
 
 
 class Kept:
@@ -39,8 +42,9 @@ class AsyncSession:
         self.ttl_s = ttl_s
         self._kept: list[Kept] = []
         self._background = AsyncBackground()
-        self._has_begun = self._is_over = False
-        self._lost = False
+        self._jobs: list[AsyncBackground] = []  # each renews some keys, one after the other
+        self._job_keys = max(int(ttl_s * job_keys_per_s), job_keys_min)
+        self._is_over = self._lost = False
 
     @property
     def is_lost(self) -> bool:
@@ -66,9 +70,9 @@ class AsyncSession:
             await self._renew_one(kept, self.ttl_s)
         self._kept.append(kept)
         self._background.notify()  # who waits for a loss has to look earlier now
-        if not self._has_begun:
-            self._has_begun = True
-            self._background.start(self._renew)
+        if (first := len(self._jobs) * self._job_keys) < len(self._kept):
+            self._jobs.append(job := AsyncBackground())
+            job.start(partial(self._renew, first))
         return 0
 
     @property
@@ -85,11 +89,12 @@ class AsyncSession:
             await self._background.wait_for(lambda: self.is_lost or self._is_over, next_s - now_s)
         return self.is_lost
 
-    async def _renew(self) -> None:
+    async def _renew(self, first: int) -> None:
         pause_s = self.ttl_s / renewals
         while not await self._background.wait_for(lambda: self._is_over, pause_s):
             answered = [
-                await self._renew_one(kept, kept.until_s - time.monotonic()) for kept in self._kept
+                await self._renew_one(kept, kept.until_s - time.monotonic())
+                for kept in self._kept[first : first + self._job_keys]
             ]
             if self.is_lost:
                 self._background.notify()

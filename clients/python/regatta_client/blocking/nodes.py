@@ -53,11 +53,12 @@ class Nodes:
         answer: type[Answer],
         *,
         is_read: bool = False,
+        is_renewal: bool = False,
         needs: Metadata = (),
         timeout_s: float | None = None,
     ) -> Answer:
         """Return what a node answers; *needs* say how new that must be. Raises RegattaError."""
-        tries = self._tries(timeout_s, is_read=is_read)
+        tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal)
         metadata = [*self._metadata, *needs]
         while True:
             connection = self._connection(tries.node)
@@ -187,10 +188,10 @@ class Nodes:
             if connection is not None:
                 connection.channel.close()
 
-    def _tries(self, timeout_s: float | None, *, is_read: bool) -> Tries:
+    def _tries(self, timeout_s: float | None, *, is_read: bool, is_renewal: bool = False) -> Tries:
         if timeout_s is None:
             timeout_s = self._settings.timeout_s
-        return Tries(self._in_turn(self._nodes), timeout_s, is_read=is_read)
+        return Tries(self._in_turn(self._nodes), timeout_s, is_read=is_read, is_renewal=is_renewal)
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
         """Return all nodes, beginning with another one each time."""

@@ -2,6 +2,7 @@
 """Sessions: keys that are there as long as the program is."""
 
 import time
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -18,6 +19,8 @@ from regatta_client.operations import Put
 
 renewals = 3  # in the time that a key has to live
 retries = 20  # likewise, while no node answers
+job_keys_per_s = 4  # of that time: a renewal may wait for others at the node
+job_keys_min = 16
 
 
 class Kept:
@@ -40,8 +43,9 @@ class Session:
         self.ttl_s = ttl_s
         self._kept: list[Kept] = []
         self._background = Background()
-        self._has_begun = self._is_over = False
-        self._lost = False
+        self._jobs: list[Background] = []  # each renews some keys, one after the other
+        self._job_keys = max(int(ttl_s * job_keys_per_s), job_keys_min)
+        self._is_over = self._lost = False
 
     @property
     def is_lost(self) -> bool:
@@ -65,9 +69,9 @@ class Session:
             self._renew_one(kept, self.ttl_s)
         self._kept.append(kept)
         self._background.notify()  # who waits for a loss has to look earlier now
-        if not self._has_begun:
-            self._has_begun = True
-            self._background.start(self._renew)
+        if (first := len(self._jobs) * self._job_keys) < len(self._kept):
+            self._jobs.append(job := Background())
+            job.start(partial(self._renew, first))
         return 0
 
     @property
@@ -84,11 +88,12 @@ class Session:
             self._background.wait_for(lambda: self.is_lost or self._is_over, next_s - now_s)
         return self.is_lost
 
-    def _renew(self) -> None:
+    def _renew(self, first: int) -> None:
         pause_s = self.ttl_s / renewals
         while not self._background.wait_for(lambda: self._is_over, pause_s):
             answered = [
-                self._renew_one(kept, kept.until_s - time.monotonic()) for kept in self._kept
+                self._renew_one(kept, kept.until_s - time.monotonic())
+                for kept in self._kept[first : first + self._job_keys]
             ]
             if self.is_lost:
                 self._background.notify()

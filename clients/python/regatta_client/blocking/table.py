@@ -434,9 +434,8 @@ class Table:
             ttl_ms=to_ttl_ms(ttl_s),
             create_revision=create_revision,
         )
-        # It may be sent twice, as a read: that renews the pairs once more.
         answer = self._nodes.call(
-            "/regatta.v1.KV/Touch", request, TouchResponse, is_read=True, timeout_s=timeout_s
+            "/regatta.v1.KV/Touch", request, TouchResponse, is_renewal=True, timeout_s=timeout_s
         )
         return answer.touched
 
