@@ -2,11 +2,16 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from confluent_kafka import Producer
 
 from regatta.kafka.refill import Refill
+from testing.broker import Broker
+from tests.kafka.faults import TopicDaemon
+from tests.kafka.faults import wait_until
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.test_consumer import TABLE
 from tests.kafka.test_consumer import TOPIC
@@ -51,6 +56,19 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
             assert content_of(engine, TABLE).deadlines == expected
 
     run(scene)
+
+
+def test_a_daemon_forgets_the_old_records_of_a_real_broker(
+    broker: Broker, daemon_of: Callable[..., TopicDaemon], topic: str
+) -> None:
+    broker.create_topic(topic)
+    producer, now_ms = Producer({"bootstrap.servers": broker.address}), int(time.time() * 1000)
+    for key, age_ms in (b"old", 2 * HOUR_MS), (b"new", 0):
+        producer.produce(topic, b"1", key, timestamp=now_ms - age_ms)
+    assert producer.flush(60) == 0
+    daemon = daemon_of([topic], f"--kafka.ttl={topic}=1h")
+    daemon.start()
+    wait_until(lambda: daemon.table(topic) == {b"new": b"1"}, 60, "the old record is gone")
 
 
 def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
