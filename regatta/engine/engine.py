@@ -213,6 +213,7 @@ class Engine:
                 self.txn_operations_max,
                 access,
                 self._driver.clock,
+                self._driver.renewals.hold,
             ),
         )
 

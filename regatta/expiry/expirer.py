@@ -5,6 +5,7 @@ import logging
 from collections import Counter
 from collections.abc import Coroutine, Iterator
 from contextlib import suppress
+from time import monotonic
 
 from regatta import limits
 from regatta.errors import RegattaError
@@ -18,6 +19,7 @@ from regatta.expiry.decisions import beat_ms
 from regatta.expiry.expiring import Due
 from regatta.expiry.expiring import expire
 from regatta.expiry.outages import Outage
+from regatta.expiry.pace import Pace
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.replica.driver import Driver
@@ -37,8 +39,10 @@ step_max = limits.expiry_step_pairs_max, limits.expiry_step_bytes_max
 class TableLog:
     """The log and the deadlines of a table."""
 
-    def __init__(self, driver: Driver, data: Environment, replica: Replica, table_id: int) -> None:
-        self._driver, self._data = driver, data
+    def __init__(
+        self, driver: Driver, data: Environment, pace: Pace, replica: Replica, table_id: int
+    ) -> None:
+        self._driver, self._data, self._pace = driver, data, pace
         self._replica, self._table_id = replica, table_id
         self.counts = Counter[int]()  # of pairs that expired or were renewed, by type of command
 
@@ -54,8 +58,11 @@ class TableLog:
 
     def due(self, until_ms: int) -> Due:
         """Return the first deadlines up to a time."""
+        most = self._pace.step_pairs(), limits.expiry_step_bytes_max
         with ReadSnapshot(self._data) as snapshot:
-            return due_keys(snapshot, self._table_id, until_ms, *step_max)
+            due = due_keys(snapshot, self._table_id, until_ms, *most)
+        self._pace.take(len(due))
+        return due
 
     def steps(self, outage: Outage) -> Iterator[Due]:
         """Yield the deadlines that an outage moves, as they were before the first was moved."""
@@ -68,13 +75,14 @@ class TableLog:
                 after = due[-1]
 
     async def propose(self, command: Command) -> None:
-        """Return once a command is applied."""
+        """Return once a command is applied, and it is time for the next one."""
         encoded = command.SerializeToString()
         async with asyncio.timeout(limits.write_timeout_s):
             applied = await self._driver.propose(
                 self._replica, encoded, work_us=0, adds_data=False, is_own=True
             )
         self.counts[command.type] += CommandResult.FromString(applied.result).number
+        await asyncio.sleep(self._pace.wait_s())
 
 
 class Expirer:
@@ -90,6 +98,7 @@ class Expirer:
         with ReadSnapshot(data) as snapshot:
             is_new = alive is None and not first_deadlines(snapshot)
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
+        self._pace = Pace(lambda: (monotonic(), driver.storage.machine.queued, count_added()))
         self._problem = ""  # why the last look failed
         self._added = -1  # deadlines that were added up to the last look
         self._wanted = asyncio.Event()
@@ -164,8 +173,8 @@ class Expirer:
         if self._driver.other_nodes:
             self._driver.conditions.own.made_up_ms = self.decisions.led_made_up_ms
         for job in jobs:
-            table_log = TableLog(self._driver, self._data, replicas[job.group], first[job.group][0])
-            self._begin(loop, self._do(table_log, job))
+            table = replicas[job.group], first[job.group][0]
+            self._begin(loop, self._do(TableLog(self._driver, self._data, self._pace, *table), job))
         return True
 
     def _alive(self) -> Alive:

@@ -29,7 +29,8 @@ class WriteHandler(NativeHandler):
 
     Invalid and unusual requests, and those that *access* does not allow, go to the router. Only if
     too many writes wait, or if *refuse_new* returns an error, the handler refuses a write itself.
-    Deadlines are set by *clock*, once it is open.
+    Deadlines are set by *clock*, once it is open. *hold* is called with renewals that may wait, and
+    returns whether it will propose them.
     """
 
     def __new__(
@@ -44,6 +45,7 @@ class WriteHandler(NativeHandler):
         txn_operations_max: int = ...,
         access: Access | None = None,
         clock: ClusterClock | None = None,
+        hold: Callable[[Replica, PendingWrite], bool] | None = None,
     ) -> Self: ...
     @property
     def calls(self) -> dict[str, NativeCalls]:

@@ -28,6 +28,7 @@ from regatta.replica.opening import log_before
 from regatta.replica.opening import members_of
 from regatta.replica.opening import open_replica
 from regatta.replica.ready import ReadyHandler
+from regatta.replica.renewals import RenewalBatcher
 from regatta.replica.replica import Applied
 from regatta.replica.replica import FutureWrite
 from regatta.replica.replica import PendingRead
@@ -124,6 +125,7 @@ class Driver:
         self.cluster_time = ClusterTime(self.clock)
         self.on_applied: Callable[[], object] | None = None  # called after batches of entries
         self.admission = WriteAdmission(self.backlog, DiskReserve(stores.log, stores.data))
+        self.renewals = RenewalBatcher(self.schedule_with_deadlines)
         self._log = stores.log
         self._node = node
         self._cluster = cluster or ClusterConfig((node,))
@@ -200,6 +202,7 @@ class Driver:
 
     def close_table(self, replica: Replica) -> None:
         """Remove *replica*, whose table was deleted."""
+        self.renewals.release()
         self.handler.remove(replica)
         self._with_deadlines.pop(replica, None)
         if self._ticker is not None:
@@ -503,6 +506,7 @@ class Driver:
 
         Returns False if a thread is stuck: then only the end of the process ends it.
         """
+        self.renewals.release()
         deadline_s = time.monotonic() + limits.close_timeout_s
         while (
             (self.backlog.count or self.handler.is_busy)
@@ -758,6 +762,7 @@ class Driver:
         self.backlog.is_open = False
         logger.error("storage has failed for good: %s", failure)
         self._crash_report.write(failure)
+        self.renewals.release()
         self.handler.abandon(failure, Internal)
         self._on_failure(failure)
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from regatta_client import Client
+from regatta_client import Put
 from regatta_client import Table
 from testing import fixtures
 from testing.daemon import Certificate
@@ -80,9 +81,6 @@ def test_many_that_end_at_once_all_go(table: Table) -> None:
         for number in range(3000):
             batch.put(f"stays {number}", "1")
     pairs = {f"goes {number:04}": "1" for number in range(3000)}
-    table.txn(then=[])  # the table is there
-    from regatta_client import Put
-
     for begin in range(0, 3000, 1000):
         keys = list(pairs)[begin : begin + 1000]
         table.txn(then=[Put(key, "1", ttl_s=TTL_S) for key in keys])

@@ -88,6 +88,8 @@ cdef int UNAVAILABLE = Code.UNAVAILABLE
 cdef size_t small_bytes_max = limits.slice_bytes_max
 cdef int64_t fields_max = limits.request_fields_max
 cdef int64_t timeout_ns_default = int(limits.write_timeout_s * 1e9)
+cdef uint64_t held_ttl_ms_min = limits.renewal_held_ttl_ms_min
+cdef int64_t held_timeout_ns_min = int(10 * limits.renewal_hold_s_max * 1e9)
 cdef int64_t timeout_ns_max = 1 << 60       # keeps deadlines from overflowing
 # A buffer for responses, shared by all calls, since each is sent before the next is built.
 cdef Buffer made
@@ -225,6 +227,12 @@ cdef class SessionWrite(PendingWrite):
         calls.end_pending(code, now_ns() - self.begun_ns)
 
 
+cdef inline bint may_wait(const Write *write, SessionWrite kept) noexcept:
+    """Return whether a write is a renewal that has the time to wait for others."""
+    return (write.kind == WRITE_TOUCH and write.ttl_ms >= held_ttl_ms_min
+            and kept.deadline_ns - kept.begun_ns >= held_timeout_ns_min)
+
+
 @cython.final
 cdef class WriteHandler(NativeHandler):
     """Proposes writes, and responds once they are applied. The stub describes its members."""
@@ -232,7 +240,7 @@ cdef class WriteHandler(NativeHandler):
     cdef Backlog backlog
     cdef dict groups
     cdef frozenset read_only
-    cdef object schedule, refuse_new
+    cdef object schedule, refuse_new, hold
     cdef Access access          # None without an access-control file
     cdef bytes refusal          # the last error text, borrowed by the reply
     cdef uint64_t node
@@ -251,9 +259,9 @@ cdef class WriteHandler(NativeHandler):
                   object schedule not None, uint64_t node,
                   Leaders leaders not None, object refuse_new=None,
                   size_t txn_operations_max=limits.txn_operations_max, Access access=None,
-                  ClusterClock clock=None):
+                  ClusterClock clock=None, object hold=None):
         self.backlog, self.groups, self.read_only = backlog, groups, read_only
-        self.schedule, self.refuse_new = schedule, refuse_new
+        self.schedule, self.refuse_new, self.hold = schedule, refuse_new, hold
         self.node, self.leaders = node, leaders
         self.txn_operations_max, self.access = txn_operations_max, access
         self.clock = ClusterClock() if clock is None else clock
@@ -354,10 +362,11 @@ cdef class WriteHandler(NativeHandler):
         kept.begun_ns = self.batch_begun_ns
         kept.deadline_ns = kept.begun_ns + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
                                             else min(reply.timeout_ns, timeout_ns_max))
-        group.proposed.append(kept)
-        if group is not self.last_group:
-            self.last_group = group
-            self.schedule(group)
+        if not (self.hold is not None and may_wait(write, kept) and self.hold(group, kept)):
+            group.proposed.append(kept)
+            if group is not self.last_group:
+                self.last_group = group
+                self.schedule(group)
         # Set last, when nothing can fail any more, so that the session and the write always refer
         # to each other.
         kept.streams, kept.stream = <Streams>reply.streams, reply.stream

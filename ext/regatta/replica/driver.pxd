@@ -9,6 +9,7 @@ cdef class Driver:
     cdef readonly Backlog backlog
     cdef readonly Leaders leaders
     cdef readonly object admission
+    cdef readonly object renewals
     cdef readonly ClusterClock clock
     cdef readonly object cluster_time
     cdef public object on_applied
