@@ -211,7 +211,8 @@ def test_a_linearizable_read_is_for_the_router_where_there_are_other_voters(
 
 
 def test_what_may_be_too_old_is_for_the_router_and_is_made_new_in_time(applier: Applier) -> None:
-    age_s, message = 1000.0, RangeRequest(table=b"table", key=b"a").SerializeToString()
+    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) / 2  # nothing is from before the boot
+    message = RangeRequest(table=b"table", key=b"a").SerializeToString()
     leaders, kept = Leaders(), []
     leaders.set(GROUP, 3, 8, True)
     leaders.bound_age(age_s)
@@ -227,9 +228,9 @@ def test_what_may_be_too_old_is_for_the_router_and_is_made_new_in_time(applier: 
                 made.ask(frame(message), request_headers(PATH))
             return len(made.calls)
 
-    level_for(age_s + 1)
+    level_for(age_s * 1.001)
     assert declined() == 3
-    level_for(age_s - 100)
+    level_for(age_s * 0.55)
     assert declined() == 0
     ((group, question),) = kept  # one for all three
     assert (group, question.message, question.is_wanted) == (GROUP, message, False)

@@ -55,6 +55,7 @@ class Tries:
         self._deadline_s = now_s + min(timeout_s, endless_s)  # gRPC knows no endless time
         self._failed = 0
         self._missing: RevisionMissing | None = None  # what a node has said
+        self._reason: Unavailable | None = None  # why the last try failed that ended in time
 
     @property
     def node(self) -> Node:
@@ -78,6 +79,8 @@ class Tries:
         self.node.avoided_until_s = time.monotonic() + avoid_s
         self._failed += 1
         rounds, others = divmod(self._failed, len(self._nodes))
+        if isinstance(error, Unavailable):
+            self._reason = error
         if isinstance(error, RevisionMissing):
             self._missing = error
         if self._missing and rounds:  # it has waited long enough
@@ -86,7 +89,8 @@ class Tries:
         may_go_on = self._may_repeat or (isinstance(error, NoConnection) and others)
         wait_s = 0.0 if others else jitter(first_wait_s * 2 ** (rounds - 1))
         if not may_go_on or rounds == rounds_max or wait_s >= self.left_s():
-            raise error from None
+            # A second round may begin with hardly any time left, which says nothing.
+            raise (self._reason if self._failed > len(self._nodes) else None) or error from None
         return wait_s
 
 
