@@ -27,6 +27,7 @@ from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
+from regatta.pb.regatta_pb2 import TxnRequest
 from regatta_client import Client
 from testing import processes
 from testing.daemon import KV
@@ -41,6 +42,7 @@ BUSY, ALONE = (8, 32), (1, 1)  # connections, calls on each
 ROUNDS = 20
 SESSIONS, RENEWAL_S = 10_000, 5.0
 AT_ONCE = 1_000_000
+FILL_S, FILL_PAIRS = 20.0, 5000  # to store them; in one transaction
 LATE_PAIRS, LATE_TTL_S = 1000, 2.0
 COUNTING_CLIENTS = 32
 
@@ -58,14 +60,16 @@ class Measures:
         family: bytes,
         count: int,
         shape: tuple[int, int] = BUSY,
+        *,
+        writes: bool = True,
         **options: Any,
     ) -> Iterator[Any]:
-        """Connect a client that writes so many pairs over and over, always in the same order."""
+        """Connect a client that writes or reads so many pairs over and over, in one order."""
         module, numbers = client_module(), random.Random(count).sample(range(count), count)
         client = module.Client(
             "127.0.0.1",
             self._server.port,
-            array("I", [number | module.writes_from for number in numbers]),
+            array("I", [number | writes * module.writes_from for number in numbers]),
             certificate=self._server.certificate.certificate_path,
             table=pairs.TABLE,
             family=family,
@@ -137,18 +141,23 @@ class Measures:
         with self._client(b"ses-", count, ttl_ms=HOUR_MS) as client:
             client.run(TIMEOUT_S, count)
         shape = connections, max(1000 // connections, 1)
-        options = {"method": "Touch", "ttl_ms": 2 * HOUR_MS, "rate": count / RENEWAL_S}
-        with self._client(b"ses-", count, shape, **options) as client:
-            client.run(1.0)
-            client.forget()
-            before_s = self._cpu_s()
-            took_s = client.run(max(2 * RENEWAL_S * self._scale, 1.0))
-            share, rate = (self._cpu_s() - before_s) / took_s, client.answered / took_s
-            client.finish(TIMEOUT_S)
+        rate, share = self._share(shape, method="Touch", ttl_ms=2 * HOUR_MS)
         say(
             f"{count:,} sessions on {connections:,} connections, {rate:,.0f} renewals/s: "
-            f"{share:.1%} of a core"
+            f"{share:.1%} of a core; as many reads {self._share(shape, writes=False)[1]:.1%}"
         )
+
+    def _share(self, shape: tuple[int, int], **options: Any) -> tuple[float, float]:
+        """Return the calls a second, and the share of a core, while each session has its calls."""
+        count = self._session_count
+        with self._client(b"ses-", count, shape, rate=count / RENEWAL_S, **options) as client:
+            client.run(max(min(self._scale, 1.0), 0.2))
+            client.forget()
+            before_s = self._cpu_s()
+            took_s = client.run(max(2 * RENEWAL_S * self._scale, 0.5))
+            found = client.answered / took_s, (self._cpu_s() - before_s) / took_s
+            client.finish(TIMEOUT_S)
+        return found
 
     def at_once(self) -> None:
         """Tell how long it takes to delete many pairs that end together, and what others notice."""
@@ -177,14 +186,17 @@ class Measures:
             )
 
     def _fill(self, count: int) -> float:
-        """Put pairs that end at the same moment; return when that is."""
-        piece = max(count // 100, 1)
-        with self._client(b"end-", count, ttl_ms=HOUR_MS) as client:
-            took_s = client.run(TIMEOUT_S, 5 * piece)
-            end_s = time.monotonic() + 30 * took_s + 5.0
-            for _ in range(0, count, piece):
-                client.ttl_ms = max(int(1000 * (end_s - time.monotonic())), 1)
-                client.run(TIMEOUT_S, piece)
+        """Put pairs that end in one second, in no order of their keys; return when that begins."""
+        draw, value = random.Random(count), bytes(100)
+        end_s = time.monotonic() + FILL_S * self._scale + 4.0
+        for first in range(0, count, FILL_PAIRS):
+            request = TxnRequest(table=pairs.TABLE)
+            left_ms = max(int(1000 * (end_s - time.monotonic())), 1)
+            for number in range(first, min(first + FILL_PAIRS, count)):
+                put = request.success.add().request_put
+                put.key, put.value = b"end-%012d" % number, value
+                put.ttl_ms = left_ms + draw.randrange(1000)
+            self._kv.txn(request, timeout=TIMEOUT_S)
         if time.monotonic() > end_s - 2.0:
             raise ProgramError("the machine is too busy to store the pairs in time")
         return end_s
