@@ -14,7 +14,7 @@ import tempfile
 import threading
 import time
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
@@ -42,6 +42,7 @@ BUSY, ALONE = (8, 32), (1, 1)  # connections, calls on each
 ROUNDS = 20
 SESSIONS, RENEWAL_S = 10_000, 5.0
 AT_ONCE = 1_000_000
+TURN_S = 2.0  # of all writers beside them
 FILL_S, FILL_PAIRS = 20.0, 5000  # to store them; in one transaction
 LATE_PAIRS, LATE_TTL_S = 1000, 2.0
 COUNTING_CLIENTS = 32
@@ -161,34 +162,43 @@ class Measures:
 
     def at_once(self) -> None:
         """Tell how long it takes to delete many pairs that end together, and what others notice."""
-        for shape in (BUSY, ALONE):
-            count = int(AT_ONCE * self._scale)
-            end_s = self._fill(count)
-            with self._client(b"oth-", 10_000, shape) as writer:
-                writer.run(1.0)
-                writer.forget()
-                writer.run(end_s - time.monotonic())
-                before_ms = writer.latency_s(0.99) * 1e3
-                writer.finish(TIMEOUT_S)
-                writer.forget()
-                first = self._next_revision()
-                while self._read(b"end-", b"end.", limit=1).kvs:
-                    writer.run(0.1)
-                took_s = time.monotonic() - end_s
-                writer.finish(TIMEOUT_S)
-                entries = self._next_revision() - 1 - first - writer.answered
-                meanwhile_ms = writer.latency_s(0.99) * 1e3
-            say(
-                f"{count:,} pairs that end together are gone after {took_s:.1f} s\n"
-                f"  p99 of writes on {shape[0]} x {shape[1]}: {before_ms:.2f} ms before, "
-                f"{meanwhile_ms:.2f} ms meanwhile\n"
-                f"  {entries:,} log entries, {entries * ENTRY_BYTES / count:.3f} bytes a pair"
+        count = int(AT_ONCE * self._scale)
+        end_s = self._fill(count)
+        with (
+            self._client(b"oth-", 10_000) as busy,
+            self._client(b"oth-", 10_000, ALONE) as alone,
+        ):
+            busy.run(TIMEOUT_S, min(count, 10_000))
+            before_ms = self._by_turns((busy, alone), lambda: time.monotonic() < end_s - TURN_S)
+            time.sleep(max(end_s - time.monotonic(), 0))
+            first = self._next_revision()
+            meanwhile_ms = self._by_turns(
+                (busy, alone), lambda: bool(self._read(b"end-", b"end.", limit=1).kvs)
             )
+            took_s = time.monotonic() - end_s
+            entries = self._next_revision() - 1 - first - busy.answered - alone.answered
+        say(f"{count:,} pairs that end together are gone after {took_s:.1f} s")
+        for shape, before, meanwhile in zip((BUSY, ALONE), before_ms, meanwhile_ms, strict=True):
+            say(
+                f"  p99 of writes on {shape[0]} x {shape[1]}: {before:.2f} ms before, "
+                f"{meanwhile:.2f} ms meanwhile"
+            )
+        say(f"  {entries:,} log entries, {entries * ENTRY_BYTES / count:.3f} bytes a pair")
+
+    def _by_turns(self, writers: tuple[Any, ...], goes_on: Callable[[], bool]) -> list[float]:
+        """Return the p99 of each writer in milliseconds; they write one at a time."""
+        for writer in writers:
+            writer.forget()
+        while goes_on():
+            for writer in writers:
+                writer.run(TURN_S / len(writers))
+                writer.finish(TIMEOUT_S)
+        return [writer.latency_s(0.99) * 1e3 for writer in writers]
 
     def _fill(self, count: int) -> float:
         """Put pairs that end in one second, in no order of their keys; return when that begins."""
         draw, value = random.Random(count), bytes(100)
-        end_s = time.monotonic() + FILL_S * self._scale + 4.0
+        end_s = time.monotonic() + FILL_S * self._scale + 2.5 * TURN_S
         for first in range(0, count, FILL_PAIRS):
             request = TxnRequest(table=pairs.TABLE)
             left_ms = max(int(1000 * (end_s - time.monotonic())), 1)

@@ -46,7 +46,7 @@ delete_step_pairs_max = 150_000
 touch_step_pairs_max = 10_000  # pairs of a range that one step renews: some 30 ms
 expiry_step_pairs_max = 1000  # pairs whose deadlines have passed, deleted by one entry
 expiry_step_bytes_max = 64 * KIB  # of their keys
-expiry_pairs_per_s = 20_000  # while clients write, and one more for each new deadline
+expiry_pairs_per_s = 10_000  # while clients write, and one more for each new deadline
 renewal_hold_s_max = 0.05  # that a renewal waits for others, while many arrive
 renewal_held_ttl_ms_min = 4000  # those with less time to live don't wait
 # A deleted range is told to watchers as its keys if it has at most so many. The bytes are those of

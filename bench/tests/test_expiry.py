@@ -24,7 +24,7 @@ def test_all_measurements_print_a_line() -> None:
         capture_output=True, text=True, timeout=300, env=os.environ,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
-    assert done.stdout.count("\n") == 15
+    assert done.stdout.count("\n") == 13
 
 
 def test_a_lost_step_is_noticed(daemon: Daemon) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from regatta import limits
 
-step_pairs_min = 50  # smaller steps would fill the log
+step_pairs_min = 32  # smaller steps would fill the log
 quiet_s = 2.0  # after the last write of a client, until steps are large again
 
 
