@@ -138,7 +138,7 @@ class Contest:
         return sorted(sign for sign in self._signs if sign.name == name)
 
     def judge(self, pulse: Pulse) -> list[str]:
-        """Return what is wrong; *pulse* knows when the cluster took writes."""
+        """Return what is wrong; *pulse* knows when the table of locks took writes."""
         problems = []
         for name in sorted(NAMES):
             signs = self._signs_of(name)

@@ -15,6 +15,7 @@ from pathlib import Path
 import grpc
 from google.protobuf.message import Message
 
+from regatta.pb.regatta_pb2 import ListMembersRequest
 from regatta.pb.regatta_pb2 import ReplaceMemberRequest
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
@@ -53,8 +54,19 @@ class Scene:
         return self.draw.choice(list(self.nodes))
 
     def one_to_lose(self) -> int:
-        """Return any node but the one that has a small disk."""
+        """Return any node but the one with a small disk, once the last one that was lost has left.
+
+        Two of three voters would be lost otherwise.
+        """
+        wait_until(self._has_all_members, "the end of the last change of members")
         return self.draw.choice([node for node in self.nodes if node != 3])
+
+    def _has_all_members(self) -> bool:
+        with suppress(grpc.RpcError):
+            members = call_members(self.nodes[3], "List", ListMembersRequest()).members
+            unfinished = sum(one.unfinished_count for one in members)
+            return not unfinished and {one.id for one in members} == self.nodes.keys()
+        return False
 
     def pairs_of(self, node: int) -> list[tuple[int, int]]:
         """Return all lines that lead from a node or to it."""

@@ -20,6 +20,7 @@ from tests.nemesis.contest import Contest
 from tests.nemesis.faults import Scene
 from tests.nemesis.faults import on_small_disk
 from tests.nemesis.faults import rage
+from tests.nemesis.fighter import TABLE as LOCKS
 from tests.nemesis.linearizable import is_linearizable
 from tests.nemesis.network import Network
 from tests.nemesis.pulse import Pulse
@@ -83,10 +84,10 @@ def run(directory: Path, seconds: float, seed: int, clients: int = 8) -> Verdict
         crew = [Client(100 * seed + number, scene.nodes, KEYS) for number in range(clients)]
         pulse = Pulse(scene.nodes, TABLE)
         audience = Audience(scene.nodes, seed, [one.written for one in (*crew, pulse)])
-        contest = Contest(scene.nodes, seed)
+        lock_pulse, contest = Pulse(scene.nodes, LOCKS.encode()), Contest(scene.nodes, seed)
         try:
             start(scene)
-            with audience.watching(), in_use([*crew, pulse]), contest.fighting():
+            with audience.watching(), in_use([*crew, pulse, lock_pulse]), contest.fighting():
                 mistreat(scene, seconds)
             wait_until(lambda: len(set(map(hash_of, scene.nodes.values()))) == 1, "equal hashes")
         except TimeoutError as error:
@@ -98,7 +99,7 @@ def run(directory: Path, seconds: float, seed: int, clients: int = 8) -> Verdict
     lines = "\n".join(verdict.logs.values()).splitlines()
     verdict.problems += [line for line in lines if "is not the same on all nodes" in line]
     judge(crew, audience, verdict)
-    judge_contest(contest, pulse, verdict)
+    judge_contest(contest, lock_pulse, verdict)
     return verdict
 
 
@@ -106,7 +107,7 @@ def run_locks(directory: Path, seconds: float, seed: int) -> Verdict:
     """Let programs fight for locks alone, which needs less of the machine."""
     verdict = Verdict()
     with on_stage(directory, Scene, seed) as scene:
-        pulse, contest = Pulse(scene.nodes, TABLE), Contest(scene.nodes, seed)
+        pulse, contest = Pulse(scene.nodes, LOCKS.encode()), Contest(scene.nodes, seed)
         try:
             start(scene)
             with in_use([pulse]), contest.fighting():
