@@ -104,6 +104,7 @@ class Decisions:
         # When this node was last alive with deadlines, for the next start; 0 if that is unknown.
         # What is yet to be made up for must not be forgotten.
         self.alive_ms = alive_ms or 0
+        self.has_caught_up = False  # the tables have all entries from before the start
         self._beat_ms = 0
         self._runs_since_ms = 0
         self._looked_ms = 0
@@ -125,6 +126,8 @@ class Decisions:
         for group, table in self.tables.items():
             table.note(found[group], cluster, now_ms, runs=runs)
         self._looked_ms = now_ms
+        if self.has_caught_up:
+            self._before_ms = None  # further deadlines are new ones
         if self.tables:
             self.alive_ms = made_up_ms(self.tables.values())
         if not cluster.is_sure:

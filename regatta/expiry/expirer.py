@@ -123,6 +123,14 @@ class Expirer:
         if self.decisions.tables:
             self._file.write(self._alive())
 
+    def note_caught_up(self) -> None:
+        """Note that the tables have all entries from before the start."""
+        self.decisions.has_caught_up = True
+        if self._time.clock.is_set:
+            self.decisions.beat(now_ms := self._time.clock.time_ms)
+            self._look(asyncio.get_running_loop(), now_ms)
+        self._wanted.set()
+
     def look_soon(self) -> None:
         """Look again if deadlines were added; to be called when entries were applied."""
         if self._added != count_added():

@@ -164,7 +164,9 @@ class Node:
         if peers is not None:
             await engine.peers.wait_for_copies(partial(self._view.wait, self._log))
             self._view.wait_for_others()
-            if not await engine.peers.catch_up():
+            if await engine.peers.catch_up():
+                engine.expirer.note_caught_up()
+            else:
                 lacks = engine.status.lag
                 self._log.warning("serving although this node may lack what others have: %s", lacks)
         if self._topics is not None:

@@ -119,6 +119,13 @@ def test_an_outage_is_remembered_until_it_is_made_up_for() -> None:
     assert node.decisions.alive_ms == node.now_ms
 
 
+def test_deadlines_that_come_after_catching_up_have_had_no_outage() -> None:
+    node = Node(alive_ms=0)
+    node.decisions.has_caught_up = True
+    node.decisions.look(START_MS, ALL_THERE, {})
+    assert node.look(1) == []
+
+
 def test_a_table_that_comes_soon_after_a_start_is_as_old_as_others() -> None:
     node = Node(alive_ms=0)
     node.decisions.look(START_MS, ALL_THERE, {})
