@@ -196,7 +196,7 @@ def judge_gaps(signs: list[Sign], pulse: Pulse) -> Iterator[str]:
     """Yield for how long nobody could have something whose holder had failed."""
     for last, held in gaps(signs):
         # Deadlines are moved by the time in which nobody could renew them.
-        pauses_s = 3 * sum(pulse.pauses_s("write", last.at_s - TTL_S[1], held.at_s))
+        pauses_s = 3 * sum(pulse.overlapping_pauses_s("write", last.at_s - TTL_S[1], held.at_s))
         if held.at_s - last.at_s > FREE_S_MAX + pauses_s:
             yield f"{held}, {held.at_s - last.at_s:.1f} s after {last}"
 

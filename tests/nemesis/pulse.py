@@ -82,11 +82,16 @@ class Pulse:
         """Return how long no node answered such a call, for each pause that began in that time."""
         # What was answered last is a little older than the fault.
         begin_s, end_s = begin_s - EARLY_S, end_s - EARLY_S
-        return [
-            after - before
-            for before, after in pairwise(sorted(self._ends[kind]))
-            if begin_s <= before < end_s and after - before > 2 * PERIOD_S
-        ]
+        return [after - before for before, after in self._pauses(kind) if begin_s <= before < end_s]
+
+    def overlapping_pauses_s(self, kind: str, begin_s: float, end_s: float) -> list[float]:
+        """Return the same for each pause of which a part lies in that time."""
+        found = self._pauses(kind)
+        return [after - before for before, after in found if begin_s < after and before < end_s]
+
+    def _pauses(self, kind: str) -> list[tuple[float, float]]:
+        ends = pairwise(sorted(self._ends[kind]))
+        return [(before, after) for before, after in ends if after - before > 2 * PERIOD_S]
 
     def longest_pause_s(self, kind: str, begin_s: float, end_s: float) -> float:
         """Return the longest of them."""
