@@ -15,7 +15,7 @@ content = re.compile(r"(\d{20}) ([+-]\d{19}) (\d{20}) ([0-9a-f-]*)\n")
 class Alive(NamedTuple):
     """What the file says."""
 
-    time_ms: int  # by the cluster's time; 0 if no pair ever had a deadline
+    time_ms: int  # by the cluster's time; 0 if that is unknown
     offset_ms: int  # of the cluster's time to the machine's steady clock
     steady_ms: int  # the time of that clock when this was written
 

@@ -101,7 +101,7 @@ class Decisions:
         self.tables: dict[int, Table] = {}  # by group
         self.check = ClockCheck()
         self._before_ms = alive_ms
-        # When this node was last alive with deadlines, for the next start; 0 if that is unknown.
+        # When this node was last known to be alive, for the next start; 0 if that is unknown.
         # What is yet to be made up for must not be forgotten.
         self.alive_ms = alive_ms or 0
         self.has_caught_up = False  # the tables have all entries from before the start
@@ -130,6 +130,8 @@ class Decisions:
             self._before_ms = None  # further deadlines are new ones
         if self.tables:
             self.alive_ms = made_up_ms(self.tables.values())
+        elif cluster.has_majority and self._before_ms is None:
+            self.alive_ms = now_ms
         if not cluster.is_sure:
             return []
         led = [group for group, table in self.tables.items() if table.leads]

@@ -105,8 +105,10 @@ def test_a_node_that_was_away_takes_its_leaders_word(told_ms: int, begin_ms: int
 
 def test_a_moment_without_deadlines_does_not_make_the_next_outage_a_long_one() -> None:
     node = Node()
+    node.decisions.look(START_MS, ALL_THERE, {})
+    assert node.decisions.alive_ms == START_MS
     node.look(1)
-    node.decisions.look(node.now_ms + beat_ms, ALL_THERE, {})
+    node.decisions.look(node.now_ms + beat_ms, ALL_THERE._replace(reachable=[1]), {})
     assert node.decisions.alive_ms == node.now_ms
 
 
