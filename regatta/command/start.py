@@ -1,5 +1,6 @@
 """`regatta [flags]`: starts a node, and runs it until a signal stops it."""
 
+import gc
 import os
 import resource
 from collections.abc import Sequence
@@ -77,6 +78,7 @@ def run(arguments: Sequence[str]) -> int:
 
 def start(settings: Settings, config_path: Path | None) -> int:
     """Run a node until a signal stops it, and return its exit code."""
+    gc.disable()  # imports create no garbage, only objects that stay
     # Imported here, so that help, version and mistakes don't wait for them.
     import uvloop
 
@@ -85,6 +87,8 @@ def start(settings: Settings, config_path: Path | None) -> int:
     from regatta.node import certificate
     from regatta.node.serve import serve
 
+    gc.freeze()
+    gc.enable()
     log = logs.configure(settings.log_level, dev_mode=settings.dev_mode)
     set_core_dumps(allowed=settings.core_dumps)
     if config_path is not None:
