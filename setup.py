@@ -11,6 +11,7 @@ from glob import glob
 from hashlib import sha256
 from pathlib import Path
 
+from Cython.Build import Cache
 from Cython.Build import cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
@@ -42,7 +43,7 @@ LIGHT = ("kafka", "measure", "peer", "raft", "replica", "store")
 COMPILE, LINK, MACROS = {
     "release": (["-O2", "-g1", "-fvisibility=hidden", *COMMON], ["-O2", "-g1"], []),
     "coverage": (["-O0", "-g1", *COMMON], [], [tuple(macro.split("=")) for macro in TRACE]),
-    "sanitize": (["-O1", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
+    "sanitize": (["-O0", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
     "none": ([], [], []),  # the package's metadata alone
 }[PROFILE]
 DIRECTIVES = {"language_level": 3, "auto_pickle": False, "wraparound": False, "cdivision": True}
@@ -84,7 +85,14 @@ def cache_folder():
     """
     folder = os.environ.get("CYTHON_CACHE_DIR")
     types = b"".join(path.read_bytes() for path in sorted(Path("ext").glob("**/*.pxd")))
+    Cache.file_hash = hash_anywhere
     return bool(folder) and f"{folder}/{sha256(types).hexdigest()[:16]}"
+
+
+def hash_anywhere(path):
+    """Return a file's hash for Cython's cache, wherever Cython itself is installed."""
+    name = path.rpartition("site-packages")[2]
+    return sha256(f"{name}\0".encode() + Path(path).read_bytes()).hexdigest()
 
 
 def extensions():

@@ -129,7 +129,8 @@ class Server(Program):
 
     def launch(self) -> None:
         """Start the process without waiting for anything."""
-        self.run([*self.command_prefix, *self.command()])
+        # aiohttp would read the system's authorities, which takes a sixth of a start.
+        self.run([*self.command_prefix, *self.command()], SSL_CERT_FILE=os.devnull)
 
     def wait_until_serving(self) -> None:
         """Return once the health check answers SERVING; raise ProgramError after two minutes."""

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import os
 import signal
 import subprocess
 from collections.abc import Sequence
@@ -54,13 +55,18 @@ class Program:
         """The program's output since its first start."""
         return self.stderr_path.read_text(errors="replace") if self.stderr_path.exists() else ""
 
-    def run(self, command: Sequence[str], directory: Path | None = None) -> None:
-        """Start *command* without waiting for anything."""
+    def run(self, command: Sequence[str], directory: Path | None = None, **variables: str) -> None:
+        """Start *command* without waiting for anything, with more *variables*."""
         if self._process is not None:
             raise ProgramError(f"{type(self).__name__} is running already")
         with self.stderr_path.open("ab") as stderr:
             self._process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=stderr, stderr=stderr, cwd=directory
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=stderr,
+                stderr=stderr,
+                cwd=directory,
+                env=os.environ | variables,
             )
 
     def is_running(self, patience_s: float = 0) -> bool:
