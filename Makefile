@@ -279,7 +279,7 @@ sanitize-short: build/.sanitized .venv/.requirements-dev ## the quick part of th
 
 # Inputs by the million, each made from its number, on the build with sanitizers. TARGET is http2,
 # range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer, piece,
-# authorization or files; all of them if it is not given. One input by itself: `make fuzz INPUTS=1 FIRST=4711`.
+# replicated, authorization or files; all of them if it is not given. One input by itself: `make fuzz INPUTS=1 FIRST=4711`.
 fuzz: build/.sanitized .venv/.requirements-dev ## feeds random input to the build with sanitizers; INPUTS=20000, TARGET=name
 	$(SANITIZED) $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/sanitize:$(CURDIR) .venv/bin/python \
 	  -m tests.fuzz $(TARGET) --inputs $(or $(INPUTS),20000) --first $(or $(FIRST),0) $(ARGS)

@@ -14,6 +14,7 @@ NO_DEADLINES = (
     "some nodes of the cluster never ran or have an older version, without times to live, "
     "increments and conditions on revisions: start or upgrade them first"
 )
+NO_FOLLOWING = "a node of the cluster has a version that knows no followers, or has never run"
 TABLE_READ_ONLY = "table is read-only"
 TOO_BUSY = "system is too busy try again later"
 DEADLINE_PASSED = "context deadline exceeded"

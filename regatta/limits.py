@@ -285,6 +285,19 @@ copy_hold_s_max = 2.0  # that entries wait while a copy replaces a table
 hand_over_s_max = 0.3  # at a stop, for other nodes to take over the groups that this one leads
 log_stall_s_max = 20.0  # without a completed sync, before a node of a cluster stops
 peer_silence_s = 10.0  # without an acknowledgement of a peer, before the connection is closed
+# Clusters that follow others.
+followers_max = 256  # nodes that follow one node
+follower_copies_max = 4  # of tables, that a node sends to followers at once
+follower_batch_bytes = 256 * KIB  # of log entries in one response: some 10 ms of the data thread
+follower_piece_bytes = MIB  # of pairs, and of log entries, in a piece of a copy
+follower_pending_bytes_max = 8 * MIB  # of changes, or of one copy, that a follower has yet to apply
+follower_slice_tables = 200  # that are looked at in one iteration of the event loop
+follower_pause_s = 0.01  # between two responses, while many writes come
+follower_beat_s = 0.5  # between two lists of the tables that have changed
+follower_retry_s = 1.0  # at most, after a call or a copy has failed
+leader_silence_s_max = 10.0  # until a follower calls another node; also for data that is so old
+leader_wait_s = 2.0  # that a write waits for a connection to the leader's cluster
+gone_table_kept_s = 86_400.0  # that a follower keeps a table that its leader no longer has
 # Backups and restores of tables.
 backups_at_once_max = 4  # that a node sends or receives; each takes some MiB of memory
 # Copying a piece takes some 0.1 ms of the event loop, and each piece is copied several times.

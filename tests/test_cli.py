@@ -81,10 +81,10 @@ def test_version_names_the_release_and_the_python_below_it(argument: str) -> Non
             ],
         ),
         (
-            ["follower", "--replication.leader-address=http://a:8444"],
+            ["follower"],
             [
-                "no cluster can follow another one yet",
-                "`regatta leader` starts a node of a cluster of its own.",
+                "a follower needs the address of its leader",
+                "Add --replication.leader-address=https://HOST:8443, the clients' port of a node.",
             ],
         ),
         (

@@ -217,3 +217,19 @@ groups:
         annotations:
           summary: "{{ $value }} records of {{ $labels.topic }} are still to come"
           description: Records come faster than they are applied, or no node consumes them.
+
+      - alert: RegattaFollowerBehind
+        expr: regatta_replication_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind the cluster that it follows"
+          description: It answers reads with old data. `regatta replication status` tells why.
+
+      - alert: RegattaFollowerStopped
+        expr: regatta_replication_stopped_tables > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} tables of {{ $labels.instance }} are not followed"
+          description: They wait for a person. `regatta replication status` tells what to do.

@@ -299,3 +299,17 @@ tests:
       - expr: *firing
         eval_time: 30m
         exp_samples: [{labels: '{alertname="RegattaTopicBehind"}', value: 1}]
+  - name: a follower loses its leader, and later finds it with older data
+    interval: 1m
+    input_series:
+      - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 0x10 60+60x9 0x20}
+      - {series: 'regatta_replication_stopped_tables{job="regatta", instance="a"}', values: 0x20 1x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: [{labels: '{alertname="RegattaFollowerBehind"}', value: 1}]
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="RegattaFollowerStopped"}', value: 1}]

@@ -116,12 +116,17 @@ RULES = {
     # Their responses leave out tables on which the caller has no rights.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
+    "/regatta.following.v1.Leader/Follow": KNOWN,
+    "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,
     "/regatta.v1.Members/List": NODE._replace(is_act=False),
     "/regatta.v1.Maintenance/Hash": Rule(
         lambda rights, _: rights.allows_all(READ), "read all tables"
     ),
     "/maintenance.v1.Maintenance/Backup": Rule(may_back_up, "read the whole table"),
+    "/regatta.following.v1.Leader/Copy": Rule(
+        lambda rights, request: may_back_up(rights, request.position), "read the whole table"
+    ),
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": KNOWN,
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": KNOWN,
 }

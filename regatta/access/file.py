@@ -37,7 +37,7 @@ class AccessFile:
         # The token of this node's reader processes, which act for clients that they have
         # authorized.
         self.own_token = secrets.token_urlsafe()
-        self.on_change: Callable[[], None] | None = None  # called after new rights apply
+        self.listeners: list[Callable[[], None]] = []  # called after new rights apply
         self._path = path
         # Taken before the file is read, so that watch() notices a change made meanwhile.
         self._stamp = stamp(path)
@@ -63,8 +63,8 @@ class AccessFile:
             log.warning("the old rights stay: %s", error)
         else:
             log.info("rights read anew from %s", self._path)
-            if self.on_change is not None:
-                self.on_change()
+            for listener in self.listeners:
+                listener()
 
     def _take(self, subjects: Subjects) -> None:
         for warning in subjects.warnings:

@@ -25,6 +25,7 @@ from regatta.admin.node_parts import NodeParts
 from regatta.admin.raft_metrics import GroupCounters
 from regatta.admin.raft_metrics import member_metrics
 from regatta.admin.raft_metrics import transport_metrics
+from regatta.admin.replication_metrics import replication_metrics
 from regatta.admin.totals import totals
 from regatta.api.rest import Rest
 from regatta.api.service import Method
@@ -99,6 +100,7 @@ class NodeCollector(Collector):
         yield from store_metrics(self._node.engine)
         yield from snapshot_metrics(self._node.engine)
         yield from expiry_metrics(self._node.engine)
+        yield from replication_metrics(self._node.replication)
         yield from scrub_metrics(self._node.engine)
         yield from comparison_metrics(self._node.engine)
         yield from table_metrics(self._node.engine)

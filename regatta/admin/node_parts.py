@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from regatta.api.replication import Replication
 from regatta.api.router import Router
 from regatta.engine import Engine
 from regatta.engine import NodeHandler
@@ -31,6 +32,7 @@ class NodeParts:
     workers: "WorkerSupervisor | None"  # None without reader processes
     peers: Transport | None  # None without a cluster
     peer_expiry: Expiry | None  # None if nodes don't use TLS among themselves
+    replication: Replication
 
     @property
     def native_calls(self) -> list[dict[str, NativeCalls]]:

@@ -62,7 +62,8 @@ class NodeStatus:
         """Return why the node is not ready, in one line; empty if it is."""
         if self.phase or self.node is None:
             return self.phase
-        return problem_of(self.node.engine)
+        follower = self.node.replication.follower
+        return problem_of(self.node.engine) or (follower.lack if follower else "")
 
     def notice(self) -> str:
         """Return faults that don't keep the node from being ready, in one line, or ""."""
@@ -74,6 +75,8 @@ class NodeStatus:
         notices.append(f"{unlike} tables differ from other nodes: see the log" if unlike else "")
         notices.append(workers.notice if workers is not None else "")
         notices.append(self.node.consumer.notice if self.node.consumer is not None else "")
+        follower = self.node.replication.follower
+        notices.append(follower.notice if follower is not None else "")
         return "; ".join(filter(None, notices))
 
     def scrape(self, accept: str) -> tuple[bytes, str]:

@@ -2,7 +2,7 @@
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
 from contextlib import contextmanager
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from regatta import limits
 from regatta.api.context import Context
@@ -24,6 +24,9 @@ from regatta.pb.maintenance_pb2 import RestoreMessage
 from regatta.pb.maintenance_pb2 import RestoreResponse
 from regatta.pb.replication_pb2 import SnapshotChunk
 
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
+
 
 class Backups:
     """Handlers of maintenance.v1.Maintenance."""
@@ -40,10 +43,14 @@ class Backups:
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
     }
 
-    def __init__(self, engine: Engine, read_only: frozenset[bytes] = frozenset()) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        read_only: frozenset[bytes] = frozenset(),
+        follower: "Follower | None" = None,
+    ) -> None:
         """*read_only* names the tables that are filled from Kafka topics."""
-        self._engine = engine
-        self._read_only = read_only
+        self._engine, self._read_only, self._follower = engine, read_only, follower
         self._count = 0
 
     async def backup(
@@ -63,6 +70,8 @@ class Backups:
             raise InvalidArgument("first message should contain info")
         if first.info.table in self._read_only:
             raise InvalidArgument(TABLE_READ_ONLY)
+        if self._follower is not None and not self._follower.is_local(first.info.table):
+            raise FailedPrecondition("this cluster follows another one: restore the table there")
         context.proposed = not first.info.asks
         with self._slot():
             return await restore(self._engine, first.info, requests, context.peer)

@@ -77,6 +77,10 @@ class Context:
         """Return whether the caller may know that *table* exists."""
         return self.rights is None or self.rights.concerns(table)
 
+    def may_read(self, table: bytes) -> bool:
+        """Return whether the caller may read all of *table*."""
+        return self.rights is None or self.rights.allows(RIGHTS["read"], table, b"\0", b"\0")
+
     def expired(self) -> DeadlineExceeded:
         """Return the error for a passed deadline; it says if a write may still take effect."""
         return DeadlineExceeded(DEADLINE_PASSED_IN_WRITE if self.proposed else DEADLINE_PASSED)

@@ -23,8 +23,8 @@ from regatta.engine import Replica
 from regatta.engine import SingleWrite
 from regatta.engine import TxnBytes
 from regatta.engine import delete_answer
+from regatta.engine import readable
 from regatta.engine import txn_answer
-from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import TABLE_READ_ONLY
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
@@ -134,9 +134,7 @@ class KV:
             return None
 
     def _scan(self, snapshot: ReadSnapshot, request: RangeRequest) -> tuple[int, RangeScan]:
-        table = snapshot.find(request.table)
-        if table is None:
-            raise NotFound(TABLE_NOT_FOUND)
+        table = readable(snapshot.find(request.table))
         check_lengths(request)
         return table.group, snapshot.scan(table.table_id, request)
 
@@ -252,9 +250,7 @@ class KV:
         await self._engine.catch_up(request.table)
 
         def start(snapshot: ReadSnapshot) -> tuple[int, ReadTxn]:
-            table = snapshot.find(request.table)
-            if table is None:
-                raise NotFound(TABLE_NOT_FOUND)
+            table = readable(snapshot.find(request.table))
             return table.group, ReadTxn(snapshot, table.table_id, request.txn())
 
         async with self._engine.reading(context.client) as reading:

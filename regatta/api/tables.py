@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from regatta import limits
 from regatta.api import answer_sizes
@@ -13,6 +13,7 @@ from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import TABLE_READ_ONLY
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
+from regatta.errors import Unimplemented
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 from regatta.pb.regatta_pb2 import CreateTableRequest
 from regatta.pb.regatta_pb2 import CreateTableResponse
@@ -21,6 +22,9 @@ from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import ListTablesRequest
 from regatta.pb.regatta_pb2 import ListTablesResponse
 from regatta.pb.regatta_pb2 import TableInfo
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
 
 
 class Tables:
@@ -37,14 +41,20 @@ class Tables:
         ),
     }
 
-    def __init__(self, engine: Engine, read_only: frozenset[bytes] = frozenset()) -> None:
+    def __init__(
+        self,
+        engine: Engine,
+        read_only: frozenset[bytes] = frozenset(),
+        follower: "Follower | None" = None,
+    ) -> None:
         """*read_only* names the tables filled from Kafka topics, which can't be deleted."""
-        self._engine = engine
-        self._read_only = read_only
+        self._engine, self._read_only, self._follower = engine, read_only, follower
 
     async def create(self, request: CreateTableRequest, context: Context) -> CreateTableResponse:
         """Create a table, and return once this node can read and write it."""
         name = name_in(request)
+        if self._follower is not None and not self._follower.is_local(name):
+            raise Unimplemented("method Create not implemented for follower")
         await self._engine.tables.refresh()
         if self._engine.tables.has(name):
             raise InvalidArgument("table already exists")
@@ -58,6 +68,8 @@ class Tables:
         name = name_in(request)
         if name in self._read_only:
             raise InvalidArgument(TABLE_READ_ONLY)
+        if self._follower is not None and not self._follower.may_delete(name):
+            raise Unimplemented("method Delete not implemented for follower")
         context.proposed = True
         try:
             await self._engine.tables.delete(name, context.peer)

@@ -82,6 +82,7 @@ class Watch:
             interval_ms=request.progress_interval_ms,
             table_id=table_id,
             revision=revision,
+            is_followed=watch.is_followed,
             begun_ns=int(context.begun_s * 1e9),
         )
         if context.is_handed_over and request.progress_interval_ms:

@@ -8,13 +8,14 @@ no snapshot is kept, and writes don't wait.
 import asyncio
 import time
 from collections.abc import AsyncGenerator
+from operator import xor
 
 from regatta import limits
 from regatta.backups import frames
 from regatta.copies.pieces import HEAD
 from regatta.engine import Engine
 from regatta.engine import ReadSnapshot
-from regatta.errors import TABLE_NOT_FOUND
+from regatta.engine import readable
 from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
@@ -45,10 +46,20 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
             yield SnapshotChunk(data=data, len=len(data))
     yield SnapshotChunk(
         index=piece_request.index,
-        incarnation=piece_request.incarnation,
+        incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
         key_count=key_count,
         taken_ms=time_of(engine),
     )
+
+
+async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> bytes:
+    """Turn a table's incarnation into that of its backups, or back.
+
+    A follower has the incarnation of its leader's table, but other indexes in its log.
+    """
+    if not engine.tables.is_followed(table):
+        return incarnation
+    return bytes(map(xor, incarnation, await engine.cluster_id()))
 
 
 def time_of(engine: Engine) -> int:
@@ -90,12 +101,11 @@ async def begin(engine: Engine, request: BackupRequest) -> PieceRequest:
     except TimeoutError:
         raise Unavailable("nobody can say what was acknowledged: the table has no leader") from None
     with engine.snapshot() as snapshot:
-        table = snapshot.find(request.table)
-    if table is None:
-        raise NotFound(TABLE_NOT_FOUND)
+        table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
     if request.since_index:
-        piece_request.index, piece_request.incarnation = request.since_index, request.incarnation
+        piece_request.index = request.since_index
+        piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
         piece_request.last_key = every_key
         if (await engine.peers.sender.make(piece_request, engine.snapshot())).is_too_old:
             raise FailedPrecondition(

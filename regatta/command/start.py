@@ -31,6 +31,7 @@ Usage:
   regatta leader    the same with the defaults of the original Regatta: http://0.0.0.0:8443 as
                     --api.address, INFO as --log-level, --api.reflection-api, and
                     --tables.auto-create=false
+  regatta follower  the same for a node that follows --replication.leader-address
   regatta version   print the version, as --version does
   regatta help      print this, as --help does; `regatta help get` is about one command
 
@@ -51,18 +52,15 @@ $HOME/.regatta and the current directory.
 
 def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for and return the exit code. Raises StartError."""
-    if arguments and arguments[0] == "follower":
-        remedy = "`regatta leader` starts a node of a cluster of its own."
-        raise StartError("no cluster can follow another one yet", remedy, usage=True)
     if len(arguments) > 2 and arguments[0] == "-h" and is_host(arguments[1]):
         raise Misread("-h asks for help, and has no value", "Write `regatta --help`.")
-    leads = bool(arguments) and arguments[0] == "leader"
+    role = arguments[0] if arguments and arguments[0] in ("leader", "follower") else ""
     try:
-        given, words = FLAGS.read(arguments[1:] if leads else arguments)
+        given, words = FLAGS.read(arguments[1:] if role else arguments)
     except StartError as error:  # perhaps a flag of a command, in front of it
         raise Misread(str(error), error.remedy) from None
     hide(secrets_in(given))
-    if words[:1] == ["help"] and words[1:] not in ([], ["leader"]):
+    if words[:1] == ["help"] and words[1:] not in ([], ["leader"], ["follower"]):
         del words[0]
     elif "help" in given or words[:1] == ["help"]:
         return say(USAGE.format(commands=listed()) + FLAGS.help())
@@ -72,7 +70,10 @@ def run(arguments: Sequence[str]) -> int:
         # The value of key=value is not shown: it may be a password.
         shown = words[0].partition("=")[0]
         raise Misread(f'unexpected argument: "{shown}"', remedy_for(words[0]))
-    settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if leads else []))
+    settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if role else []))
+    if role == "follower" and settings.replication is None:
+        remedy = "Add --replication.leader-address=https://HOST:8443, the clients' port of a node."
+        raise StartError("a follower needs the address of its leader", remedy, usage=True)
     return start(settings, path)
 
 
@@ -97,6 +98,8 @@ def start(settings: Settings, config_path: Path | None) -> int:
             warn_if_exposed(config_path, "the configuration file, which may hold a password,")
     if settings.kafka.tls is not None:
         warn_if_exposed(settings.kafka.tls.key, "the private key for the brokers")
+    if settings.replication is not None and settings.replication.key_filename is not None:
+        warn_if_exposed(settings.replication.key_filename, "the private key for the leader")
     if settings.raft.tls is not None:
         warn_if_exposed(settings.raft.tls.key_filename, "the private key for other nodes")
     for warning in (*settings.warnings, *installation.warnings()):

@@ -19,15 +19,22 @@ REASONS = {
         "storage.block-cache-size",
         "storage.table-cache-size",
     ),
-    "no other cluster can follow this one yet": (
+    "followers call the clients' port": (
         "replication.enabled",
         "replication.address",
-        "replication.cert-filename",
-        "replication.key-filename",
-        "replication.ca-filename",
         "replication.client-cert-auth",
         "replication.max-send-message-size-bytes",
         "replication.log-cache-size",
+    ),
+    "the leader sends changes as they happen": (
+        "replication.poll-interval",
+        "replication.reconcile-interval",
+        "replication.lease-interval",
+        "replication.keepalive-time",
+        "replication.keepalive-timeout",
+        "replication.log-rpc-timeout",
+        "replication.snapshot-rpc-timeout",
+        "replication.max-recv-message-size-bytes",
     ),
 }
 

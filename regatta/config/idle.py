@@ -33,7 +33,13 @@ def without_others(values: Values) -> Iterator[str]:
     api, operators = values["api.address"], values["rest.address"]
     is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, operators))
     kafka = [name for name in values if name.startswith("kafka.")]
+    following = [
+        flag.name
+        for flag in FLAGS.by_name.values()
+        if flag.name.startswith("replication.") and not flag.help.startswith(no_effect)
+    ]
     for names, is_idle, reason in (
+        (following, not values["replication.leader-address"], "without a leader's address"),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
         (KAFKA_FILES, values["kafka.topics"] and not values["kafka.tls"], "without --kafka.tls"),
         (["raft.node-host-dir"], values["raft.wal-dir"], "beside --raft.wal-dir"),

@@ -12,6 +12,7 @@ from regatta.config.flags import Source
 from regatta.config.idle import idle_settings
 from regatta.config.kafka import kafka_settings
 from regatta.config.raft import raft_settings
+from regatta.config.replication import replication_settings
 from regatta.config.settings import ConsoleSettings
 from regatta.config.settings import MemberlistSettings
 from regatta.config.settings import ScrubSettings
@@ -43,6 +44,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
             values["memberlist.cluster-name"] or "default", values["memberlist.node-name"]
         ),
         raft=raft_settings(values),
+        replication=replication_settings(values),
         shown=values.shown,
         given=values.given,
         warnings=(*warnings, *values.warnings, *idle_settings(values)),

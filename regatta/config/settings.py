@@ -153,6 +153,22 @@ class RaftSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class ReplicationSettings:
+    """The cluster that this one follows."""
+
+    leaders: tuple[Endpoint, ...]  # its nodes, or those of other followers; one is called at a time
+    ca_filename: Path | None  # None for those that the system trusts
+    cert_filename: Path | None
+    key_filename: Path | None
+    server_name: str  # that its certificate must have; empty for the host that is called
+    skips_verification: bool
+    local_tables: frozenset[bytes]
+    copies_max: int  # tables that are copied at once
+    copy_bytes_per_s: int  # 0 for no limit
+    token: str = field(repr=False)  # empty for none
+
+
+@dataclass(frozen=True, slots=True)
 class Settings:
     """All settings of a node."""
 
@@ -170,6 +186,7 @@ class Settings:
     kafka: KafkaSettings
     memberlist: MemberlistSettings
     raft: RaftSettings
+    replication: ReplicationSettings | None  # None unless the node follows another cluster
     shown: Mapping[str, str]  # every flag as text, without secrets
     given: Mapping[str, str]  # the place of each flag that is not as by default
     # What has no effect: settings accepted for others' sake, unknown keys.

@@ -124,7 +124,8 @@ def make_catalogue(snapshot: ReadSnapshot, members: bytes) -> PieceAnswer:
         ]
     )
     if members:
-        content += TABLE_HEAD.pack(MEMBERS_FOLLOW, 0, bytes(16), len(members), 0) + members
+        cluster_id = catalogue.incarnation
+        content += TABLE_HEAD.pack(MEMBERS_FOLLOW, 0, cluster_id, len(members), 0) + members
     return PieceAnswer(
         is_last=True,
         index=catalogue.applied_index,

@@ -4,7 +4,9 @@ from regatta.engine.engine import Engine
 from regatta.engine.engine import patience_s
 from regatta.engine.status import TableFigures
 from regatta.engine.tables import check_table_name
+from regatta.engine.tables import is_table_name
 from regatta.history import TableWatch
+from regatta.history.origin import readable
 from regatta.kv._node_handler import NodeHandler
 from regatta.kv._txn_request import TxnBytes
 from regatta.kv._txn_request import check_fields
@@ -38,6 +40,8 @@ __all__ = [
     "check_fields",
     "check_table_name",
     "delete_answer",
+    "is_table_name",
     "patience_s",
+    "readable",
     "txn_answer",
 ]

@@ -11,13 +11,14 @@ from regatta.engine.status import EngineStatus
 from regatta.engine.tables import Tables
 from regatta.engine.tables import incarnation_bytes
 from regatta.errors import NO_DEADLINES
+from regatta.errors import NO_FOLLOWING
 from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
 from regatta.errors import Unavailable
 from regatta.expiry import Expirer
 from regatta.history import TableWatch
-from regatta.history import wait_for_revision
+from regatta.history.origin import wait_for_origin
 from regatta.kv._access import Access
 from regatta.kv._node_handler import NodeHandler
 from regatta.kv._read import ReadHandler
@@ -29,6 +30,7 @@ from regatta.kv.snapshots import Snapshots
 from regatta.kv.table_limit import TableLimit
 from regatta.kv.watches import Watches
 from regatta.pb.members_pb2 import DEADLINES
+from regatta.pb.members_pb2 import FOLLOWING
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
@@ -85,10 +87,14 @@ class Engine:
         self.snapshots = Snapshots(stores.data)
         self._hash = SharedHash(self.snapshots)
         self.watches = Watches(stores.data, self._driver.wait_until_latest)
-        self.expirer = Expirer(self._driver, stores.data, node)
+        self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
         self._emptying = asyncio.Lock()
+        self._cluster_id = b""
         self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self.tables.on_damage_found)
         self.peers.check(cluster or ClusterConfig((node,)))
+
+    def _is_followed(self, group: int) -> bool:
+        return self.tables.is_followed(self.tables.name_of(group))
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
         """Accept writes on *loop*, and start the scrubber."""
@@ -132,14 +138,16 @@ class Engine:
         if table not in self.tables.intact:
             await self.catch_up(table)  # this node's catalogue may lag
         replica = self.tables.intact.get(table)
-        if replica is None or replica.done >= revision:
+        is_followed = table in self.tables.followed
+        if replica is None or (replica.done >= revision and not is_followed):
             return
         try:
             async with asyncio.timeout(patience_s(deadline_s)):
-                await wait_for_revision(replica, revision)
+                await wait_for_origin(self.data, replica, table, revision)
         except TimeoutError:
+            found = await wait_for_origin(self.data, replica, table, 0)
             raise Unavailable(
-                f"this node has revision {replica.done} of the table, and {revision} is asked for"
+                f"this node has revision {found} of the table, and {revision} is asked for"
             ) from None
 
     def snapshot(self) -> ReadSnapshot:
@@ -214,6 +222,7 @@ class Engine:
                 access,
                 self._driver.clock,
                 self._driver.renewals.hold,
+                self.tables.followed,
             ),
         )
 
@@ -231,6 +240,17 @@ class Engine:
                 raise Unavailable("this node does not know the cluster's time yet")
             clock.is_open = True
         return clock.time_ms
+
+    async def cluster_id(self) -> bytes:
+        """Return the random id by which other clusters know this one; the first call makes it.
+
+        Raises FailedPrecondition if a node's version knows no followers, and the errors of a write.
+        """
+        if not self._cluster_id:
+            if not self.peers.all_have(FOLLOWING):
+                raise FailedPrecondition(NO_FOLLOWING)
+            self._cluster_id = await self.tables.cluster_id()
+        return self._cluster_id
 
     def propose(
         self, group: Replica, command: bytes, *, adds_data: bool
@@ -261,11 +281,12 @@ class Engine:
         return self.propose(group, command, adds_data=True)
 
     async def empty_all_tables(self, client: str = "") -> None:
-        """Delete every pair of every table, through the logs; the node's log names *client*."""
+        """Delete all pairs of all tables that take writes here; the node's log names *client*."""
         everything = KeyValue(key=b"\0", value=secrets.token_bytes(incarnation_bytes))
         command = Command(type=Command.DELETE, kv=everything, range_end=b"\0")
         encoded = command.SerializeToString()
-        groups = [*self.tables.intact.values(), *self.tables.damaged.values()]
+        tables = self.tables.intact | self.tables.damaged
+        groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
         self.tables.emptied_log.info(
             "%s resets the node, tables to empty: %d", client_name(client), len(groups)
         )

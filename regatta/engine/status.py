@@ -66,6 +66,11 @@ class EngineStatus:
         return sender.sent_count, sender.failed_count, fetcher.received_count if fetcher else 0
 
     @property
+    def age_s(self) -> float:
+        """How old this node's data may be, of the table that lags most behind other nodes."""
+        return self._driver.age_s
+
+    @property
     def lag(self) -> str:
         """Why clients should use another node, such as tables that lag here; else empty."""
         reconciler, leaders = self._peers.reconciler, self._driver.leaders

@@ -8,6 +8,7 @@ import secrets
 import struct
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from regatta import limits
 from regatta.errors import TABLE_NOT_FOUND
@@ -18,6 +19,8 @@ from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
 from regatta.errors import StartError
 from regatta.errors import Unavailable
+from regatta.history.origin import AWAITED
+from regatta.history.origin import origin_of
 from regatta.kv._work import command_work_us
 from regatta.kv.table_limit import TableLimit
 from regatta.members.record import key as members_key
@@ -44,6 +47,7 @@ NOT_IN_A_NAME = re.compile(rb"[\x00-\x1f/\x7f]")
 damaged_named_max = 20  # damaged tables that are logged at once: a line takes 0.1 ms
 reopen_s = 0.02  # until another try to open a new table
 incarnation_bytes = 16
+cluster_id_key = b"\x02id"  # in the catalogue's log, in the place of a table's name
 Deletion = struct.Struct(">QQ")  # of a table, in the catalogue's log: its group and its last index
 
 
@@ -59,6 +63,8 @@ class Tables:
         self._stores, self._driver, self._table_limit = stores, driver, table_limit
         self.intact: dict[bytes, Replica] = {}
         self.damaged: dict[bytes, Replica] = {}  # those with damaged pages
+        self.followed: set[bytes] = set()  # those that follow a table of another cluster
+        self.is_follower = False  # writes to tables that don't exist go to another cluster
         self._names: dict[int, bytes] = {}  # of both, by group
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, and not opened yet
         self._reopening: asyncio.TimerHandle | None = None
@@ -102,6 +108,12 @@ class Tables:
     def has(self, name: bytes) -> bool:
         """Return whether a table of that name exists or is being created."""
         return name in self or name in self._creating
+
+    def is_followed(self, name: bytes) -> bool:
+        """Return whether a table follows that of another cluster; a restore ends that."""
+        if name in self.followed:
+            self._note_origin(name)
+        return name in self.followed
 
     def groups(self) -> dict[bytes, int]:
         """Return the group of every table by its name, in no order."""
@@ -151,7 +163,22 @@ class Tables:
     def _add(self, table: TableState) -> Replica:
         replica = self.intact[table.name] = self._open(table)
         self._names[table.group] = table.name
+        self._note_origin(table.name)
+        if not replica.has_members:  # only its copy from another node will tell
+            replica.listeners.append(partial(self._note_copy, table.name))
         return replica
+
+    def _note_copy(self, name: bytes, entries: list[Entry], _: object) -> None:
+        if not entries and name in self:
+            self._note_origin(name)
+
+    def _note_origin(self, name: bytes) -> None:
+        with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
+            table = snapshot.find(name)
+            if table is not None and origin_of(snapshot, table) is not None:
+                self.followed.add(name)
+            elif table is not None:
+                self.followed.discard(name)
 
     def _follow(self, entries: list[Entry], results: list[Result]) -> None:
         """Open and close tables by the applied entries of the catalogue."""
@@ -163,7 +190,7 @@ class Tables:
                     are_members_new = True
                 elif command.type == Command.DELETE:
                     self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
-                else:
+                elif command.kv.key != cluster_id_key:
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()
@@ -185,6 +212,7 @@ class Tables:
             if name in tables and tables[name].id == group:
                 self._driver.close_table(tables.pop(name))
                 del self._names[group]
+                self.followed.discard(name)
                 if self.on_closed is not None:
                     self.on_closed(group)
 
@@ -269,7 +297,7 @@ class Tables:
 
     def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
         """Return the error for a native write to a missing table, None if Python handles it."""
-        if self.has(name):
+        if self.has(name) or self.is_follower:
             return None
         if not adds_data and self.is_created_by_put(name):
             return None
@@ -278,8 +306,22 @@ class Tables:
         refusal = self._table_limit.refusal(self._expected_count)
         return ResourceExhausted(refusal) if refusal and is_table_name(name) else None
 
-    async def _create(self, name: bytes, creator: str) -> Replica:
-        made = KeyValue(key=name, value=secrets.token_bytes(incarnation_bytes))
+    async def create_followed(self, name: bytes) -> Replica:
+        """Create a table that is to be copied from another cluster; until then it can't be read."""
+        return await self._create(name, "the leader's cluster", AWAITED)
+
+    async def cluster_id(self) -> bytes:
+        """Return the random id that the catalogue has of the cluster; make it if there is none."""
+        while True:
+            with ReadSnapshot(self._stores.data) as snapshot:
+                found = b"".join(one.incarnation for one in snapshot.groups(1) if not one.name)
+            if any(found):
+                return found
+            made = KeyValue(key=cluster_id_key, value=secrets.token_bytes(incarnation_bytes))
+            await self._propose(self.catalogue, Command(type=Command.PUT, kv=made))
+
+    async def _create(self, name: bytes, creator: str, incarnation: bytes = b"") -> Replica:
+        made = KeyValue(key=name, value=incarnation or secrets.token_bytes(incarnation_bytes))
         async with self._creations:
             await self._propose(self.catalogue, Command(type=Command.PUT, kv=made), adds_data=True)
         self._open_new()

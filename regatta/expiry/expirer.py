@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
 from time import monotonic
 
@@ -88,8 +88,11 @@ class TableLog:
 class Expirer:
     """Looks for deadlines that have passed. Its methods belong to the event loop's thread."""
 
-    def __init__(self, driver: Driver, data: Environment, node: int) -> None:
-        self._driver, self._data, self._node = driver, data, node
+    def __init__(
+        self, driver: Driver, data: Environment, node: int, is_followed: Callable[[int], bool]
+    ) -> None:
+        """*is_followed* returns whether the pairs of a group expire in another cluster."""
+        self._driver, self._data, self._node, self._is_followed = driver, data, node, is_followed
         self._time = driver.cluster_time
         self._file = AliveFile(data.path)
         alive, is_same_boot = self._file.read()
@@ -174,7 +177,7 @@ class Expirer:
         found = {
             group: Deadlines(first_ms, replicas[group].core.leader)
             for group, (_, first_ms) in first.items()
-            if group in replicas
+            if group in replicas and not self._is_followed(group)
         }
         jobs = self.decisions.look(now_ms, self._cluster(), found)
         self._file.note(self._alive())

@@ -12,12 +12,14 @@ def encode_changes(
     *,
     keys_only: bool = False,
     newest_only: bool = False,
-) -> list[bytes]:
+    leader_revision: int = 0,
+) -> tuple[list[bytes], int, int]:
     """Return what *entries* changed in the selected keys, as encoded WatchResponses.
 
-    There is none if they changed nothing. *snapshot* is not older than the entries, and has their
-    outcomes. With *newest_only*, changes of keys that were written again are left out. Raises
-    DataLoss if an outcome or a page is damaged.
+    There is none if they changed nothing. The last entry's index and revision follow. *snapshot* is
+    not older than the entries, and has their outcomes. With *newest_only*, changes of keys that
+    were written again are left out. Of a table that follows another cluster, the reader has all up
+    to *leader_revision*. Raises DataLoss if an outcome or a page is damaged.
     """
 
 def read_changes(
@@ -31,8 +33,9 @@ def read_changes(
     *,
     keys_only: bool = False,
     newest_only: bool = False,
-) -> tuple[list[bytes], int]:
-    """Return the same of the entries after an index, and the index of the last one.
+    leader_revision: int = 0,
+) -> tuple[list[bytes], int, int]:
+    """Return the same of the entries after an index.
 
     They are those up to the state *table*, or the first ones with *bytes_max* bytes. Raises
     OutOfRange if one has just left the log.

@@ -16,8 +16,12 @@ from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.history._changes import encode_changes
 from regatta.history._changes import read_changes
+from regatta.history.origin import history_begin
+from regatta.history.origin import index_of
+from regatta.history.origin import origin_of
+from regatta.history.origin import readable
+from regatta.history.origin import revision_of
 from regatta.history.reading import Cursor
-from regatta.history.reading import check_known
 from regatta.history.reading import next_part
 from regatta.history.reading import pairs_from
 from regatta.history.waiting import wait_for_revision
@@ -50,6 +54,9 @@ class TableWatch:
         self._request, self._catch_up = request, catch_up
         self._incarnation = request.incarnation
         self._revision = request.since_revision  # all changes up to it are sent
+        # The same in the table's log, once it is known: another number if the table is followed.
+        self._index: int | None = None
+        self.is_followed = False
         # The last key whose pair was sent while the state is being sent; else None.
         self._last_key: bytes | None = None
         # When this node had all that any had acknowledged, and when the last response was sent.
@@ -86,7 +93,11 @@ class TableWatch:
     @property
     def is_current(self) -> bool:
         """Whether the client has everything that this node has applied."""
-        return self._last_key is None and self._revision >= self.replica.done
+        return self._last_key is None and not self._is_behind
+
+    @property
+    def _is_behind(self) -> bool:
+        return self._index is None or self._index < self.replica.done
 
     # The beginning.
 
@@ -101,10 +112,15 @@ class TableWatch:
             except OutOfRange:
                 if not self._request.state:
                     raise
-        if self._request.state:
-            return self._begin_state(table)
-        self._revision = table.applied_index
-        return self._head(table, self._revision)
+            if self._request.state:
+                return self._begin_state(table)
+            self._begin_at(snapshot, table)
+            return self._head(table, self._revision)
+
+    def _begin_at(self, snapshot: ReadSnapshot, table: TableState) -> None:
+        """Send the changes after the state of a snapshot."""
+        self._index, self._revision = table.applied_index, revision_of(snapshot, table)
+        self.is_followed = origin_of(snapshot, table) is not None
 
     def _head(self, table: TableState, revision: int) -> bytes:
         self._incarnation = table.incarnation
@@ -115,7 +131,7 @@ class TableWatch:
         if table is None:
             with ReadSnapshot(self._data) as snapshot:
                 table = self._find(snapshot)
-        self._revision, self._last_key = 0, b""
+        self._index, self._revision, self._last_key = 0, 0, b""
         self._incarnation = table.incarnation
         return WatchResponse(incarnation=table.incarnation, state_begin=True).SerializeToString()
 
@@ -125,7 +141,7 @@ class TableWatch:
         Returns None if it lacks something, if the table was just replaced, or as long as this node
         hasn't told all that the client has: that would be sent again.
         """
-        if not self.is_current or self._revision > self.replica.done:
+        if not self.is_current or self._index != self.replica.done:
             return None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
@@ -138,22 +154,30 @@ class TableWatch:
         table = snapshot.find(self._request.table)
         if table is None or table.group != self.replica.id:
             raise NotFound("the table was deleted")
-        return table
+        return readable(table)
 
-    def _check(self, snapshot: ReadSnapshot, table: TableState) -> None:
-        """Raise OutOfRange unless all changes after the revision that was sent are known."""
+    def _goes_on(self, snapshot: ReadSnapshot, table: TableState) -> bool:
+        """Return whether the log has the changes after the index that was reached."""
+        is_same = self._incarnation in (b"", table.incarnation)
+        begin = history_begin(snapshot, self.replica)
+        return is_same and self._index is not None and self._index >= begin
+
+    def _check(self, snapshot: ReadSnapshot, table: TableState) -> int:
+        """Return the index after which the log has what is yet to be sent. Raises OutOfRange."""
+        if self._index is not None and self._goes_on(snapshot, table):
+            return self._index
         if self._incarnation and self._incarnation != table.incarnation:
             raise OutOfRange(
                 f"{WAS_REPLACED}: read it anew, with state set or without since_revision"
             )
-        if self._revision > table.applied_index:
+        if self._revision > (newest := revision_of(snapshot, table)):
             raise OutOfRange(
-                f"since_revision: the table only has revision {table.applied_index}, so that it is "
+                f"since_revision: the table only has revision {newest}, so that it is "
                 "another one: read it anew, with state set"
             )
-        # The log is compacted before the outcomes are, so that the snapshot has all of them.
-        begin = max(self.replica.log.compacted_index, snapshot.history(table.group).changes_after)
-        check_known(self._revision, begin)
+        self._index = index_of(snapshot, self.replica, table, self._revision)
+        self.is_followed = origin_of(snapshot, table) is not None
+        return self._index
 
     # Changes and pairs.
 
@@ -164,43 +188,50 @@ class TableWatch:
             raise NotFound("the table was deleted")
         if replica.failure:
             raise Unavailable(replica.failure)
-        if self._last_key is not None:
-            return await asyncio.to_thread(self._read)
         if self.is_current:
             return []
-        if self._revision + 1 >= replica.log.recent_index:
-            return self._read_recent()
-        return await asyncio.to_thread(self._read)
+        if self._last_key is None:
+            with ReadSnapshot(self._data) as snapshot:
+                table = self._find(snapshot)
+                if (index := self._check(snapshot, table)) + 1 >= replica.log.recent_index:
+                    return self._read_recent(snapshot, table, index)
+        try:
+            return await asyncio.to_thread(self._read)
+        except OutOfRange:
+            with ReadSnapshot(self._data) as snapshot:
+                self._check(snapshot, self._find(snapshot))  # this names the cause
+            raise
 
-    def _read_recent(self) -> list[bytes]:
+    def _read_recent(self, snapshot: ReadSnapshot, table: TableState, index: int) -> list[bytes]:
         """Read changes from the entries that are in memory."""
         replica = self.replica
-        with ReadSnapshot(self._data) as snapshot:
-            table = self._find(snapshot)
-            self._check(snapshot, table)
-            # An entry may be applied a moment before this thread knows that the log has it.
-            last = min(replica.done, replica.log.last_index())
-            entries = replica.log.entries(self._revision + 1, last + 1, limits.slice_bytes_max)
-            found = encode_changes(
-                *(snapshot, table, entries, *self._selected()),
-                keys_only=self._request.keys_only,
-                newest_only=self._request.newest_only,
-            )
-            self._revision = entries[-1].index if entries else self._revision
-            return found
+        # An entry may be applied a moment before this thread knows that the log has it.
+        last = min(replica.done, replica.log.last_index())
+        entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
+        if not entries:
+            return []
+        found, self._index, self._revision = encode_changes(
+            *(snapshot, table, entries, *self._selected()),
+            keys_only=self._request.keys_only,
+            newest_only=self._request.newest_only,
+            leader_revision=self._revision if self.is_followed else 0,
+        )
+        return found
 
     def _read(self) -> list[bytes]:
         """Read changes from the log's environment, then pairs if they are wanted; for a thread."""
+        assert self._index is not None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-            if self._revision:
-                self._check(snapshot, table)
+            if self._revision and not self._goes_on(snapshot, table):
+                raise OutOfRange("the changes are no longer known: read the table anew")
             part = next_part(
-                *(snapshot, self._log, table, Cursor(self._revision, self._last_key)),
+                *(snapshot, self._log, table, Cursor(self._index, self._last_key)),
                 lambda index: self._changes_after(snapshot, table, index),
                 lambda last_key: self._pairs_after(snapshot, table, last_key),
             )
-        self._revision = part.revision
+            if part.pairs is not None:
+                self._begin_at(snapshot, table)
         found = part.changes or []
         if part.pairs is not None:
             found.append(part.pairs)
@@ -211,16 +242,14 @@ class TableWatch:
         self, snapshot: ReadSnapshot, table: TableState, index: int
     ) -> tuple[list[bytes], int]:
         """Return changes of the pairs that the client has, and the index of the last entry."""
-        try:
-            return read_changes(
-                *(snapshot, self._log, table, index, limits.watch_entries_bytes_max),
-                *self._selected(),
-                keys_only=self._request.keys_only,
-                newest_only=self._request.newest_only,
-            )
-        except OutOfRange:
-            self._check(snapshot, table)  # the log was compacted meanwhile: this names the oldest
-            raise
+        found, self._index, self._revision = read_changes(
+            *(snapshot, self._log, table, index, limits.watch_entries_bytes_max),
+            *self._selected(),
+            keys_only=self._request.keys_only,
+            newest_only=self._request.newest_only,
+            leader_revision=self._revision if self.is_followed else 0,
+        )
+        return found, self._index
 
     def _selected(self) -> tuple[bytes, bytes]:
         """Return the key and range_end that select the pairs that the client has."""
@@ -237,7 +266,7 @@ class TableWatch:
         query = RangeRequest(key=key, range_end=request.range_end, keys_only=request.keys_only)
         pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD)
         if not more:
-            end = WatchResponse(revision=table.applied_index, state_end=True)
+            end = WatchResponse(revision=revision_of(snapshot, table), state_end=True)
             pairs += end.SerializeToString()
         return pairs, more
 
@@ -246,13 +275,14 @@ class TableWatch:
     async def _wait(self) -> bytes | None:
         """Wait for the next change, or return the progress if that takes too long."""
         replica, interval_ms = self.replica, self._request.progress_interval_ms
+        assert self._index is not None
         if not interval_ms:
-            await wait_for_revision(replica, self._revision + 1)
+            await wait_for_revision(replica, self._index + 1)
             return None
         with suppress(TimeoutError):
             left_s = self._sent_s + interval_ms / 1000 - time.monotonic()
             async with asyncio.timeout(max(left_s, 0.0)):
-                await wait_for_revision(replica, self._revision + 1)
+                await wait_for_revision(replica, self._index + 1)
                 return None
         return await self._progress()
 
@@ -263,7 +293,7 @@ class TableWatch:
             async with asyncio.timeout(limits.watch_progress_wait_s):
                 await self._catch_up()
                 self._current_s = asked_s
-        if self._revision < self.replica.done:
+        if self._is_behind:
             return None
         self._sent_s = time.monotonic()
         lag_ms = int((self._sent_s - self._current_s) * 1000)

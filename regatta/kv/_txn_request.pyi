@@ -1,9 +1,9 @@
 from typing import Self, final
 
-def check_fields(message: bytes) -> None:
+def check_fields(message: bytes, more: int = 0) -> None:
     """Raise InvalidArgument for a message with too many fields, including those in groups.
 
-    Even skipping millions of fields takes long.
+    Even skipping millions of fields takes long. So many *more* are allowed than for most requests.
     """
 
 @final

@@ -41,12 +41,14 @@ class Watchers:
         interval_ms: int,
         table_id: int,
         revision: int,
+        is_followed: bool,
         begun_ns: int,
     ) -> bool:
         """Have the call of a watcher wait for the changes after *revision*; *call* has ended then.
 
         Returns False if it can't wait here. `take_ready` returns *options*. *interval_ms* is the
-        time between messages with the progress, or 0.
+        time between messages with the progress, or 0. A table that *is followed* has the revisions
+        of another cluster.
         """
     def take(self, entries: list[Entry], results: object = None) -> None:
         """Send the changes of applied entries; without entries, all watchers are given back."""

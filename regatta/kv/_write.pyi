@@ -30,7 +30,7 @@ class WriteHandler(NativeHandler):
     Invalid and unusual requests, and those that *access* does not allow, go to the router. Only if
     too many writes wait, or if *refuse_new* returns an error, the handler refuses a write itself.
     Deadlines are set by *clock*, once it is open. *hold* is called with renewals that may wait, and
-    returns whether it will propose them.
+    returns whether it will propose them. Writes to tables that are *followed* go to the router.
     """
 
     def __new__(
@@ -46,6 +46,7 @@ class WriteHandler(NativeHandler):
         access: Access | None = None,
         clock: ClusterClock | None = None,
         hold: Callable[[Replica, PendingWrite], bool] | None = None,
+        followed: set[bytes] | None = None,
     ) -> Self: ...
     @property
     def calls(self) -> dict[str, NativeCalls]:

@@ -21,10 +21,12 @@ from regatta.admin import NodeStatus
 from regatta.api.answers import stopping
 from regatta.api.backups import Backups
 from regatta.api.cluster import Cluster
+from regatta.api.follower_kv import FollowerKV
 from regatta.api.health import Health
 from regatta.api.kv import KV
 from regatta.api.maintenance import Maintenance
 from regatta.api.members import Members
+from regatta.api.replication import Replication
 from regatta.api.rest import Rest
 from regatta.api.router import Router
 from regatta.api.service import Service
@@ -37,6 +39,7 @@ from regatta.api.watch import WatchContinuer
 from regatta.config import KafkaSettings
 from regatta.config import RaftSettings
 from regatta.config import Settings
+from regatta.config.settings import ReplicationSettings
 from regatta.engine import Engine
 from regatta.errors import Code
 from regatta.http2 import set_memory_max
@@ -75,6 +78,8 @@ from regatta.store.recovery_mark import check_ended
 
 if TYPE_CHECKING:
     from regatta.access.file import AccessFile
+    from regatta.following.follower import Follower
+    from regatta.following.link import Link
     from regatta.node.topics import Topics
 
 
@@ -98,6 +103,7 @@ class Node:
         self._clients_tls, self._nodes_tls = api_tls(settings.api), peer_tls(settings.raft)
         self._rights = read_rights(settings.api.access_filename)
         self._topics = topics_of(settings.kafka)
+        self._link = link_of(settings.replication)
         self._stop = Shutdown(asyncio.get_running_loop(), log)
         self._view = NodeStatus()
         self._operators = OperatorsPort(settings, self._view)
@@ -178,10 +184,11 @@ class Node:
         """Open the clients' port, and start what runs beside it; *own* describes this node."""
         settings, rights = self._settings, self._rights
         access, token = (rights.access, rights.own_token) if rights else (None, "")
+        replication = Replication(engine, self._follow(engine))
         if rights:
-            rights.on_change = engine.watches.release
+            rights.listeners += [engine.watches.release, replication.leader.offers.renew]
         router, health = build_router(
-            engine, settings, own, Authorizer(access, guarding_tokens(settings))
+            engine, settings, own, Authorizer(access, guarding_tokens(settings)), replication
         )
         handler = engine.handler(read_only_tables(settings.kafka), access)
         methods = tuple(path.decode() for path in router.methods)
@@ -200,9 +207,19 @@ class Node:
         expiry, peer_expiry = self._watch_files()
         parts = NodeParts(
             *(engine, router, handler, listener, lateness, expiry, consumer, workers, peers),
-            peer_expiry,
+            *(peer_expiry, replication),
         )
         return parts, health
+
+    def _follow(self, engine: Engine) -> "Follower | None":
+        """Begin to follow the leader's cluster, if the settings name one."""
+        if self._link is None or self._settings.replication is None:
+            return None
+        from regatta.following.follower import Follower
+
+        follower = Follower(engine, self._settings.replication, self._link)
+        self._exit_stack.push_async_callback(follower.close)
+        return follower
 
     def _watch_files(self) -> tuple[Expiry | None, Expiry | None]:
         """Reload changed certificates and rights from now on; return the certificates' watchers."""
@@ -304,6 +321,18 @@ def topics_of(kafka: KafkaSettings) -> "Topics | None":
     return Topics(kafka)
 
 
+def link_of(replication: ReplicationSettings | None) -> "Link | None":
+    """Return the way to the leader's cluster, if there is one. Raises StartError for wrong files.
+
+    gRPC's client takes a while to load, and only followers need it.
+    """
+    if replication is None:
+        return None
+    from regatta.following.link import Link
+
+    return Link(replication)
+
+
 def read_rights(path: Path | None) -> "AccessFile | None":
     """Return the access-control file, if there is one. Raises StartError if it is invalid."""
     if path is None:
@@ -327,21 +356,30 @@ def guarding_tokens(settings: Settings) -> dict[str, str]:
 
 
 def build_router(
-    engine: Engine, settings: Settings, own: Member, authorizer: Authorizer
+    engine: Engine,
+    settings: Settings,
+    own: Member,
+    authorizer: Authorizer,
+    replication: Replication,
 ) -> tuple[Router, Health]:
     """Return a router for all services, guarded by *authorizer*; *own* describes this node."""
     read_only = read_only_tables(settings.kafka)
     cluster_name = settings.memberlist.cluster_name
+    follower, age_s_max = replication.follower, settings.api.max_read_age_s
     own_services: list[Service] = [
-        KV(engine, read_only, settings.api.max_read_age_s),
+        FollowerKV(engine, follower, read_only, age_s_max)
+        if follower
+        else KV(engine, read_only, age_s_max),
         Cluster(engine, own, settings.shown, cluster_name),
         Members(engine, own),
         Watch(engine),
+        replication,
+        replication.leader,
     ]
     if settings.tables.enabled:
-        own_services.append(Tables(engine, read_only))
+        own_services.append(Tables(engine, read_only, follower))
     if settings.maintenance.enabled:
-        own_services += [Maintenance(engine), Backups(engine, read_only)]
+        own_services += [Maintenance(engine), Backups(engine, read_only, follower)]
     services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
     methods = authorizer.guarded(methods_of(services))
     engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])

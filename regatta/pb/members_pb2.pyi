@@ -14,11 +14,13 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ANSWER_BOUNDS: _ClassVar[Feature]
     TOPIC_ENDS: _ClassVar[Feature]
     DEADLINES: _ClassVar[Feature]
+    FOLLOWING: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
 TOPIC_ENDS: Feature
 DEADLINES: Feature
+FOLLOWING: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained")

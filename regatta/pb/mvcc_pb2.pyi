@@ -22,7 +22,7 @@ class KeyValue(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., create_revision: _Optional[int] = ..., mod_revision: _Optional[int] = ..., value: _Optional[bytes] = ..., deadline_ms: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -36,6 +36,7 @@ class Command(_message.Message):
         TOUCH_BATCH: _ClassVar[Command.CommandType]
         EXPIRE: _ClassVar[Command.CommandType]
         INCREMENT: _ClassVar[Command.CommandType]
+        REPLICATED: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -47,6 +48,7 @@ class Command(_message.Message):
     TOUCH_BATCH: Command.CommandType
     EXPIRE: Command.CommandType
     INCREMENT: Command.CommandType
+    REPLICATED: Command.CommandType
     class Source(_message.Message):
         __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
@@ -111,6 +113,9 @@ class Command(_message.Message):
     COMPARISON_FIELD_NUMBER: _ClassVar[int]
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
     BY_FIELD_NUMBER: _ClassVar[int]
+    MARKS_FIELD_NUMBER: _ClassVar[int]
+    DELETED_KEYS_FIELD_NUMBER: _ClassVar[int]
+    CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     type: Command.CommandType
     kv: KeyValue
@@ -130,7 +135,10 @@ class Command(_message.Message):
     comparison: Command.Comparison
     time_ms: int
     by: int
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ...) -> None: ...
+    marks: bytes
+    deleted_keys: bytes
+    checksum: int
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ...) -> None: ...
 
 class CommandResult(_message.Message):
     __slots__ = ("responses", "revision", "more", "number", "rest")

@@ -229,6 +229,44 @@ class Change(_message.Message):
     expired: bool
     def __init__(self, put: _Optional[_Union[_mvcc_pb2.KeyValue, _Mapping]] = ..., deleted: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., revision: _Optional[int] = ..., expired: _Optional[bool] = ...) -> None: ...
 
+class ReplicationStatusRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class ReplicationStatusResponse(_message.Message):
+    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers")
+    class Table(_message.Message):
+        __slots__ = ("name", "revision", "leader_revision", "lag_ms", "waits_for")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        LEADER_REVISION_FIELD_NUMBER: _ClassVar[int]
+        LAG_MS_FIELD_NUMBER: _ClassVar[int]
+        WAITS_FOR_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        revision: int
+        leader_revision: int
+        lag_ms: int
+        waits_for: str
+        def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ..., leader_revision: _Optional[int] = ..., lag_ms: _Optional[int] = ..., waits_for: _Optional[str] = ...) -> None: ...
+    class Follower(_message.Message):
+        __slots__ = ("client", "table_count")
+        CLIENT_FIELD_NUMBER: _ClassVar[int]
+        TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+        client: str
+        table_count: int
+        def __init__(self, client: _Optional[str] = ..., table_count: _Optional[int] = ...) -> None: ...
+    LEADER_FIELD_NUMBER: _ClassVar[int]
+    PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWERS_FIELD_NUMBER: _ClassVar[int]
+    leader: str
+    problem: str
+    lag_ms: int
+    tables: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Table]
+    followers: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Follower]
+    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ...) -> None: ...
+
 class CreateTableRequest(_message.Message):
     __slots__ = ("name", "config")
     NAME_FIELD_NUMBER: _ClassVar[int]

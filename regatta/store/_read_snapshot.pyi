@@ -106,6 +106,8 @@ class ReadSnapshot:
         """Return the record of the cluster's members, empty if there is none."""
     def restoring(self, group_id: int) -> RestoreState | None:
         """Return the progress of the restore of a group's table, None if there is none."""
+    def last_restored_key(self, group_id: int) -> bytes:
+        """Return the greatest key of the restore that is under way, empty if it has no pair."""
     def deleted_keys(self, group_id: int, first: int, last: int) -> dict[int, bytes]:
         """Return {index: notes} for entries whose commands don't tell which keys they deleted.
 

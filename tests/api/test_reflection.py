@@ -21,6 +21,7 @@ NAMES = [
     "regatta.v1.KV",
     "regatta.v1.Maintenance",
     "regatta.v1.Members",
+    "regatta.v1.Replication",
     "regatta.v1.Tables",
     "regatta.v1.Watch",
 ]

@@ -69,6 +69,7 @@ def test_a_node_tells_all_that_is_asked_for(stopped_daemon: Daemon, tmp_path: Pa
     kafka = ("--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1")
     tls = node_flags(Authority(tmp_path / "authority").node("localhost"))
     stopped_daemon.flags = (*kafka, *tls, "--api.workers=1", "--tables.names=table")
+    stopped_daemon.flags += ("--replication.leader-address=127.0.0.1:1",)
     stopped_daemon.start()
     lines = fetch(stopped_daemon, "/metrics").text.splitlines()
     told = {re.split(r"[ {]", line)[0] for line in lines if not line.startswith("#")}

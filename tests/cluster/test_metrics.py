@@ -69,6 +69,8 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
         "Check": "unary",
         "List": "unary",
         "Watch": "server_stream",
+        "Follow": "server_stream",
+        "Copy": "server_stream",
     }
     for name, labels in methods.items():
         called = 1.0 if name == "Check" else 0.0  # the health check of the start
@@ -277,7 +279,8 @@ def test_every_metric_is_explained(stopped_daemon: Daemon) -> None:
         f"--raft.tls.key-filename={own.key_path}",
         f"--raft.tls.ca-filename={own.certificate_path}",
     )
-    stopped_daemon.flags = (*kafka, "--api.workers=1", *between_nodes)
+    leader = "--replication.leader-address=127.0.0.1:1"
+    stopped_daemon.flags = (*kafka, "--api.workers=1", *between_nodes, leader)
     stopped_daemon.start()
     text = fetch(stopped_daemon, "/metrics").text
     names = {line.split()[2] for line in text.splitlines() if line.startswith("# TYPE")}

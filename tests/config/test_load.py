@@ -36,6 +36,17 @@ def refusal(*arguments: str) -> StartError:
 def test_defaults_are_those_of_the_contract() -> None:
     assert {flag.name: (flag.kind.name, flag.default) for flag in FLAGS.by_name.values()} == {
         "config": ("path", ""),
+        "replication.leader-address": ("strings", ""),
+        "replication.ca-filename": ("path", ""),
+        "replication.cert-filename": ("path", ""),
+        "replication.key-filename": ("path", ""),
+        "replication.token": ("string", ""),
+        "replication.token-filename": ("path", ""),
+        "replication.server-name": ("string", ""),
+        "replication.insecure-skip-verify": ("bool", "false"),
+        "replication.local-tables": ("strings", ""),
+        "replication.max-recovery-in-flight": ("uint", "2"),
+        "replication.max-snapshot-recv-bytes-per-second": ("uint", "0"),
         "dev-mode": ("bool", "false"),
         "core-dumps": ("bool", "false"),
         "log-level": ("level", "DEBUG"),
@@ -342,6 +353,33 @@ def test_flags_that_have_nothing_to_do_for_one_reason_share_a_warning() -> None:
         "--storage.block-cache-size, --storage.table-cache-size have no effect: the system itself "
         "keeps in memory what is read often",
     )
+
+
+def test_a_follower_has_its_leaders_and_its_own_tables() -> None:
+    found = settings(
+        *("--replication.leader-address=a:1, http://b:2,", "--replication.local-tables=own"),
+        *("--tables.names=named", "--kafka.topics=topic"),
+    ).replication
+    assert found is not None
+    assert list(map(str, found.leaders)) == ["https://a:1", "http://b:2"]
+    assert found.local_tables == {b"own", b"named", b"topic"}
+    alone = settings("--replication.local-tables=own")
+    assert alone.replication is None
+    assert alone.warnings == (
+        "--replication.local-tables has no effect without a leader's address",
+    )
+
+
+@pytest.mark.parametrize(
+    ("address", "more", "words"),
+    [
+        ("core", "--dev-mode", '--replication.leader-address: "core" is no address'),
+        ("http://core:1", "--replication.token=secret", "the token is not sent to http://core:1"),
+        ("core:1", "--replication.cert-filename=client.crt", "go together"),
+    ],
+)
+def test_a_leader_that_can_not_be_called_so_is_refused(address: str, more: str, words: str) -> None:
+    assert words in str(refusal(f"--replication.leader-address={address}", more))
 
 
 def test_a_leader_listens_everywhere_unless_it_is_told_otherwise() -> None:

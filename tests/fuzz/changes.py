@@ -59,7 +59,7 @@ def changes(directory: Path) -> Iterator[Callable[[Random], None]]:
                     *(snapshot, table, [Entry(1, 1, data=payload)], key, range_end),
                     keys_only=chance.random() < 0.2,
                     newest_only=chance.random() < 0.2,
-                ):
+                )[0]:
                     assert WatchResponse.FromString(response).revision == 1
 
         yield run

@@ -67,6 +67,7 @@ from tests.fuzz import kafka
 from tests.fuzz import messages
 from tests.fuzz import peers
 from tests.fuzz import raft
+from tests.fuzz import replicated
 from tests.fuzz import rights
 from tests.fuzz import saved
 from tests.fuzz import txns
@@ -712,6 +713,7 @@ TARGETS = {
     "piece": pieces,
     "backup": backups,
     "changes": changes.changes,
+    "replicated": replicated.commands,
     "authorization": rights.headers,
     "files": saved.files,
 }

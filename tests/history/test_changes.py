@@ -192,9 +192,9 @@ def told(
         assert table is not None
         if log is None:
             entries = entries_of(history)[after:]
-            found = encode_changes(snapshot, table, entries, key, range_end, **options)
+            found, _, _ = encode_changes(snapshot, table, entries, key, range_end, **options)
         else:
-            found, last = read_changes(
+            found, last, _ = read_changes(
                 snapshot, log, table, after, 1 << 30, key, range_end, **options
             )
             assert last == max(after, len(history))

@@ -26,8 +26,11 @@ if TYPE_CHECKING:
     from regatta_client.changes import Change as Change
     from regatta_client.changes import Position as Position
     from regatta_client.changes import Update as Update
+    from regatta_client.cluster import FollowedTable as FollowedTable
+    from regatta_client.cluster import Follower as Follower
     from regatta_client.cluster import Member as Member
     from regatta_client.cluster import MemberStatus as MemberStatus
+    from regatta_client.cluster import ReplicationStatus as ReplicationStatus
     from regatta_client.cluster import Status as Status
     from regatta_client.cluster import TableInfo as TableInfo
     from regatta_client.cluster import TableStatus as TableStatus
@@ -86,8 +89,11 @@ _PLACES = {
     "Change": "changes",
     "Position": "changes",
     "Update": "changes",
+    "FollowedTable": "cluster",
+    "Follower": "cluster",
     "Member": "cluster",
     "MemberStatus": "cluster",
+    "ReplicationStatus": "cluster",
     "Status": "cluster",
     "TableInfo": "cluster",
     "TableStatus": "cluster",

@@ -66,6 +66,44 @@ class MemberStatus(NamedTuple):
     is_drained: bool  # it leads no table until it is taken back
 
 
+class FollowedTable(NamedTuple):
+    """A table that follows one of another cluster."""
+
+    name: str
+    revision: int
+    leader_revision: int  # 0 if it isn't known
+    lag_s: float  # it has all that the leader had acknowledged so long ago
+    waits_for: str  # why it is not followed now; empty if it is
+
+
+class Follower(NamedTuple):
+    """A node of another cluster that follows this one."""
+
+    client: str  # where it calls from, and the name in its certificate
+    table_count: int  # whose changes it gets
+
+
+class ReplicationStatus(NamedTuple):
+    """Whom a node follows, and who follows it."""
+
+    leader: str  # empty if it is no follower
+    problem: str  # why it is not connected to the leader; empty if it is
+    lag_s: float  # of tables that lack nothing that the node knows of
+    tables: list[FollowedTable]
+    followers: list[Follower]
+
+
+def to_replication(message: Any) -> ReplicationStatus:
+    """Return what a message of type ReplicationStatusResponse has."""
+    tables = [
+        FollowedTable(one.name, one.revision, one.leader_revision, one.lag_ms / 1000, one.waits_for)
+        for one in message.tables
+    ]
+    followers = [Follower(one.client, one.table_count) for one in message.followers]
+    lag_s = message.lag_ms / 1000
+    return ReplicationStatus(message.leader, message.problem, lag_s, tables, followers)
+
+
 def to_status(message: Any) -> Status:
     """Return what a message of type StatusResponse has."""
     tables = {

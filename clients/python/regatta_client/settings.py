@@ -36,12 +36,12 @@ class Settings(NamedTuple):
     ca: bytes | None  # PEM, as are the next two
     cert: bytes | None
     key: bytes | None
-    token: str | None
-    timeout_s: float
-    linearizable: bool
-    read_your_writes: bool
-    compression: str | None
-    insecure: bool  # accept any certificate
+    token: str | None = None
+    timeout_s: float = 5.0
+    linearizable: bool = True
+    read_your_writes: bool = False
+    compression: str | None = None
+    insecure: bool = False  # accept any certificate
 
     def options(self, address: Address) -> list[tuple[str, Any]]:
         """Return gRPC's options for a connection."""

@@ -37,9 +37,8 @@ from regatta.store._record cimport Record
 from regatta.store._record cimport record_parse
 from regatta.store._record cimport stored_key
 from regatta.store._replay cimport MARKS_DAMAGED
-from regatta.store._replay cimport Part
 from regatta.store._replay cimport Sink
-from regatta.store._replay cimport replay
+from regatta.store._replay cimport tell_entry
 from regatta.store._scan cimport compare_bytes
 from regatta.wire._buffer cimport buffer_free
 from regatta.wire._buffer cimport buffer_reserve
@@ -88,7 +87,8 @@ cdef struct Encoding:           # of the changes of a table for one reader
     OutcomeReader outcomes      # of the entries, in their order
     Buffer response             # the response that is being written
     uint64_t revision           # of the last change in it, or 0
-    uint64_t before             # everything up to this revision is in it or in earlier responses
+    uint64_t index              # of the last entry that is in it or in earlier responses
+    bint is_followed
     void *responses             # list of the complete ones
 
 
@@ -181,13 +181,14 @@ cdef int response_end(Buffer *out, uint64_t revision, bint more) noexcept nogil:
 
 def encode_changes(ReadSnapshot snapshot not None, table not None, list entries not None,
                    bytes key not None, bytes range_end not None, *, bint keys_only=False,
-                   bint newest_only=False):
+                   bint newest_only=False, uint64_t leader_revision=0):
     cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
     cdef Encoding encoding
     cdef Entry entry
     cdef list responses = []
-    cdef uint64_t first = (<Entry>entries[0]).index if entries else 0
-    cdef int code = _begin(&encoding, snapshot, table, first, &selection, newest_only, responses)
+    cdef uint64_t first = (<Entry>entries[0]).index if entries else 1
+    cdef int code = _begin(&encoding, snapshot, table, first, leader_revision, responses)
+    encoding.selection, encoding.newest_only = &selection, newest_only
     try:
         for entry in entries:
             if code != 0:
@@ -196,19 +197,19 @@ def encode_changes(ReadSnapshot snapshot not None, table not None, list entries 
         _end(&encoding, code)
     finally:
         _free(&encoding)
-    return responses
+    return responses, encoding.index, encoding.sink.before
 
 
 def read_changes(ReadSnapshot snapshot not None, BatchWriter log not None, table not None,
                  uint64_t after, uint64_t bytes_max, bytes key not None, bytes range_end not None,
-                 *, bint keys_only=False, bint newest_only=False):
+                 *, bint keys_only=False, bint newest_only=False, uint64_t leader_revision=0):
     cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
     cdef Encoding encoding
     cdef LogReader reader
     cdef list responses = []
     cdef uint64_t last = table.applied_index
-    cdef int code = _begin(&encoding, snapshot, table, after + 1, &selection, newest_only, responses)
-    encoding.before = after
+    cdef int code = _begin(&encoding, snapshot, table, after + 1, leader_revision, responses)
+    encoding.selection, encoding.newest_only = &selection, newest_only
     try:
         if code == 0:
             code = log_begin(&reader, log.environment, table.group, after + 1)
@@ -219,15 +220,15 @@ def read_changes(ReadSnapshot snapshot not None, BatchWriter log not None, table
         _end(&encoding, code)
     finally:
         _free(&encoding)
-    return responses, encoding.before
+    return responses, encoding.index, encoding.sink.before
 
 
 cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first,
-                const Selection *selection, bint newest_only, list responses) except? -1:
+                uint64_t leader_revision, list responses) except? -1:
     memset(encoding, 0, sizeof(Encoding))
     snapshot.check_open()
-    encoding.sink = [_take_put, _take_delete, NULL, False]
-    encoding.selection, encoding.newest_only = selection, newest_only
+    encoding.index, encoding.is_followed = first - 1, leader_revision > 0
+    encoding.sink = [_take_put, _take_delete, NULL, False, leader_revision or first - 1]
     encoding.txn, encoding.data = snapshot.txn, snapshot.environment.data
     encoding.table_id, encoding.responses = table.table_id, <void *>responses
     pages_load(&encoding.pages, snapshot.environment, snapshot.txn)
@@ -238,16 +239,16 @@ cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first
 cdef int _end(Encoding *encoding, int code) except -1:
     """End the last response, or raise the exception for an error."""
     if code == 0 and encoding.response.size:
-        code = _end_response(encoding, encoding.before, False)
+        code = _end_response(encoding, encoding.sink.before, False)
     if code == ENOMEM:
         raise MemoryError
     if code == MARKS_DAMAGED:
-        raise DataLoss(f"the outcome of entry {encoding.before + 1} is malformed")
+        raise DataLoss(f"the outcome of entry {encoding.index + 1} is malformed")
     if code == ENTRY_DAMAGED:
-        raise DataLoss(f"entry {encoding.before + 1} of the log is damaged")
+        raise DataLoss(f"entry {encoding.index + 1} of the log is damaged")
     if code == ENTRY_MISSING:
-        raise OutOfRange(f"since_revision: the changes after {encoding.before} are no longer known: "
-                         "read the table anew, with state set")
+        raise OutOfRange(f"since_revision: the changes after {encoding.sink.before} are no longer "
+                         "known: read the table anew, with state set")
     return check(code)
 
 
@@ -264,7 +265,7 @@ cdef int _take_stored(Encoding *encoding, LogReader *reader, uint64_t last,
     cdef uint64_t size = 0
     cdef size_t count, i
     cdef int code = 0, taken
-    while code == 0 and encoding.before < last and size < bytes_max:
+    while code == 0 and encoding.index < last and size < bytes_max:
         count = 0
         while code == 0 and count < AHEAD_MAX and reader.index <= last and size < bytes_max:
             code = log_next(reader, &ahead[count].entry)
@@ -303,15 +304,11 @@ cdef void _look_ahead(const Encoding *encoding, Ahead *ahead, size_t count) noex
 
 cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command) noexcept nogil:
     cdef Slice marks, deletions
-    cdef Part part
     cdef int code = outcomes_next(&encoding.outcomes, index, &marks, &deletions)
-    if code == 0 and kind == 0 and command.size > 0:
-        memset(&part, 0, sizeof(part))
-        part.sink = &encoding.sink
-        part.low = part.high = Slice(<const uint8_t *>b"\0", 1)     # all keys
-        code = replay(NULL, 0, &part, command, index, marks, deletions)
     if code == 0:
-        encoding.before = index
+        code = tell_entry(&encoding.sink, encoding.is_followed, index, kind, command, marks, deletions)
+    if code == 0:
+        encoding.index = index
     return code
 
 
@@ -378,7 +375,7 @@ cdef int _begin_change(Encoding *encoding, size_t size, uint64_t revision) noexc
             if encoding.revision == revision:
                 code = _end_response(encoding, revision, True)
             else:
-                code = _end_response(encoding, encoding.before, False)
+                code = _end_response(encoding, encoding.sink.before, False)
     encoding.revision = revision
     return code
 

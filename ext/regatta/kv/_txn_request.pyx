@@ -93,8 +93,8 @@ cdef object too_many_fields():
     return InvalidArgument("the request has too many fields that mean nothing here")
 
 
-def check_fields(bytes message not None):
-    if fields_left(slice_of(message), fields_max) < 0:
+def check_fields(bytes message not None, int64_t more=0):
+    if fields_left(slice_of(message), fields_max + more) < 0:
         raise too_many_fields()
 
 

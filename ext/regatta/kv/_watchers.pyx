@@ -66,9 +66,8 @@ from regatta.store._record cimport STORED_KEY_MAX
 from regatta.store._record cimport Record
 from regatta.store._record cimport record_parse
 from regatta.store._record cimport stored_key
-from regatta.store._replay cimport Part
 from regatta.store._replay cimport Sink
-from regatta.store._replay cimport replay
+from regatta.store._replay cimport tell_entry
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport Pair
@@ -113,7 +112,6 @@ cdef struct Delivery:           # of the changes of some entries to feeds
     MDB_txn *txn
     MDB_dbi data
     uint64_t table_id
-    uint64_t before             # the revision before the present one
 
 
 cdef inline Slice slice_of(bytes content) noexcept:
@@ -139,6 +137,7 @@ cdef class Watchers:
     cdef dict options
     cdef uint64_t group
     cdef uint64_t table_id
+    cdef bint is_followed
     cdef readonly uint64_t revision
     cdef readonly size_t count
 
@@ -166,7 +165,7 @@ cdef class Watchers:
 
     def add(self, Call call not None, object options not None, bytes key not None,
             bytes range_end not None, *, bint keys_only, uint64_t interval_ms, uint64_t table_id,
-            uint64_t revision, int64_t begun_ns):
+            uint64_t revision, bint is_followed, int64_t begun_ns):
         cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
         cdef Streams streams = call.streams
         cdef Watcher *watcher
@@ -182,7 +181,7 @@ cdef class Watchers:
             if feed != NULL and feed.count == 0:
                 feeds_remove(&self.feeds, feed)
             return False
-        self.revision, self.table_id = revision, table_id
+        self.revision, self.table_id, self.is_followed = revision, table_id, is_followed
         memset(watcher, 0, sizeof(Watcher))
         watcher.source.on_closed, watcher.source.on_sent = on_closed, on_sent
         watcher.streams, watcher.owner = <void *>streams, <void *>self
@@ -297,8 +296,8 @@ cdef class Watchers:
         """Add the changes of entries to the feeds. Returns False if that failed."""
         cdef ReadSnapshot snapshot = ReadSnapshot(self.data)
         cdef Delivery delivery = [
-            [take_put, take_delete, NULL, False], &self.feeds, snapshot.txn, self.data.data, self.table_id,
-            self.revision]
+            [take_put, take_delete, NULL, False, self.revision], &self.feeds, snapshot.txn, self.data.data,
+            self.table_id]
         cdef OutcomeReader outcomes
         cdef Entry entry = <Entry>entries[0]
         cdef int code = outcomes_begin(
@@ -307,11 +306,10 @@ cdef class Watchers:
         for entry in entries:
             if code != 0:
                 break
-            code = add_entry(&delivery, &outcomes, entry)
-            delivery.before = entry.index
+            code = add_entry(&delivery, &outcomes, entry, self.is_followed)
         outcomes_end(&outcomes)
         snapshot.end()
-        return self.end_messages(delivery.before, code == 0)
+        return self.end_messages(delivery.sink.before, code == 0)
 
     cdef bint end_messages(self, uint64_t revision, bint are_good) noexcept:
         """Complete the messages that are being written, or remove them."""
@@ -464,18 +462,15 @@ cdef bint replaces_table(Slice message) noexcept nogil:
 
 # What the entries changed.
 
-cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry) except? -1:
+cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry,
+                   bint is_followed) except? -1:
     cdef Slice command = slice_of(entry.data), marks, deletions
-    cdef Part part
     cdef int code = outcomes_next(outcomes, entry.index, &marks, &deletions)
-    if code != 0 or entry.kind != 0 or command.size == 0:
+    if code != 0:
         return code
-    if replaces_table(command):
+    if entry.kind == 0 and replaces_table(command):
         return TABLE_REPLACED
-    memset(&part, 0, sizeof(part))
-    part.sink = &delivery.sink
-    part.low = part.high = Slice(<const uint8_t *>b"\0", 1)     # all keys
-    return replay(NULL, 0, &part, command, entry.index, marks, deletions)
+    return tell_entry(&delivery.sink, is_followed, entry.index, entry.kind, command, marks, deletions)
 
 
 cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:
@@ -488,7 +483,7 @@ cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogi
     while feed != NULL:
         keys_only = feed.selection.keys_only
         if (feed_begin(delivery.feeds, feed, pair.key.size + (0 if keys_only else pair.value.size),
-                       revision, delivery.before) < 0
+                       revision, sink.before) < 0
                 or put_append(&feed.messages, pair, keys_only, &now, revision) < 0):
             return ENOMEM
         feed = feed.matched
@@ -520,7 +515,7 @@ cdef int append_delete(Delivery *delivery, Feed *feed, Slice key, Slice range_en
     """Add the selected part of a deleted range to a feed."""
     if not select_range(&feed.selection, &key, &range_end):
         return 0
-    if feed_begin(delivery.feeds, feed, key.size + range_end.size, revision, delivery.before) < 0:
+    if feed_begin(delivery.feeds, feed, key.size + range_end.size, revision, delivery.sink.before) < 0:
         return -1
     return delete_append(&feed.messages, key, range_end, revision, delivery.sink.expires)
 

@@ -240,6 +240,7 @@ cdef class WriteHandler(NativeHandler):
     cdef Backlog backlog
     cdef dict groups
     cdef frozenset read_only
+    cdef set followed
     cdef object schedule, refuse_new, hold
     cdef Access access          # None without an access-control file
     cdef bytes refusal          # the last error text, borrowed by the reply
@@ -259,9 +260,10 @@ cdef class WriteHandler(NativeHandler):
                   object schedule not None, uint64_t node,
                   Leaders leaders not None, object refuse_new=None,
                   size_t txn_operations_max=limits.txn_operations_max, Access access=None,
-                  ClusterClock clock=None, object hold=None):
+                  ClusterClock clock=None, object hold=None, set followed=None):
         self.backlog, self.groups, self.read_only = backlog, groups, read_only
         self.schedule, self.refuse_new, self.hold = schedule, refuse_new, hold
+        self.followed = set() if followed is None else followed
         self.node, self.leaders = node, leaders
         self.txn_operations_max, self.access = txn_operations_max, access
         self.clock = ClusterClock() if clock is None else clock
@@ -339,7 +341,7 @@ cdef class WriteHandler(NativeHandler):
         cdef bytes command
         cdef int64_t work_us = write_work_us(write)
         cdef int taken
-        if name in self.read_only or not self.backlog.is_open:
+        if name in self.read_only or self.followed and name in self.followed or not self.backlog.is_open:
             return FALLBACK
         if group is None:
             return self.decline_new(name, write.adds_data, calls, reply)

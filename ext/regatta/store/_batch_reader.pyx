@@ -3,6 +3,7 @@ from libc.errno cimport ENOMEM
 
 from regatta.store._catalogue cimport CATALOGUE_DAMAGED
 from regatta.store._catalogue cimport NAME_SIZE_MAX
+from regatta.store._catalogue cimport TABLE_AWAITED
 from regatta.store._catalogue cimport TABLE_DAMAGED
 from regatta.store._catalogue cimport Counters
 from regatta.store._catalogue cimport Group
@@ -102,6 +103,8 @@ cdef class BatchReader:
                 code = MDB_NOTFOUND
         if code == 0:
             id = table[0].table_id
+            if id == 0:
+                return TABLE_AWAITED
         elif code != MDB_NOTFOUND:
             return code
         return TABLE_DAMAGED if damage_covers(self.environment.damage.words, id) else code

@@ -29,6 +29,7 @@ cdef enum:
     INCARNATION_SIZE = 16
     CATALOGUE_DAMAGED = -10     # distinct from LMDB's codes, which are errno values or below -30000
     TABLE_DAMAGED = -11         # likewise; damage was found in the table's pages
+    TABLE_AWAITED = -18         # likewise; it is yet to be copied from another cluster
 
 cdef struct Group:
     uint64_t id
@@ -42,8 +43,11 @@ cdef struct Group:
     uint64_t first_index        # of its log, which begins after the logs of all deleted tables
     uint64_t closed_index       # of the entry that closed the table for deletion, else 0
     # Random bytes that distinguish a table from earlier ones of its name, and from itself before a
-    # reset.
+    # reset. The catalogue's are the id of the cluster, or zeroes until that is needed.
     uint8_t[INCARNATION_SIZE] incarnation
+    # Not stored: whether the table follows that of another cluster, as long as it has this table id.
+    bint is_followed
+    uint64_t is_followed_as_of
 
 cdef struct Counters:
     uint64_t next_group
@@ -57,6 +61,16 @@ cdef struct Counters:
 cdef inline void members_key(MDB_val *key) noexcept nogil:
     key.mv_data, key.mv_size = <char *>b"members", 7
 
+# Return whether a table is yet to be copied from another cluster: its incarnation has all bits set.
+cdef inline bint is_awaited(const Group *group) noexcept nogil:
+    cdef int i
+    for i in range(INCARNATION_SIZE):
+        if group.incarnation[i] != 0xFF:
+            return False
+    return True
+
+# Return whether a group's incarnation is set.
+cdef bint has_incarnation(const Group *group) noexcept nogil
 # MDB_NOTFOUND if there is no such group.
 cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexcept nogil
 cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept nogil

@@ -6,8 +6,11 @@ from libc.stdint cimport uint64_t
 from libc.string cimport memcpy
 from libc.string cimport memset
 
+from regatta.store._batches cimport ITEM_UNDONE
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._catalogue cimport META_GROUP
+from regatta.store._catalogue cimport has_incarnation
+from regatta.store._catalogue cimport is_awaited
 from regatta.store._deadlines cimport deadline_first
 from regatta.store._deletions cimport DeletionMark
 from regatta.store._deletions cimport deletions_add
@@ -43,12 +46,17 @@ from regatta.store._pairs cimport pairs_delete
 from regatta.store._pairs cimport pairs_touch
 from regatta.store._pairs cimport status_from_code
 from regatta.store._positions cimport SourcePosition
+from regatta.store._positions cimport has_leader_position
 from regatta.store._positions cimport position_advance
 from regatta.store._positions cimport position_claim
 from regatta.store._positions cimport positions_compare
 from regatta.store._positions cimport positions_drop
 from regatta.store._positions cimport positions_replace
 from regatta.store._record cimport USER_KEY_MAX
+from regatta.store._replay cimport MARKS_DAMAGED
+from regatta.store._replay cimport Part
+from regatta.store._replay cimport load_pairs
+from regatta.store._replay cimport replay_replicated
 from regatta.store._restoring cimport RESTORE_ID_SIZE
 from regatta.store._restoring cimport Restoring
 from regatta.store._restoring cimport restoring_drop
@@ -71,6 +79,7 @@ from regatta.wire._command cimport COMMAND_EXPIRE
 from regatta.wire._command cimport COMMAND_INCREMENT
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_PUT_BATCH
+from regatta.wire._command cimport COMMAND_REPLICATED
 from regatta.wire._command cimport COMMAND_SEQUENCE
 from regatta.wire._command cimport COMMAND_SEQUENCE_FIELD
 from regatta.wire._command cimport COMMAND_TOUCH
@@ -97,6 +106,7 @@ cdef enum:
     SEQUENCE_DEPTH_MAX = 4
     COMPARISON_FIELD = 106      # of a command
     MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
+    CLUSTER_ID_KEY = 2          # likewise, if it gives the cluster its id
 
 cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
 cdef int INTERNAL = Code.INTERNAL
@@ -107,17 +117,14 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
                      CommandStatus *status) noexcept nogil:
     cdef Command command
     cdef Slice rest = message
+    cdef int code
     if marks_add(&run.marks) < 0:
         return ENOMEM
     if command_decode(message, &command) < 0:
         status.code, status.text = INTERNAL, b"malformed command in the log"
         return 0
-    if group.id == META_GROUP and command.kv.key.size and command.kv.key.data[0] == MEMBERS_KEY:
-        return members_replace(run.tables, txn, command.kv.value, revision, status)
-    if group.id == META_GROUP and command.type == COMMAND_DELETE:
-        return table_delete(run.tables, txn, command.kv, status)
     if group.id == META_GROUP:
-        return table_create(run.tables, txn, group, command.kv, status)
+        return change_catalogue(run, txn, group, &command, revision, status)
     if command.type == COMMAND_DUMMY:
         next_message(&rest, COMPARISON_FIELD, &run.comparison)
     if command.closes_table:
@@ -128,11 +135,51 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
         status.text = b"the table is being deleted: nothing was written"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
+    code = check_writer(run, txn, group, &command, status)
+    if code != 0 or status.code != 0:
+        return code
     if command.has_restore:
         return restore(run, txn, group, message, &command, revision, status)
     if command.has_source:
         return run_from_source(run, txn, group, message, &command, revision, status)
     return execute(run, txn, group, message, &command, revision, status)
+
+
+cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, const Command *command,
+                          uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
+    if first == MEMBERS_KEY:
+        return members_replace(run.tables, txn, command.kv.value, revision, status)
+    if first == CLUSTER_ID_KEY:     # the first one stays
+        if command.kv.value.size == INCARNATION_SIZE and not has_incarnation(catalogue):
+            memcpy(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE)
+        return 0
+    if command.type == COMMAND_DELETE:
+        return table_delete(run.tables, txn, command.kv, status)
+    return table_create(run.tables, txn, catalogue, command.kv, status)
+
+
+cdef int check_writer(Execution *run, MDB_txn *txn, Group *group, const Command *command,
+                      CommandStatus *status) noexcept nogil:
+    """Refuse own writes to a table that follows another cluster, and that one's to other tables."""
+    cdef int code
+    if group.is_followed_as_of != group.table.id:
+        code = has_leader_position(txn, run.tables.meta, group.id, &group.is_followed)
+        if code != 0:
+            return code
+        group.is_followed = group.is_followed or is_awaited(group)
+        group.is_followed_as_of = group.table.id
+    if command.type == COMMAND_REPLICATED:
+        if group.is_followed and run.depth == 0:
+            return 0
+        status.text = b"the table follows no other cluster"
+    elif not group.is_followed or command.type == COMMAND_DUMMY or command.has_restore:
+        return 0
+    else:
+        status.text = b"the table follows that of another cluster: write there; nothing was written"
+    status.code = FAILED_PRECONDITION
+    marks_set(&run.marks, MARK_NOTHING)
+    return 0
 
 
 cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice message,
@@ -183,6 +230,8 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         return touch(run, txn, group, message, command)
     if command.type == COMMAND_EXPIRE:
         return expire(run, txn, group, command)
+    if command.type == COMMAND_REPLICATED:
+        return replicate(run, txn, group, message, Slice(<const uint8_t *>b"\0", 1), status)
     if command.type != COMMAND_DUMMY:
         status.code, status.text = INTERNAL, b"unknown command in the log"
     return 0
@@ -365,6 +414,23 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     return 0
 
 
+cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Slice high,
+                   CommandStatus *status) noexcept nogil:
+    """Apply entries of another cluster to the keys below *high*, and add the pairs behind them."""
+    cdef Part part = Part(group.table, Slice(<const uint8_t *>b"\0", 1), high, NULL)
+    cdef Slice last
+    cdef int code = 0
+    if high.size:
+        code = replay_replicated(txn, run.data, &part, message)
+    if code == 0:
+        code = load_pairs(txn, run.data, &part.table, message, COMMAND_BATCH_FIELD, &last)
+    group.table = part.table
+    if code == MARKS_DAMAGED:
+        status.code, status.text = INTERNAL, b"what the leader has sent is malformed"
+        return ITEM_UNDONE
+    return code
+
+
 cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Slice rest, int type,
                    uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef Slice message
@@ -450,9 +516,11 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                 uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Put, delete or renew the pairs of a backup's records."""
+    """Put, delete or renew the pairs of a backup's records, or add a piece of a leader's table."""
     cdef uint64_t deleted
     cdef Query query
+    if command.type == COMMAND_REPLICATED:
+        return replicate(run, txn, group, message, command.range_end, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
         return run_batch(run, txn, group, message, command.type, revision, status)
     if command.type == COMMAND_TOUCH or command.type == COMMAND_TOUCH_BATCH:

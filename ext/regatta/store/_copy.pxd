@@ -64,7 +64,7 @@ cdef struct CatalogueHead:      # little-endian
     uint64_t next_group
     uint64_t deleted_index
 
-# After the tables may be the record of the members, stored like a name.
+# After the tables may be the record of the members, stored like a name, with the id of the cluster.
 cdef struct TableHead:          # little-endian; the name follows
     uint64_t group
     uint64_t first_index

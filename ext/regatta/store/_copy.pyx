@@ -28,15 +28,8 @@ from regatta.store._record cimport stored_checksum
 from regatta.store._record cimport checksum_matches
 from regatta.store._replay cimport MARKS_DAMAGED
 from regatta.store._replay cimport Part
-from regatta.store._replay cimport load_pair
+from regatta.store._replay cimport load_pairs
 from regatta.store._replay cimport replay
-from regatta.wire._command cimport DEADLINE_FIELD
-from regatta.wire._command cimport Pair
-from regatta.wire._command cimport next_message
-from regatta.wire._reader cimport KIND_BYTES
-from regatta.wire._reader cimport KIND_VARINT
-from regatta.wire._reader cimport Field
-from regatta.wire._reader cimport field_next
 
 from typing import NamedTuple
 
@@ -197,41 +190,12 @@ cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noe
 
 cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:
     """Add the pairs of a piece."""
-    cdef Slice message
-    cdef Pair pair
-    cdef uint64_t create_revision, mod_revision
-    cdef int code = 0
-    cdef int found = next_message(&pairs, PAIR_FIELD, &message)
-    while code == 0 and found > 0:
-        if not _parse_pair(message, &pair, &create_revision, &mod_revision):
-            return PIECE_MALFORMED
-        code = load_pair(txn, data, &copy.table, &pair, create_revision, mod_revision)
-        copy.last_size = <uint32_t>pair.key.size
-        memcpy(copy.last, pair.key.data, pair.key.size)
-        found = next_message(&pairs, PAIR_FIELD, &message)
-    return PIECE_MALFORMED if found < 0 else code
-
-
-cdef bint _parse_pair(Slice message, Pair *pair, uint64_t *create_revision,
-                      uint64_t *mod_revision) noexcept nogil:
-    """Parse a KeyValue with its revisions. Returns False if it is malformed."""
-    cdef Field field
-    cdef int found = field_next(&message, &field)
-    memset(pair, 0, sizeof(pair[0]))
-    create_revision[0] = mod_revision[0] = 0
-    while found > 0:
-        if field.kind == KIND_BYTES and field.number == 1:
-            pair.key = field.bytes
-        elif field.kind == KIND_BYTES and field.number == 4:
-            pair.value = field.bytes
-        elif field.kind == KIND_VARINT and field.number == 2:
-            create_revision[0] = field.value
-        elif field.kind == KIND_VARINT and field.number == 3:
-            mod_revision[0] = field.value
-        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
-            pair.deadline_ms = field.value
-        found = field_next(&message, &field)
-    return found == 0 and 1 <= pair.key.size <= USER_KEY_MAX
+    cdef Slice last = Slice(NULL, 0)
+    cdef int code = load_pairs(txn, data, &copy.table, pairs, PAIR_FIELD, &last)
+    if last.size:
+        copy.last_size = <uint32_t>last.size
+        memcpy(copy.last, last.data, last.size)
+    return PIECE_MALFORMED if code == MARKS_DAMAGED else code
 
 
 cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil:

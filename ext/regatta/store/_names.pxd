@@ -78,7 +78,7 @@ cdef extern from *:
 
 cdef struct Named:              # a table
     uint64_t id                 # of its group
-    uint64_t table_id
+    uint64_t table_id           # 0 while it is yet to be copied from another cluster
     size_t name_size
     # Then the name.
 

@@ -80,6 +80,17 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     return _store(txn, meta, group, position)
 
 
+cdef int has_leader_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil:
+    cdef SourcePosition position
+    cdef Source source
+    cdef int code
+    memset(&source, 0, sizeof(source))
+    source.topic = Slice(<const uint8_t *>b"(leader)", 8)
+    code = _load(txn, meta, group, &source, &position)
+    found[0] = code == CATALOGUE_DAMAGED or position.next > 0
+    return 0 if code == CATALOGUE_DAMAGED else code
+
+
 cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands) noexcept nogil:
     cdef Command command
     cdef SourcePosition position

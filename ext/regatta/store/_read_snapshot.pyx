@@ -29,9 +29,11 @@ from regatta.store._lmdb_h cimport MDB_CORRUPTED
 from regatta.store._lmdb_h cimport MDB_CURSOR_FULL
 from regatta.store._lmdb_h cimport MDB_INCOMPATIBLE
 from regatta.store._lmdb_h cimport MDB_INVALID
+from regatta.store._lmdb_h cimport MDB_LAST
 from regatta.store._lmdb_h cimport MDB_NEXT
 from regatta.store._lmdb_h cimport MDB_NOTFOUND
 from regatta.store._lmdb_h cimport MDB_PAGE_NOTFOUND
+from regatta.store._lmdb_h cimport MDB_PREV
 from regatta.store._lmdb_h cimport MDB_READERS_FULL
 from regatta.store._lmdb_h cimport MDB_SET_RANGE
 from regatta.store._lmdb_h cimport MDB_cursor
@@ -43,6 +45,8 @@ from regatta.store._outcomes cimport outcomes_between
 from regatta.store._positions cimport SourcePosition
 from regatta.store._positions cimport position_parse
 from regatta.store._positions cimport positions_first
+from regatta.store._record cimport TABLE_ID_SIZE
+from regatta.store._record cimport number_write
 from regatta.store._restoring cimport RESTORE_ID_SIZE
 from regatta.store._restoring cimport Restoring
 from regatta.store._restoring cimport restoring_load
@@ -258,6 +262,25 @@ cdef class ReadSnapshot:
             return None
         check(code)
         return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count)
+
+    def last_restored_key(self, uint64_t group_id):
+        cdef uint8_t[TABLE_ID_SIZE] room
+        cdef MDB_cursor *cursor = NULL
+        cdef MDB_val key, value
+        cdef Restoring found
+        self.check_open()
+        check(restoring_load(self.txn, self.environment.meta, group_id, &found))
+        if found.table.key_count == 0:
+            return b""
+        number_write(room, found.table.id + 1)
+        key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+        check(cursor_open(self.txn, self.environment.data, &cursor))
+        cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+        if code == 0 or code == MDB_NOTFOUND:
+            code = cursor_get(cursor, &key, &value, MDB_PREV if code == 0 else MDB_LAST)
+        cursor_close(cursor)
+        check(code)
+        return (<char *>key.mv_data)[TABLE_ID_SIZE:key.mv_size]
 
     def deleted_keys(self, uint64_t group_id, uint64_t first, uint64_t last):
         self.check_open()

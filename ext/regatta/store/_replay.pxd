@@ -3,6 +3,7 @@
 Only pairs of the part are read, so that this works while the rest of the table is not copied yet.
 With a sink, the changes go there, and no pair is read.
 """
+from libc.stdint cimport uint32_t
 from libc.stdint cimport uint64_t
 
 from regatta.store._lmdb_h cimport MDB_dbi
@@ -12,7 +13,7 @@ from regatta.wire._command cimport Pair
 from regatta.wire._reader cimport Slice
 
 cdef enum:
-    MARKS_DAMAGED = -12         # distinct from LMDB's codes: the marks or notes are malformed
+    MARKS_DAMAGED = -12         # distinct from LMDB's codes: marks, notes or pairs are malformed
 
 cdef struct Sink                # base of what gets changes; its functions return 0 or an error code
 
@@ -28,6 +29,7 @@ cdef struct Sink:
     TakeDelete delete
     TakeTouch touch             # or NULL
     bint expires                # what is deleted had a deadline, which has passed
+    uint64_t before             # it has all changes up to this revision
 
 cdef struct Part:
     Table table                 # the part that was copied
@@ -39,6 +41,13 @@ cdef struct Part:
 # (`store._outcomes`). A sink also needs the notes about its deleted keys (`store._deletions`).
 cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
                 Slice marks, Slice deletions) noexcept nogil
-# Store a copied pair with its revisions. There must be no pair with that key.
-cdef int load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair, uint64_t create_revision,
-                   uint64_t mod_revision) noexcept nogil
+# Apply the entries of another cluster that a command has.
+cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message) noexcept nogil
+# Store copied pairs with their revisions: each KeyValue in a *field* of *message*. The table must not
+# have their keys. *last* becomes the last key, unless there is none.
+cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uint32_t field,
+                    Slice *last) noexcept nogil
+# Pass the changes of a log entry on to *sink*. The revisions of a table that *is followed* are not
+# indexes of its own log.
+cdef int tell_entry(Sink *sink, bint is_followed, uint64_t index, int kind, Slice command, Slice marks,
+                    Slice deletions) noexcept nogil

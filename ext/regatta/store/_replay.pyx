@@ -35,11 +35,13 @@ from regatta.wire._command cimport COMMAND_EXPIRE
 from regatta.wire._command cimport COMMAND_INCREMENT
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_PUT_BATCH
+from regatta.wire._command cimport COMMAND_REPLICATED
 from regatta.wire._command cimport COMMAND_SEQUENCE
 from regatta.wire._command cimport COMMAND_SEQUENCE_FIELD
 from regatta.wire._command cimport COMMAND_TOUCH
 from regatta.wire._command cimport COMMAND_TOUCH_BATCH
 from regatta.wire._command cimport COMMAND_TXN
+from regatta.wire._command cimport DEADLINE_FIELD
 from regatta.wire._command cimport OP_DELETE
 from regatta.wire._command cimport OP_PUT
 from regatta.wire._command cimport TXN_FAILURE_FIELD
@@ -47,11 +49,20 @@ from regatta.wire._command cimport TXN_SUCCESS_FIELD
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport Operation
 from regatta.wire._command cimport Pair
+from regatta.wire._command cimport Replicated
 from regatta.wire._command cimport command_decode
 from regatta.wire._command cimport next_message
 from regatta.wire._command cimport operation_decode
 from regatta.wire._command cimport pair_decode
 from regatta.wire._command cimport pair_of
+from regatta.wire._command cimport replicated_decode
+from regatta.wire._reader cimport KIND_BYTES
+from regatta.wire._reader cimport KIND_VARINT
+from regatta.wire._reader cimport Field
+from regatta.wire._reader cimport field_next
+
+cdef enum:
+    DEPTH_MAX = 8               # of commands in others; more than the state machine executes
 
 cdef struct Run:                # of one entry
     MDB_txn *txn
@@ -60,21 +71,48 @@ cdef struct Run:                # of one entry
     uint64_t revision
     Slice marks                 # of the commands that are left
     DeletionReader deletions    # the same
+    int depth
 
 
 cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
                 Slice marks, Slice deletions) noexcept nogil:
     cdef Run run
+    run.txn, run.data, run.part, run.depth = txn, data, part, 0
+    return _run_entry(&run, message, revision, marks, deletions)
+
+
+cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message) noexcept nogil:
+    cdef Run run
+    memset(&run, 0, sizeof(run))
     run.txn, run.data, run.part = txn, data, part
+    return _run_replicated(&run, message)
+
+
+cdef int tell_entry(Sink *sink, bint is_followed, uint64_t index, int kind, Slice command, Slice marks,
+                    Slice deletions) noexcept nogil:
+    cdef Part part
+    cdef int code = 0
+    if kind == 0 and command.size > 0:
+        memset(&part, 0, sizeof(part))
+        part.sink = sink
+        part.low = part.high = Slice(<const uint8_t *>b"\0", 1)     # all keys
+        code = replay(NULL, 0, &part, command, index, marks, deletions)
+    if code == 0 and not is_followed:
+        sink.before = index
+    return code
+
+
+cdef int _run_entry(Run *run, Slice message, uint64_t revision, Slice marks,
+                    Slice deletions) noexcept nogil:
     run.revision, run.marks = revision, marks
     if deletions_read(&run.deletions, deletions) < 0:
         return MARKS_DAMAGED
-    return _run(&run, message)
+    return _run(run, message)
 
 
 cdef int _run(Run *run, Slice message) noexcept nogil:
     cdef Command command
-    cdef Slice rest
+    cdef Slice rest = Slice(NULL, 0)
     cdef int mark = mark_next(&run.marks, &rest)
     if mark < 0:
         return MARKS_DAMAGED
@@ -100,6 +138,8 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         return _run_batch(run, message, command.type)
     if command.type == COMMAND_SEQUENCE:
         return _run_sequence(run, message)
+    if command.type == COMMAND_REPLICATED:
+        return _run_replicated(run, message)
     if command.type == COMMAND_INCREMENT:
         pair = Pair(command.kv.key, rest, 0, True, 0)
         return _put(run, &pair)
@@ -114,9 +154,29 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
 
 cdef int _run_sequence(Run *run, Slice rest) noexcept nogil:
     cdef Slice message
-    cdef int code = 0
+    cdef int code = 0 if run.depth < DEPTH_MAX else MARKS_DAMAGED
+    run.depth += 1
     while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
         code = _run(run, message)
+    run.depth -= 1
+    return code
+
+
+cdef int _run_replicated(const Run *outer, Slice rest) noexcept nogil:
+    """Run the entries of another cluster, each with its own revision and outcome."""
+    cdef Run run = outer[0]
+    cdef Sink *sink = run.part.sink
+    cdef Replicated entry
+    cdef Slice message
+    cdef int code = 0 if run.depth == 0 else MARKS_DAMAGED
+    run.depth += 1
+    while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if replicated_decode(message, &entry) < 0:
+            return MARKS_DAMAGED
+        if sink == NULL or entry.revision > sink.before:
+            code = _run_entry(&run, message, entry.revision, entry.marks, entry.deletions)
+            if code == 0 and sink != NULL:
+                sink.before = entry.revision
     return code
 
 
@@ -254,8 +314,48 @@ cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
     return code
 
 
-cdef int load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair, uint64_t create_revision,
-                   uint64_t mod_revision) noexcept nogil:
+# Copied pairs.
+
+cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uint32_t field,
+                    Slice *last) noexcept nogil:
+    cdef Slice encoded
+    cdef Pair pair
+    cdef uint64_t create_revision, mod_revision
+    cdef int code = 0
+    cdef int found = next_message(&message, field, &encoded)
+    while code == 0 and found > 0:
+        if not _parse_pair(encoded, &pair, &create_revision, &mod_revision):
+            return MARKS_DAMAGED
+        code = _load_pair(txn, data, table, &pair, create_revision, mod_revision)
+        last[0] = pair.key
+        found = next_message(&message, field, &encoded)
+    return MARKS_DAMAGED if found < 0 else code
+
+
+cdef bint _parse_pair(Slice message, Pair *pair, uint64_t *create_revision,
+                      uint64_t *mod_revision) noexcept nogil:
+    """Parse a KeyValue with its revisions. Returns False if it is malformed."""
+    cdef Field field
+    cdef int found = field_next(&message, &field)
+    memset(pair, 0, sizeof(pair[0]))
+    create_revision[0] = mod_revision[0] = 0
+    while found > 0:
+        if field.kind == KIND_BYTES and field.number == 1:
+            pair.key = field.bytes
+        elif field.kind == KIND_BYTES and field.number == 4:
+            pair.value = field.bytes
+        elif field.kind == KIND_VARINT and field.number == 2:
+            create_revision[0] = field.value
+        elif field.kind == KIND_VARINT and field.number == 3:
+            mod_revision[0] = field.value
+        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
+            pair.deadline_ms = field.value
+        found = field_next(&message, &field)
+    return found == 0 and 1 <= pair.key.size <= USER_KEY_MAX
+
+
+cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair, uint64_t create_revision,
+                    uint64_t mod_revision) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, stored

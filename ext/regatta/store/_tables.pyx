@@ -365,4 +365,8 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
         memcpy(&head, at, sizeof(head))
         if head.group == MEMBERS_RECORD and head.name_size == size - sizeof(head):
             code = members_store(tables, txn, at + sizeof(head), head.name_size)
+            if code == 0:
+                code = group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot)
+            if code == 0:
+                memcpy(slot.group.incarnation, head.incarnation, INCARNATION_SIZE)
     return code

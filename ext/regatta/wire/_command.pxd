@@ -18,7 +18,12 @@ cdef enum:
     COMMAND_TOUCH_BATCH = 101
     COMMAND_EXPIRE = 102
     COMMAND_INCREMENT = 103
+    COMMAND_REPLICATED = 104
 
+    COMMAND_REVISION_FIELD = 5
+    COMMAND_MARKS_FIELD = 109
+    COMMAND_DELETIONS_FIELD = 110
+    COMMAND_CHECKSUM_FIELD = 111
     COMMAND_BATCH_FIELD = 6
     COMMAND_PAIRS_MAX_FIELD = 101
     COMMAND_ANSWER_BYTES_MAX_FIELD = 105
@@ -88,6 +93,12 @@ cdef struct Command:
     bint has_restore
     Restore restore             # zeroes if there is none
 
+cdef struct Replicated:         # what another cluster tells of one of its log entries
+    uint64_t revision
+    uint32_t checksum
+    Slice marks
+    Slice deletions
+
 cdef struct Operation:          # of a transaction
     int type                    # OP_*
     Slice key
@@ -112,6 +123,7 @@ cdef struct Comparison:
 
 # All return -1 if the bytes are malformed. Use next_message for repeated fields.
 cdef int command_decode(Slice message, Command *command) noexcept nogil
+cdef int replicated_decode(Slice message, Replicated *entry) noexcept nogil
 cdef int pair_decode(Slice message, Pair *pair) noexcept nogil
 cdef int operation_decode(Slice message, Operation *operation) noexcept nogil
 cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil

@@ -53,6 +53,24 @@ cdef int command_decode(Slice message, Command *command) noexcept nogil:
                     return -1
 
 
+cdef int replicated_decode(Slice message, Replicated *entry) noexcept nogil:
+    cdef Field field
+    cdef int code
+    memset(entry, 0, sizeof(Replicated))
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT and field.number == COMMAND_REVISION_FIELD:
+            entry.revision = field.value
+        elif field.kind == KIND_VARINT and field.number == COMMAND_CHECKSUM_FIELD:
+            entry.checksum = <uint32_t>field.value
+        elif field.kind == KIND_BYTES and field.number == COMMAND_MARKS_FIELD:
+            entry.marks = field.bytes
+        elif field.kind == KIND_BYTES and field.number == COMMAND_DELETIONS_FIELD:
+            entry.deletions = field.bytes
+
+
 cdef int pair_decode(Slice message, Pair *pair) noexcept nogil:
     memset(pair, 0, sizeof(Pair))
     return _pair_merge(message, pair)

@@ -92,6 +92,14 @@ EXAMPLES = {
         ("nine reads to one write, for a minute", "regatta bench mixed --duration=1m"),
         ("one call at a time", "regatta bench write --connections=1 --streams=1"),
     ),
+    "replication": (
+        ("how far a follower is behind", "regatta replication status"),
+        (
+            "who follows the core",
+            "regatta replication status --address=https://core.example.com:8443",
+        ),
+        ("in a script", "regatta replication status >/dev/null || echo behind"),
+    ),
     "members": (
         ("show all nodes", "regatta members list"),
         ("take a fourth one in", "regatta members add 4 10.0.0.4:5012 --wait"),

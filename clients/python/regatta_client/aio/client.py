@@ -19,13 +19,17 @@ from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
 from regatta_client.arguments import wrong_type
 from regatta_client.cluster import Member
+from regatta_client.cluster import ReplicationStatus
 from regatta_client.cluster import Status
 from regatta_client.cluster import to_member
+from regatta_client.cluster import to_replication
 from regatta_client.cluster import to_status
 from regatta_client.pb.regatta_pb2 import HashRequest
 from regatta_client.pb.regatta_pb2 import HashResponse
 from regatta_client.pb.regatta_pb2 import MemberListRequest
 from regatta_client.pb.regatta_pb2 import MemberListResponse
+from regatta_client.pb.regatta_pb2 import ReplicationStatusRequest
+from regatta_client.pb.regatta_pb2 import ReplicationStatusResponse
 from regatta_client.pb.regatta_pb2 import StatusRequest
 from regatta_client.pb.regatta_pb2 import StatusResponse
 from regatta_client.revisions import Revisions
@@ -131,6 +135,16 @@ class AsyncClient:
             "/regatta.v1.Cluster/MemberList", MemberListRequest(), MemberListResponse, is_read=True
         )
         return [to_member(member) for member in answer.members]
+
+    async def replication(self) -> ReplicationStatus:
+        """Return whom a node follows, how far behind it is, and who follows it."""
+        answer = await self._nodes.call(
+            "/regatta.v1.Replication/Status",
+            ReplicationStatusRequest(),
+            ReplicationStatusResponse,
+            is_read=True,
+        )
+        return to_replication(answer)
 
     async def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of a table, or of all; nodes with the same pairs have the same."""

@@ -4,11 +4,12 @@ import asyncio
 import itertools
 import os
 import threading
-from collections.abc import AsyncIterator, Callable, Iterator
-from typing import TypeVar
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
+from regatta_client.address import Address
 from regatta_client.connection import Connection
 from regatta_client.endless import EndlessCall
 from regatta_client.endless import EndlessCalls
@@ -210,18 +211,24 @@ class AsyncNodes:
             return found
 
     def _open(self, node: Node, *, may_share: bool) -> grpc.aio.Channel:
-        settings, address = self._settings, node.address
-        options = settings.options(address)
-        if not may_share:  # gRPC would take a connection that is there
-            options.append(("grpc.use_local_subchannel_pool", 1))
-        compression = grpc.Compression.Gzip if settings.compression else None
-        if not address.encrypted:
-            return grpc.aio.insecure_channel(address.target, options, compression)
-        ca = settings.ca or system_roots()
-        if settings.insecure:
-            from regatta_client.insecure import certificate_of  # rarely needed
+        # Else gRPC would take a connection that is there.
+        options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
+        return open_channel(self._settings, node.address, options)
 
-            ca, more = certificate_of(address)
-            options += more
-        credentials = grpc.ssl_channel_credentials(ca, settings.key, settings.cert)
-        return grpc.aio.secure_channel(address.target, credentials, options, compression)
+
+def open_channel(
+    settings: Settings, address: Address, more: Sequence[tuple[str, Any]]
+) -> grpc.aio.Channel:
+    """Return a channel to a node, with *more* options of gRPC."""
+    options = [*settings.options(address), *more]
+    compression = grpc.Compression.Gzip if settings.compression else None
+    if not address.encrypted:
+        return grpc.aio.insecure_channel(address.target, options, compression)
+    ca = settings.ca or system_roots()
+    if settings.insecure:
+        from regatta_client.insecure import certificate_of  # rarely needed
+
+        ca, names = certificate_of(address)
+        options += names
+    credentials = grpc.ssl_channel_credentials(ca, settings.key, settings.cert)
+    return grpc.aio.secure_channel(address.target, credentials, options, compression)

@@ -1,0 +1,71 @@
+"""The service regatta.v1.Replication: whom a node follows, and who follows it."""
+
+import asyncio
+import time
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, ClassVar
+
+from regatta import limits
+from regatta.api import answer_sizes
+from regatta.api.context import Context
+from regatta.api.leader import Leader
+from regatta.api.service import Policy
+from regatta.engine import Engine
+from regatta.following.offers import Offers
+from regatta.pb.regatta_pb2 import DESCRIPTOR
+from regatta.pb.regatta_pb2 import ReplicationStatusRequest
+from regatta.pb.regatta_pb2 import ReplicationStatusResponse
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
+
+
+class Replication:
+    """Handlers of regatta.v1.Replication."""
+
+    descriptor = DESCRIPTOR.services_by_name["Replication"]
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "Status": Policy(
+            limits.read_timeout_s,
+            answer_sizes.of_tables,
+            request_bytes_max=limits.short_request_bytes_max,
+        ),
+    }
+
+    def __init__(self, engine: Engine, follower: "Follower | None") -> None:
+        """*follower* is None unless this node follows another cluster."""
+        self.follower = follower
+        self.leader = Leader(engine, Offers(engine, follower))
+
+    async def status(
+        self, request: ReplicationStatusRequest, context: Context
+    ) -> ReplicationStatusResponse:
+        """Tell whom this node follows, how far behind it is, and who follows it."""
+        response = ReplicationStatusResponse()
+        if context.is_administrator:
+            for stream, client in self.leader.streams.items():
+                response.followers.add(client=client, table_count=len(stream.wanted))
+        if self.follower is not None:
+            await add_tables(response, self.follower, context)
+        return response
+
+
+async def add_tables(
+    response: ReplicationStatusResponse, follower: "Follower", context: Context
+) -> None:
+    """Add the leader, and the tables that the caller may see."""
+    now_s = time.monotonic()
+    response.leader, response.problem = follower.link.address, follower.problem
+    response.lag_ms = int((now_s - follower.heard_s) * 1000)
+    for count, (name, table) in enumerate(sorted(follower.tables.items()), 1):
+        if context.may_see(name):
+            origin, _ = table.origin()
+            response.tables.add(
+                name=name.decode(errors="backslashreplace"),
+                revision=origin.revision if origin else 0,
+                leader_revision=table.lag.leader_revision,
+                lag_ms=max(int((now_s - follower.as_of(table)) * 1000), 0),
+                waits_for=table.waits_for(origin, is_connected=not follower.problem),
+            )
+        if count % limits.follower_slice_tables == 0:
+            await asyncio.sleep(0)

@@ -1,0 +1,62 @@
+"""`regatta replication`: shows whom a node follows, and who follows it."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from regatta.command.arguments.parser import Parser
+from regatta.command.client import target
+from regatta.command.client.connection import connected
+from regatta.command.exits import FAILED
+from regatta.command.exits import SUCCESS
+from regatta.command.output.columns import print_rows
+from regatta.command.output.text import print_text
+from regatta.printable import printable
+
+if TYPE_CHECKING:
+    from regatta_client import ReplicationStatus
+
+DESCRIPTION = """\
+Show the cluster that a node follows, how far each table is behind it, and the nodes that follow
+this one. The exit code is 1 if the leader or one of the tables is not followed now."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    with connected(parser().parse_args(arguments)) as client:
+        status = client.replication()
+    print_leader(status)
+    if status.followers:
+        rows = [(one.client, f"{one.table_count:,}") for one in status.followers]
+        print_text("")
+        print_rows([("FOLLOWER", "TABLES"), *rows])
+    is_well = not (status.problem or any(table.waits_for for table in status.tables))
+    return SUCCESS if is_well else FAILED
+
+
+def print_leader(status: "ReplicationStatus") -> None:
+    """Print whom a node follows, and a line for each table."""
+    if not status.leader:
+        print_text("this node follows no other cluster")
+    elif status.problem:
+        print_text(printable(f"not connected to the leader: {status.problem}"))
+    else:
+        print_text(printable(f"following {status.leader}, as of {status.lag_s:.1f} s ago"))
+    rows = [
+        (
+            *(table.name, f"{table.revision:,}"),
+            f"{table.leader_revision:,}" if table.leader_revision else "?",
+            *(f"{table.lag_s:.1f} s", table.waits_for or "followed"),
+        )
+        for table in status.tables
+    ]
+    if rows:
+        print_rows([("TABLE", "REVISION", "LEADER", "LAG", "STATE"), *rows])
+
+
+def parser() -> Parser:
+    """Return what reads the command line."""
+    root = Parser("regatta replication", description=DESCRIPTION)
+    actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
+    text = "show the leader, the lag of each table, and the followers"
+    target.add_flags(actions.add_parser("status", help=text, description=DESCRIPTION))
+    return root

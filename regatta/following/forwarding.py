@@ -1,0 +1,78 @@
+"""Passes writes on to the leader's cluster, and waits until they have come back."""
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from regatta import limits
+from regatta.engine import Engine
+from regatta.errors import DeadlineExceeded
+from regatta.errors import FailedPrecondition
+from regatta.errors import RegattaError
+from regatta.errors import Unavailable
+from regatta.following.table import DIVERGED
+from regatta.history.origin import Origin
+from regatta.history.origin import wait_for_origin
+from regatta.pb.regatta_pb2 import ResetResponse
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
+
+HeaderOnly = ResetResponse  # reads the header of any response
+table_poll_s = 0.005  # for a table that the write has created
+time_share = 0.9  # of the caller's time; the rest is for telling it what has happened
+
+
+class Forwarder:
+    """Writes for the clients of a follower. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, follower: "Follower") -> None:
+        self._engine, self._follower = engine, follower
+
+    async def check(self, name: bytes) -> None:
+        """Return once a write to a table can be passed on. Raises RegattaError if it can't."""
+        follower = self._follower
+        try:
+            async with asyncio.timeout(limits.leader_wait_s):
+                await follower.connected.wait()
+        except TimeoutError:
+            raise Unavailable(
+                f"the leader's cluster is not followed, and nothing was written: {follower.problem}"
+            ) from None
+        if self._origin(name).has_diverged:
+            raise FailedPrecondition(f"nothing was written: the table {DIVERGED}")
+
+    def _origin(self, name: bytes) -> Origin:
+        table = self._follower.tables.get(name)
+        return (table and table.origin()[0]) or Origin(b"", 0)
+
+    async def write(self, path: str, name: bytes, request: bytes, left_s: float) -> bytes:
+        """Return the leader's response to a write, once this node has applied it, too."""
+        end_s = asyncio.get_running_loop().time() + time_share * left_s
+        before = self._origin(name).revision
+        try:
+            response = await self._follower.link.call(path, request, time_share * left_s)
+        except RegattaError as error:
+            code = error.code.name.title().replace("_", "")
+            raise type(error)(f"leader error: rpc error: code = {code} desc = {error}") from None
+        revision = HeaderOnly.FromString(response).header.revision
+        if 0 < revision <= before:
+            raise FailedPrecondition(
+                f"the write has taken effect at the leader, but not here: the table {DIVERGED}"
+            )
+        try:
+            async with asyncio.timeout_at(end_s):
+                await self._wait(name, revision)
+        except TimeoutError:
+            raise DeadlineExceeded(
+                f"the write has taken effect at the leader as revision {revision}, and has not "
+                "come back in time: see `regatta replication status`"
+            ) from None
+        return response
+
+    async def _wait(self, name: bytes, revision: int) -> None:
+        engine = self._engine
+        while revision:
+            replica = engine.tables.intact.get(name)
+            if replica and await wait_for_origin(engine.data, replica, name, revision) >= revision:
+                return
+            await asyncio.sleep(table_poll_s)

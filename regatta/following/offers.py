@@ -1,0 +1,93 @@
+"""Which tables a node offers to followers: its own, or those that it follows itself."""
+
+import time
+from collections.abc import Sequence
+from typing import NamedTuple, Protocol
+
+from regatta.engine import Engine
+from regatta.engine import Replica
+from regatta.errors import DataLoss
+from regatta.errors import FailedPrecondition
+from regatta.errors import Unavailable
+from regatta.history.origin import origin_of
+from regatta.store import ReadSnapshot
+from regatta.store import TableState
+
+
+class Upstream(Protocol):
+    """What a node that follows knows of the clusters above it."""
+
+    path: Sequence[bytes]  # their ids, from the one that takes the writes on; empty if unknown
+    version: int  # grows when the path changes, or which tables they have
+
+    @property
+    def as_of_s(self) -> float:
+        """When they had no more than this node has, on the monotonic clock."""
+
+    def is_gone(self, name: bytes) -> bool:
+        """Return whether they no longer have a table."""
+
+
+class Offer(NamedTuple):
+    """A table that can be followed now."""
+
+    replica: Replica
+    table: TableState
+    revision: int
+
+
+class Offers:
+    """The tables that followers may have. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, upstream: Upstream | None) -> None:
+        self._engine, self._upstream = engine, upstream
+        self.is_origin = upstream is None  # this cluster takes the writes
+        self._renewed_count = 0
+
+    def renew(self) -> None:
+        """Have all followers ask anew, since their rights may be others."""
+        self._renewed_count += 1
+
+    @property
+    def version(self) -> int:
+        """A number that grows when followers should ask anew."""
+        return self._renewed_count + (self._upstream.version if self._upstream else 0)
+
+    @property
+    def as_of_s(self) -> float:
+        """When the origin had no more than this node has, on the monotonic clock."""
+        if self._upstream is not None:
+            return self._upstream.as_of_s
+        return time.monotonic() - self._engine.status.age_s
+
+    async def path(self, follower: bytes) -> list[bytes]:
+        """Return the ids of the clusters from the origin to this one, for another cluster."""
+        if self._upstream is not None and not self._upstream.path:
+            raise Unavailable("it follows another cluster itself, and has nothing of that yet")
+        own = await self._engine.cluster_id()
+        path = [*(self._upstream.path if self._upstream else ()), own]
+        if follower in path:
+            raise FailedPrecondition("it has its tables from the cluster that asks for them")
+        return path
+
+    def is_listed(self, name: bytes) -> bool:
+        """Return whether followers are to have a table of this node, if only later."""
+        if self._upstream is None:
+            return not self._engine.tables.is_followed(name)
+        return name in self._engine.tables.followed and not self._upstream.is_gone(name)
+
+    def find(self, snapshot: ReadSnapshot, name: bytes) -> Offer | None:
+        """Return a table that is listed, unless this node has no complete and sound copy of it."""
+        replica = self._engine.tables.intact.get(name)
+        if replica is None or replica.failure or not (replica.has_members and self.is_listed(name)):
+            return None
+        try:
+            table = snapshot.find(name)
+            if table is None or table.group != replica.id:
+                return None
+            origin = origin_of(snapshot, table)
+        except DataLoss:
+            return None
+        revision = table.applied_index if origin is None else origin.revision
+        is_sound = revision and not (origin and origin.has_diverged)
+        return Offer(replica, table, revision) if is_sound else None

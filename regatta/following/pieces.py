@@ -1,0 +1,93 @@
+"""Sends a whole table to a follower, in pieces that each have a snapshot of their own.
+
+A piece begins with the log entries since the one before, so that any node can continue the copy.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from contextlib import suppress
+
+from regatta import limits
+from regatta.engine import Engine
+from regatta.errors import FailedPrecondition
+from regatta.errors import OutOfRange
+from regatta.errors import Unavailable
+from regatta.following.offers import Offer
+from regatta.following.offers import Offers
+from regatta.history import pairs_from
+from regatta.history.batches import BatchCursor
+from regatta.history.batches import checksum_of
+from regatta.pb.following_pb2 import CopyRequest
+from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.following_pb2 import TablePosition
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.store import ReadSnapshot
+from regatta.store import TableState
+
+PAIRS_FIELD = Command.DESCRIPTOR.fields_by_name["batch"].number
+log_wait_s = 0.001  # for an entry that is applied, until the event loop knows of it
+
+
+class TableSender:
+    """Sends one copy. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, offers: Offers, request: CopyRequest) -> None:
+        self._engine, self._offers = engine, offers
+        self._position, self._last_key = request.position, request.last_key
+        self._origin = request.origin
+        self._cursor: BatchCursor | None = None
+
+    async def pieces(self) -> AsyncGenerator[CopyResponse]:
+        """Yield the pieces. Raises OutOfRange if the copy has to begin anew, and Unavailable."""
+        position = self._position
+        if (await self._offers.path(b""))[0] != self._origin:
+            raise FailedPrecondition("origin: its tables are of another cluster")
+        with suppress(Unavailable):  # then it is another table, as far as this node can tell
+            await self._engine.wait_for_revision(position.table, position.revision)
+        piece = CopyResponse()
+        while not piece.is_last:
+            # Not closed here: after a cancellation a thread may still read it.
+            piece = await self._next(self._engine.snapshot())
+            yield piece
+
+    async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
+        offer = self._offers.find(snapshot, self._position.table)
+        if offer is None:
+            raise Unavailable("it has no copy of the table that can be followed")
+        table, cursor = offer.table, self._cursor_of(snapshot, offer)
+        entries = bytearray()
+        while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
+            index = cursor.index
+            entries += b"".join(one.entries for one in cursor.read(snapshot, table.applied_index))
+            await asyncio.sleep(log_wait_s if cursor.index == index else 0)
+        position = TablePosition(incarnation=table.incarnation, revision=cursor.revision)
+        piece = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
+        if cursor.index >= table.applied_index:
+            await asyncio.to_thread(add_pairs, piece, snapshot, table)
+            self._last_key = piece.last_key
+        if piece.is_last:
+            piece.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
+        return piece
+
+    def _cursor_of(self, snapshot: ReadSnapshot, offer: Offer) -> BatchCursor:
+        """Return how far the follower has the changes of its pairs."""
+        position = self._position
+        if not position.revision:
+            position.revision, position.incarnation = offer.revision, offer.table.incarnation
+        if position.incarnation != offer.table.incarnation or position.revision > offer.revision:
+            raise OutOfRange("the table was restored or reset")
+        if self._cursor is None:
+            self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
+        return self._cursor
+
+
+def add_pairs(piece: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> None:
+    """Add the pairs behind the last key to a piece; for a thread."""
+    average = max(table.byte_count // max(table.key_count, 1), 1)
+    limit = max(limits.follower_piece_bytes // average, 1)
+    query = RangeRequest(key=piece.last_key + b"\0", range_end=b"\0", limit=limit)
+    piece.pairs, has_more = pairs_from(snapshot, table, query, PAIRS_FIELD)
+    piece.is_last, piece.key_count = not has_more, table.key_count
+    if has_more:
+        piece.last_key = Command.FromString(piece.pairs).batch[-1].key

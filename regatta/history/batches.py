@@ -1,0 +1,69 @@
+"""Reads the log entries of a table for a cluster that follows it."""
+
+from typing import NamedTuple
+
+from regatta import limits
+from regatta.errors import OutOfRange
+from regatta.history._batches import encode_batches
+from regatta.history.origin import history_begin
+from regatta.history.origin import index_of
+from regatta.history.origin import origin_of
+from regatta.history.reading import check_known
+from regatta.replica.replica import Replica
+from regatta.store import ReadSnapshot
+from regatta.store import TableState
+
+
+class Batch(NamedTuple):
+    """Log entries of a table with their outcomes."""
+
+    entries: bytes  # an encoded Command with nothing but `sequence`
+    previous: int  # the revision before the first one
+    revision: int  # of the last one
+    checksum: int  # of the last one
+
+
+class BatchCursor:
+    """How far a follower has a table's log. Its methods belong to the event loop's thread."""
+
+    def __init__(
+        self, snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+    ) -> None:
+        """Begin after a revision that the table has. Raises OutOfRange if that is too old."""
+        self._replica, self.revision = replica, revision
+        self._is_followed = origin_of(snapshot, table) is not None
+        self.index = index_of(snapshot, replica, table, revision)
+
+    def read(self, snapshot: ReadSnapshot, last_index: int, last: int = 2**63) -> list[Batch]:
+        """Return some batches up to an index that *snapshot* has, and up to the revision *last*.
+
+        Raises OutOfRange if the entries are no longer known.
+        """
+        log = self._replica.log
+        check_known(self.index, history_begin(snapshot, self._replica))
+        # An entry may be applied a moment before this thread knows that the log has it.
+        end = min(last_index, log.last_index()) + 1
+        entries = log.entries(self.index + 1, end, limits.follower_batch_bytes)
+        batches = []
+        for encoded, revision, checksum in encode_batches(
+            *(snapshot, self._replica.id, entries, self.revision),
+            is_followed=self._is_followed,
+            last=last,
+        ):
+            batches.append(Batch(encoded, self.revision, revision, checksum))
+            self.revision = revision
+        self.index = entries[-1].index if entries else self.index
+        return batches
+
+
+def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
+    """Return the checksum of the entry of a revision that the table has, 0 if it isn't known."""
+    origin = origin_of(snapshot, table)
+    if origin is not None and origin.revision == revision:
+        return origin.checksum
+    try:
+        cursor = BatchCursor(snapshot, replica, table, revision - 1)
+    except OutOfRange:
+        return 0
+    batches = cursor.read(snapshot, cursor.index + 1, revision)
+    return batches[-1].checksum if batches else 0

@@ -1,0 +1,119 @@
+"""The revisions of tables that follow another cluster: those of their origin, not of their logs.
+
+Each entry of such a table's log applies a batch of the origin's entries. How far that has come is
+stored like the position of a topic.
+"""
+
+import struct
+from typing import NamedTuple
+
+from regatta import limits
+from regatta.errors import TABLE_NOT_FOUND
+from regatta.errors import NotFound
+from regatta.errors import Unavailable
+from regatta.history._batches import first_batch
+from regatta.history.reading import check_known
+from regatta.history.waiting import wait_for_revision
+from regatta.pb.mvcc_pb2 import Command
+from regatta.replica.replica import Replica
+from regatta.store import ReadSnapshot
+from regatta.store import TableState
+from regatta.store._env import Environment
+
+TOPIC = "(leader)"  # no topic of Kafka has this name; the state machine knows it, too
+AWAITED = b"\xff" * 16  # the incarnation of a table until its first copy is complete
+TOPIC_ID = struct.Struct("<16sI?")  # the fields of Origin beside the revision
+probed_entries = 16  # that are read at once in the search for a revision
+
+
+class Origin(NamedTuple):
+    """How much a table has of the one that it follows."""
+
+    cluster: bytes  # the id of the cluster that takes its writes; empty before the first copy
+    revision: int
+    checksum: int = 0  # of the log entry of that revision; 0 if it isn't known
+    has_diverged: bool = False  # that cluster has lost changes that this table has
+
+    def source(self, previous: int) -> Command.Source:
+        """Return the source of a command that brings a table here from the revision *previous*."""
+        rest = TOPIC_ID.pack(self.cluster, self.checksum, self.has_diverged)
+        return Command.Source(topic=TOPIC, previous=previous, next=self.revision, topic_id=rest)
+
+
+def origin_of(snapshot: ReadSnapshot, table: TableState) -> Origin | None:
+    """Return how much a table has of the one that it follows, None if it follows none."""
+    if table.incarnation == AWAITED:
+        return Origin(b"", 0)
+    for position in snapshot.positions(table.group):
+        if position.topic == TOPIC:
+            cluster, checksum, has_diverged = TOPIC_ID.unpack(position.topic_id)
+            return Origin(cluster, position.next, checksum, has_diverged)
+    return None
+
+
+def revision_of(snapshot: ReadSnapshot, table: TableState) -> int:
+    """Return the newest revision of a table."""
+    origin = origin_of(snapshot, table)
+    return table.applied_index if origin is None else origin.revision
+
+
+def readable(table: TableState | None) -> TableState:
+    """Return a table that clients can read. Raises NotFound, or Unavailable if it is awaited."""
+    if table is None:
+        raise NotFound(TABLE_NOT_FOUND)
+    if table.incarnation == AWAITED:
+        raise Unavailable("the table is being copied from the leader's cluster")
+    return table
+
+
+async def wait_for_origin(data: Environment, replica: Replica, name: bytes, revision: int) -> int:
+    """Return a table's revision once it is at least *revision*, or the replica has stopped."""
+    while True:
+        with ReadSnapshot(data) as snapshot:
+            table = snapshot.find(name)
+            found = revision_of(snapshot, table) if table and table.group == replica.id else 0
+        if found >= revision or replica.failure:
+            return found
+        await wait_for_revision(replica, replica.done + 1)
+
+
+def history_begin(snapshot: ReadSnapshot, replica: Replica) -> int:
+    """Return the index after which the entries of a log tell what they changed."""
+    # The log is compacted before the outcomes are, so that the snapshot has all of them.
+    return max(replica.log.compacted_index, snapshot.history(replica.id).changes_after)
+
+
+def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
+    """Return the index after which a table's log has the changes after a revision that it has.
+
+    Raises OutOfRange if they are no longer known.
+    """
+    low, origin = history_begin(snapshot, replica), origin_of(snapshot, table)
+    if origin is None:
+        check_known(revision, low)
+        return revision
+    if revision >= origin.revision:
+        return table.applied_index
+    high = min(table.applied_index, replica.log.last_index())
+    found = next_batch(snapshot, replica, low, high)
+    check_known(revision, found[1] if found else origin.revision)
+    assert found is not None
+    low = found[0]  # of the last batch so far that begins at or before the revision
+    while low < high:
+        middle = (low + high) // 2
+        found = next_batch(snapshot, replica, middle, high)
+        low, high = (found[0], high) if found and found[1] <= revision else (low, middle)
+    return low - 1
+
+
+def next_batch(
+    snapshot: ReadSnapshot, replica: Replica, after: int, last: int
+) -> tuple[int, int] | None:
+    """Return the index of the first batch between two indexes, and the revision before it."""
+    while after < last:
+        end = min(after + probed_entries, last) + 1
+        entries = replica.log.entries(after + 1, end, limits.slice_bytes_max)
+        if found := first_batch(snapshot, replica.id, entries):
+            return found
+        after = entries[-1].index
+    return None

@@ -1,0 +1,98 @@
+from google.protobuf.internal import containers as _containers
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+
+class TablePosition(_message.Message):
+    __slots__ = ("table", "incarnation", "revision", "checksum")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    INCARNATION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+    table: bytes
+    incarnation: bytes
+    revision: int
+    checksum: int
+    def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
+
+class FollowRequest(_message.Message):
+    __slots__ = ("cluster", "positions")
+    CLUSTER_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    cluster: bytes
+    positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ...) -> None: ...
+
+class FollowResponse(_message.Message):
+    __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
+    class Table(_message.Message):
+        __slots__ = ("name", "revision", "is_deleted")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        IS_DELETED_FIELD_NUMBER: _ClassVar[int]
+        name: bytes
+        revision: int
+        is_deleted: bool
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ...) -> None: ...
+    class Batch(_message.Message):
+        __slots__ = ("table", "previous", "revision", "checksum", "entries")
+        TABLE_FIELD_NUMBER: _ClassVar[int]
+        PREVIOUS_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+        ENTRIES_FIELD_NUMBER: _ClassVar[int]
+        table: bytes
+        previous: int
+        revision: int
+        checksum: int
+        entries: bytes
+        def __init__(self, table: _Optional[bytes] = ..., previous: _Optional[int] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., entries: _Optional[bytes] = ...) -> None: ...
+    class End(_message.Message):
+        __slots__ = ("table", "has_diverged", "reason")
+        TABLE_FIELD_NUMBER: _ClassVar[int]
+        HAS_DIVERGED_FIELD_NUMBER: _ClassVar[int]
+        REASON_FIELD_NUMBER: _ClassVar[int]
+        table: bytes
+        has_diverged: bool
+        reason: str
+        def __init__(self, table: _Optional[bytes] = ..., has_diverged: _Optional[bool] = ..., reason: _Optional[str] = ...) -> None: ...
+    PATH_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    AS_OF_MS_FIELD_NUMBER: _ClassVar[int]
+    BATCHES_FIELD_NUMBER: _ClassVar[int]
+    ENDS_FIELD_NUMBER: _ClassVar[int]
+    path: _containers.RepeatedScalarFieldContainer[bytes]
+    tables: _containers.RepeatedCompositeFieldContainer[FollowResponse.Table]
+    as_of_ms: int
+    batches: _containers.RepeatedCompositeFieldContainer[FollowResponse.Batch]
+    ends: _containers.RepeatedCompositeFieldContainer[FollowResponse.End]
+    def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ...) -> None: ...
+
+class CopyRequest(_message.Message):
+    __slots__ = ("position", "last_key", "origin")
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    position: TablePosition
+    last_key: bytes
+    origin: bytes
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ...) -> None: ...
+
+class CopyResponse(_message.Message):
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count")
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    ENTRIES_FIELD_NUMBER: _ClassVar[int]
+    PAIRS_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    IS_LAST_FIELD_NUMBER: _ClassVar[int]
+    KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    position: TablePosition
+    entries: bytes
+    pairs: bytes
+    last_key: bytes
+    is_last: bool
+    key_count: int
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ...) -> None: ...

@@ -1,0 +1,133 @@
+"""Nodes that follow others, and what their tests ask of them."""
+
+import random
+import signal
+from collections.abc import Iterator
+from contextlib import ExitStack
+from contextlib import contextmanager
+from contextlib import suppress
+from pathlib import Path
+
+from regatta_client import Client
+from regatta_client import Delete
+from regatta_client import Key
+from regatta_client import NoConnection
+from regatta_client import Pair
+from regatta_client import Put
+from regatta_client import RegattaError
+from regatta_client import Table
+from testing.daemon import Certificate
+from testing.daemon import Daemon
+from testing.nodes import wait_until
+
+
+class Site:
+    """Makes nodes and their clients, and ends them all."""
+
+    def __init__(self, directory: Path, certificate: Certificate, stack: ExitStack) -> None:
+        self.directory, self.certificate, self._stack = directory, certificate, stack
+
+    def node(self, name: str, *flags: str, leaders: tuple[Daemon, ...] = ()) -> Daemon:
+        """Return a node that is yet to be started."""
+        (place := self.directory / name).mkdir()
+        more = self.following(*leaders) if leaders else ()
+        node = Daemon(place, self.certificate, "--log-level=INFO", *more, *flags)
+        self._stack.callback(node.kill_9)
+        return node
+
+    def following(self, *leaders: Daemon) -> tuple[str, str]:
+        """Return the flags of a node that follows one of *leaders*."""
+        addresses = ",".join(f"localhost:{one.port}" for one in leaders)
+        return (
+            f"--replication.leader-address={addresses}",
+            f"--replication.ca-filename={self.certificate.certificate_path}",
+        )
+
+    def start(self, *nodes: Daemon) -> None:
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            node.wait_until_serving()
+
+    def client(self, *nodes: Daemon, **options: object) -> Client:
+        addresses = [f"localhost:{node.port}" for node in nodes]
+        client = Client(
+            addresses, ca=self.certificate.certificate_path, **{"timeout_s": 30} | options
+        )
+        return self._stack.enter_context(client)
+
+
+def sites(directory: Path, certificate: Certificate) -> Iterator[Site]:
+    """Yield a site, for a fixture."""
+    with ExitStack() as stack:
+        yield Site(directory, certificate, stack)
+
+
+@contextmanager
+def standing_still(node: Daemon) -> Iterator[None]:
+    """Pause a node in this block."""
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
+
+
+def write_anything(table: Table, draw: random.Random) -> None:
+    key, other = (f"key {draw.randrange(30):02}" for _ in range(2))
+    value, ttl_s = str(draw.randrange(3)), draw.uniform(1000, 2000)
+    draw.choice(
+        [
+            lambda: table.put(key, value),
+            lambda: table.put(key, value, ttl_s=ttl_s),
+            lambda: table.put(key, value, keep_ttl=True),
+            lambda: table.delete(key),
+            lambda: table.delete_range(start=key, end=f"{key[:-1]}~"),
+            lambda: table.touch(key, ttl_s),
+            lambda: table.touch_range(start=key, ttl_s=ttl_s),
+            lambda: table.increment(key),
+            lambda: table.txn(
+                when=Key(key) == value,
+                then=[Put(other, "1", ttl_s=ttl_s), Delete(key)],
+                otherwise=[Put(key, "2"), Put(other, "0")],
+            ),
+        ]
+    )()
+
+
+def content(client: Client, name: str) -> list[Pair] | None:
+    """Return all pairs with their revisions and deadlines, None if they can't be read."""
+    with suppress(RegattaError):
+        return list(client.table(name).scan())
+    return None
+
+
+def wait_until_equal(leader: Client, follower: Client, name: str) -> list[Pair]:
+    """Return the pairs of a table once a follower has them, too."""
+    expected = content(leader, name)
+    assert expected is not None
+    wait_until(lambda: content(follower, name) == expected, f"table {name} at the follower")
+    return expected
+
+
+def state_of(follower: Client, name: str) -> str | None:
+    """Return what a table waits for, None if the follower doesn't know it."""
+    with suppress(NoConnection):  # it may have been restarted just now
+        tables = follower.replication().tables
+        return next((one.waits_for for one in tables if one.name == name), None)
+    return "it is not there"
+
+
+def wait_for_state(follower: Client, name: str, words: str) -> None:
+    wait_until(lambda: words in (state_of(follower, name) or ""), f"table {name}: {words}")
+
+
+def wait_for_problem(follower: Client, words: str) -> None:
+    wait_until(lambda: words in problem_of(follower), f"the problem: {words}")
+
+
+def problem_of(follower: Client) -> str:
+    """Return why a node doesn't follow; it may have been restarted just now."""
+    with suppress(NoConnection):
+        return follower.replication().problem
+    return "it is not there"

@@ -1,0 +1,19 @@
+"""Fixtures of the tests of follower clusters."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from testing import fixtures
+from testing.daemon import Certificate
+from tests.following.clusters import Site
+from tests.following.clusters import sites
+
+certificate = fixtures.certificate
+
+
+@pytest.fixture
+def site(tmp_path: Path, certificate: Certificate) -> Iterator[Site]:
+    """Makes the nodes of one test."""
+    yield from sites(tmp_path, certificate)

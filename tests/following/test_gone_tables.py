@@ -1,0 +1,40 @@
+"""A table that the leader no longer has is deleted after its time, unless the leader has none."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from regatta import limits
+from regatta.config import FLAGS
+from regatta.config import load
+from regatta.following.follower import Follower
+from regatta.following.link import Link
+from tests.following.clusters import Site
+from tests.kafka.test_consumer import until
+from tests.replica.nodes import engine_in
+
+
+def test_a_table_goes_after_its_time_if_the_leader_has_others(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "gone_table_kept_s", 0.0)
+    core = site.node("core")
+    core.start()
+    there = site.client(core)
+    there.tables.create("gone")
+    settings = load(FLAGS.read(site.following(core))[0]).replication
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            follower = Follower(engine, settings, Link(settings))
+            await until(lambda: not follower.lack)
+            there.tables.delete("gone")
+            await until(lambda: follower.is_gone(b"gone"))
+            await asyncio.sleep(3 * limits.follower_beat_s)
+            assert b"gone" in engine.tables
+            there.tables.create("other")
+            await until(lambda: list(engine.tables.groups()) == list(follower.tables) == [b"other"])
+            await follower.close()
+
+    asyncio.run(run())

@@ -1,0 +1,60 @@
+"""What a leader's cluster sends, as a follower applies it and passes it on."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+
+from regatta.errors import DataLoss
+from regatta.history._batches import encode_batches
+from regatta.history._changes import encode_changes
+from regatta.pb.mvcc_pb2 import Command
+from regatta.raft import Entry
+from regatta.store import ReadSnapshot
+from regatta.store import StateMachine
+from tests.fuzz import messages
+from tests.fuzz.changes import MARKS
+from tests.fuzz.changes import deletions
+from tests.fuzz.mutation import below
+from tests.fuzz.mutation import mutate_bytes
+from tests.fuzz.mutation import pick
+from tests.store.replicated import batch
+from tests.store.replicated import followed
+from tests.store.storage import running
+
+OTHER_TYPES = Command.TOUCH, Command.EXPIRE, Command.INCREMENT, Command.REPLICATED
+
+
+def entries(chance: Random, revision: int) -> bytes:
+    """Return some entries after a revision, with any outcomes."""
+    sequence = [messages.command(chance) for _ in range(below(chance, 4))]
+    for number, entry in enumerate(sequence, revision + 1):
+        entry.leader_index, entry.marks = number, pick(chance, MARKS)
+        entry.deleted_keys = deletions(chance)
+        if chance.random() < 0.2:
+            entry.type = pick(chance, OTHER_TYPES)
+    encoded = Command(sequence=sequence).SerializeToString()
+    return mutate_bytes(chance, encoded) if chance.random() < 0.3 else encoded
+
+
+@contextmanager
+def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
+    """Any batch is applied or refused, and one that is refused changes nothing."""
+    with running(StateMachine, directory / "replicated") as machine:
+        applier = followed(machine, messages.TABLE)
+
+        def run(chance: Random) -> None:
+            before = applier.key_values()
+            with ReadSnapshot(machine.environment) as snapshot:
+                revision = snapshot.positions(applier.state().group)[0].next
+            payload = batch(revision, revision + 3, entries(chance, revision))
+            ((code, _, _),) = applier.apply(payload)
+            assert code == 0 or applier.key_values() == before
+            table, applied = applier.state(), [Entry(1, applier.next_index - 1, data=payload)]
+            with ReadSnapshot(machine.environment) as snapshot, suppress(DataLoss):
+                found = encode_batches(snapshot, table.group, applied, revision, is_followed=True)
+                assert not (code and found)
+                encode_changes(snapshot, table, applied, b"\0", b"\0", leader_revision=revision)
+
+        yield run
