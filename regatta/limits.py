@@ -297,6 +297,12 @@ follower_beat_s = 0.5  # between two lists of the tables that have changed
 follower_retry_s = 1.0  # at most, after a call or a copy has failed
 leader_silence_s_max = 10.0  # until a follower calls another node; also for data that is so old
 leader_wait_s = 2.0  # that a write waits for a connection to the leader's cluster
+original_slice_entries = 256  # that are converted at once, for or from the original Regatta
+original_entry_bytes_max = 5 * MIB  # its log takes 6 MiB: a larger change comes with a snapshot
+original_poll_s, original_poll_s_max = 0.01, 1.0  # after a change of its table; while that is idle
+original_polls_max = 8  # at once; a response has up to 4 MiB
+original_reading_s_max = 60.0  # that its followers may take to read a response
+original_snapshot_s_max = 3600.0  # for a whole copy; it is silent until it has that in a file
 gone_table_kept_s = 86_400.0  # that a follower keeps a table that its leader no longer has
 # Backups and restores of tables.
 backups_at_once_max = 4  # that a node sends or receives; each takes some MiB of memory

@@ -97,6 +97,7 @@ def is_known(rights: Rights, request: Any) -> bool:
 
 
 READS = Rule(may_read, "read these keys")
+WHOLE_TABLE = Rule(may_back_up, "read the whole table")
 KNOWN = Rule(is_known, "do this")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
 NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
@@ -117,13 +118,16 @@ RULES = {
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
     "/regatta.following.v1.Leader/Follow": KNOWN,
+    "/replication.v1.Metadata/Get": KNOWN,
     "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,
     "/regatta.v1.Members/List": NODE._replace(is_act=False),
     "/regatta.v1.Maintenance/Hash": Rule(
         lambda rights, _: rights.allows_all(READ), "read all tables"
     ),
-    "/maintenance.v1.Maintenance/Backup": Rule(may_back_up, "read the whole table"),
+    "/maintenance.v1.Maintenance/Backup": WHOLE_TABLE,
+    "/replication.v1.Log/Replicate": WHOLE_TABLE,
+    "/replication.v1.Snapshot/Stream": WHOLE_TABLE,
     "/regatta.following.v1.Leader/Copy": Rule(
         lambda rights, request: may_back_up(rights, request.position), "read the whole table"
     ),

@@ -41,7 +41,6 @@ class Leader:
     def __init__(self, engine: Engine, offers: Offers) -> None:
         self._engine, self.offers = engine, offers
         self.streams: dict[ChangeStream, str] = {}  # with the names of their clients
-        self._copy_count = 0
 
     async def follow(
         self, request: FollowRequest, context: Context
@@ -66,12 +65,7 @@ class Leader:
             raise InvalidArgument("position.table must be set")
         if len(request.last_key) > limits.key_bytes_max:
             raise too_long("last_key", len(request.last_key))
-        if self._copy_count >= limits.follower_copies_max:
-            raise ResourceExhausted(f"it sends {self._copy_count} copies to others first")
-        self._copy_count += 1
-        try:
+        with self.offers.copy_slot():
             async with aclosing(TableSender(self._engine, self.offers, request).pieces()) as found:
                 async for piece in found:
                     yield piece
-        finally:
-            self._copy_count -= 1

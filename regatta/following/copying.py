@@ -6,6 +6,7 @@ it: its position has the leader's revision, and its greatest key is where the ne
 
 import asyncio
 import time
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 
 from regatta.copies.pieces import CANCEL_RESTORE
@@ -14,7 +15,6 @@ from regatta.engine import Replica
 from regatta.errors import DataLoss
 from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
-from regatta.following.link import Link
 from regatta.following.proposals import Proposals
 from regatta.history.origin import Origin
 from regatta.pb.following_pb2 import CopyRequest
@@ -24,6 +24,7 @@ from regatta.pb.mvcc_pb2 import Command
 
 # A position is the revision times this, and the number of a step: no two steps in a row are equal.
 STEPS = 1 << 16
+Source = Callable[[CopyRequest], AsyncGenerator[CopyResponse]]
 
 
 class Throttle:
@@ -51,12 +52,12 @@ class TableCopy:
         self._errors: list[RegattaError] = []
         self._id, self._position, self._last_key = b"", 0, b""  # as of what was proposed
 
-    async def run(self, link: Link, throttle: Throttle) -> None:
+    async def run(self, source: Source, throttle: Throttle) -> None:
         """Return once the copy has replaced the table. Raises RegattaError."""
         await self._engine.catch_up(self._name)
         request = self._request()
         try:
-            async with aclosing(link.stream("Copy", request, CopyResponse)) as pieces:
+            async with aclosing(source(request)) as pieces:
                 async for piece in pieces:
                     self._add(piece)
                     if piece.is_last:

@@ -8,9 +8,10 @@ import asyncio
 import logging
 import random
 import time
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from contextlib import suppress
+from functools import partial
 
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
@@ -20,9 +21,13 @@ from regatta.engine import is_table_name
 from regatta.errors import FailedPrecondition
 from regatta.errors import RegattaError
 from regatta.errors import Unavailable
+from regatta.errors import Unimplemented
 from regatta.following.copying import TableCopy
 from regatta.following.copying import Throttle
 from regatta.following.link import Link
+from regatta.following.original import PATH
+from regatta.following.original.loading import load
+from regatta.following.original.polling import Poller
 from regatta.following.proposals import Proposals
 from regatta.following.table import GONE
 from regatta.following.table import FollowedTable
@@ -60,6 +65,7 @@ class Follower:
         # Those that may lack something.
         self._behind = {one for one in self.tables.values() if one.measure(self.heard_s)}
         self._is_complete = False  # it has had all tables since the start
+        self.poller = Poller(engine, link)  # in case the leader is the original Regatta
         self._proposals = Proposals(engine)
         self._copies = asyncio.Semaphore(settings.copies_max)
         self._throttle = Throttle(settings.copy_bytes_per_s)
@@ -98,6 +104,11 @@ class Follower:
     def stopped_count(self) -> int:
         """How many tables are not followed until a person has seen to them; for any thread."""
         return sum(one.is_stopped for one in self._behind.copy())
+
+    @property
+    def follows_original(self) -> bool:
+        """Whether the leader is the Regatta written in Go."""
+        return self.path == PATH
 
     def is_gone(self, name: bytes) -> bool:
         """Return whether the leader no longer has a table."""
@@ -208,15 +219,20 @@ class Follower:
     async def _copy(self, replica: Replica, name: bytes) -> None:
         async with self._copies:
             await self.connected.wait()
-            await TableCopy(self._engine, replica, name, self.path[0]).run(
-                self.link, self._throttle
-            )
+            source = partial(load, self.link) if self.follows_original else self.link.copy
+            await TableCopy(self._engine, replica, name, self.path[0]).run(source, self._throttle)
         log.info("copied table %s from %s", table_name(name), self.link.address)
 
     # Responses.
 
     async def _receive(self, request: FollowRequest, begun_s: float) -> None:
-        async with aclosing(self.link.stream("Follow", request, FollowResponse)) as responses:
+        try:
+            await self._take(self.link.follow(request), begun_s)
+        except Unimplemented:
+            await self._take(self.poller.follow(request, begun_s), begun_s)
+
+    async def _take(self, responses: AsyncGenerator[FollowResponse], begun_s: float) -> None:
+        async with aclosing(responses):
             async for response in responses:
                 if response.path:
                     self._begin(response)

@@ -9,6 +9,7 @@ from regatta.errors import DeadlineExceeded
 from regatta.errors import FailedPrecondition
 from regatta.errors import RegattaError
 from regatta.errors import Unavailable
+from regatta.following.original.writes import check_known
 from regatta.following.table import DIVERGED
 from regatta.history.origin import Origin
 from regatta.history.origin import wait_for_origin
@@ -49,6 +50,8 @@ class Forwarder:
         """Return the leader's response to a write, once this node has applied it, too."""
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
+        if self._follower.follows_original:
+            check_known(path, request)
         try:
             response = await self._follower.link.call(path, request, time_share * left_s)
         except RegattaError as error:
@@ -59,6 +62,7 @@ class Forwarder:
             raise FailedPrecondition(
                 f"the write has taken effect at the leader, but not here: the table {DIVERGED}"
             )
+        self._follower.poller.hurry(name)
         try:
             async with asyncio.timeout_at(end_s):
                 await self._wait(name, revision)

@@ -9,11 +9,14 @@ from google.protobuf.message import Message
 
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
-from regatta.errors import Code
 from regatta.errors import RegattaError
 from regatta.errors import StartError
 from regatta.errors import Unavailable
 from regatta.errors import error_of
+from regatta.pb.following_pb2 import CopyRequest
+from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.following_pb2 import FollowRequest
+from regatta.pb.following_pb2 import FollowResponse
 from regatta.printable import printable
 from regatta_client import credentials
 from regatta_client import errors as client_errors
@@ -29,7 +32,6 @@ import grpc
 
 Answer = TypeVar("Answer", bound=Message)
 SERVICE = "/regatta.following.v1.Leader"
-NO_SERVICE = "it can't be followed: it has an older version, or is the Regatta written in Go"
 reason_characters_max = 500
 
 
@@ -66,25 +68,32 @@ class Link:
         if channel is not None:
             await channel.close()
 
+    def follow(self, request: FollowRequest) -> AsyncGenerator[FollowResponse]:
+        """Yield the leader's tables and their entries. Raises RegattaError."""
+        return self.stream(f"{SERVICE}/Follow", request, FollowResponse)
+
+    def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
+        """Yield the pieces of a table. Raises RegattaError."""
+        return self.stream(f"{SERVICE}/Copy", request, CopyResponse)
+
     async def stream(
-        self, method: str, request: Message, answer: type[Answer]
+        self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None
     ) -> AsyncGenerator[Answer]:
-        """Yield the responses to a call of the service Leader. Raises RegattaError."""
-        channel = await self._open()
-        begin: Any = channel.unary_stream(f"{SERVICE}/{method}", None, answer.FromString)
-        call = begin(request.SerializeToString(), metadata=self._metadata)
+        """Yield the responses to a call; an endless one may not be silent. Raises RegattaError."""
+        silence_s = timeout_s or limits.leader_silence_s_max
+        begin: Any = (await self._open()).unary_stream(path, None, answer.FromString)
+        call = begin(request.SerializeToString(), timeout=timeout_s, metadata=self._metadata)
         try:
             while True:
-                async with asyncio.timeout(limits.leader_silence_s_max):
+                async with asyncio.timeout(silence_s):
                     response = await call.read()
                 if response is grpc.aio.EOF:
                     return
                 yield response
         except TimeoutError:
-            raise Unavailable(f"nothing has come for {limits.leader_silence_s_max:g} s") from None
+            raise Unavailable(f"nothing has come for {silence_s:g} s") from None
         except (grpc.RpcError, asyncio.CancelledError) as failure:
-            error = self._error_of(failure)
-            raise (Unavailable(NO_SERVICE) if error.code == Code.UNIMPLEMENTED else error) from None
+            raise self._error_of(failure) from None
         finally:
             call.cancel()
 

@@ -1,14 +1,18 @@
 """Which tables a node offers to followers: its own, or those that it follows itself."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple, Protocol
 
+from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Replica
 from regatta.errors import DataLoss
 from regatta.errors import FailedPrecondition
+from regatta.errors import ResourceExhausted
 from regatta.errors import Unavailable
+from regatta.following.original import PATH
 from regatta.history.origin import origin_of
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
@@ -23,6 +27,10 @@ class Upstream(Protocol):
     @property
     def as_of_s(self) -> float:
         """When they had no more than this node has, on the monotonic clock."""
+
+    @property
+    def lack(self) -> str:
+        """What this node lacks if it has never had all of their tables, else empty."""
 
     def is_gone(self, name: bytes) -> bool:
         """Return whether they no longer have a table."""
@@ -41,8 +49,28 @@ class Offers:
 
     def __init__(self, engine: Engine, upstream: Upstream | None) -> None:
         self._engine, self._upstream = engine, upstream
-        self.is_origin = upstream is None  # this cluster takes the writes
-        self._renewed_count = 0
+        self._renewed_count = self._copy_count = 0
+
+    @property
+    def is_origin(self) -> bool:
+        """Whether this cluster takes the writes, or has them straight from the original Regatta."""
+        return self._upstream is None or self._upstream.path == PATH
+
+    @property
+    def lack(self) -> str:
+        """Why tables may be missing in the list, else empty."""
+        return self._upstream.lack if self._upstream else ""
+
+    @contextmanager
+    def copy_slot(self) -> Iterator[None]:
+        """Count a copy that is sent in this block. Raises ResourceExhausted for one too many."""
+        if self._copy_count >= limits.follower_copies_max:
+            raise ResourceExhausted(f"it sends {self._copy_count} copies to others first")
+        self._copy_count += 1
+        try:
+            yield
+        finally:
+            self._copy_count -= 1
 
     def renew(self) -> None:
         """Have all followers ask anew, since their rights may be others."""

@@ -26,6 +26,7 @@ from regatta.api.health import Health
 from regatta.api.kv import KV
 from regatta.api.maintenance import Maintenance
 from regatta.api.members import Members
+from regatta.api.original import original_services
 from regatta.api.replication import Replication
 from regatta.api.rest import Rest
 from regatta.api.router import Router
@@ -375,6 +376,7 @@ def build_router(
         Watch(engine),
         replication,
         replication.leader,
+        *original_services(engine, replication.leader.offers),
     ]
     if settings.tables.enabled:
         own_services.append(Tables(engine, read_only, follower))

@@ -25,14 +25,14 @@ class Site:
     """Makes nodes and their clients, and ends them all."""
 
     def __init__(self, directory: Path, certificate: Certificate, stack: ExitStack) -> None:
-        self.directory, self.certificate, self._stack = directory, certificate, stack
+        self.directory, self.certificate, self.stack = directory, certificate, stack
 
     def node(self, name: str, *flags: str, leaders: tuple[Daemon, ...] = ()) -> Daemon:
         """Return a node that is yet to be started."""
         (place := self.directory / name).mkdir()
         more = self.following(*leaders) if leaders else ()
         node = Daemon(place, self.certificate, "--log-level=INFO", *more, *flags)
-        self._stack.callback(node.kill_9)
+        self.stack.callback(node.kill_9)
         return node
 
     def following(self, *leaders: Daemon) -> tuple[str, str]:
@@ -54,7 +54,7 @@ class Site:
         client = Client(
             addresses, ca=self.certificate.certificate_path, **{"timeout_s": 30} | options
         )
-        return self._stack.enter_context(client)
+        return self.stack.enter_context(client)
 
 
 def sites(directory: Path, certificate: Certificate) -> Iterator[Site]:

@@ -1,0 +1,103 @@
+"""The services of replication.v1, which followers call that are the Regatta written in Go."""
+
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
+from contextlib import suppress
+from typing import ClassVar
+
+from regatta import limits
+from regatta.api import answer_sizes
+from regatta.api.context import Context
+from regatta.api.service import Policy
+from regatta.api.service import Service
+from regatta.engine import Engine
+from regatta.errors import InvalidArgument
+from regatta.errors import Unavailable
+from regatta.following.offers import Offers
+from regatta.following.original.serving import TableServer
+from regatta.pb.replication_pb2 import DESCRIPTOR
+from regatta.pb.replication_pb2 import MetadataRequest
+from regatta.pb.replication_pb2 import MetadataResponse
+from regatta.pb.replication_pb2 import ReplicateRequest
+from regatta.pb.replication_pb2 import ReplicateResponse
+from regatta.pb.replication_pb2 import SnapshotChunk
+from regatta.pb.replication_pb2 import SnapshotRequest
+
+STREAM = Policy(
+    None,
+    lambda request: limits.follower_piece_bytes,
+    request_bytes_max=limits.short_request_bytes_max,
+    idle_s_max=limits.original_reading_s_max,
+)
+
+
+class Handlers:
+    """What the three services have in common."""
+
+    def __init__(self, engine: Engine, offers: Offers) -> None:
+        self._engine, self._offers = engine, offers
+
+
+class Metadata(Handlers):
+    """Handlers of replication.v1.Metadata."""
+
+    descriptor = DESCRIPTOR.services_by_name["Metadata"]
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "Get": Policy(
+            limits.read_timeout_s,
+            answer_sizes.of_tables,
+            request_bytes_max=limits.short_request_bytes_max,
+        )
+    }
+
+    async def get(self, request: MetadataRequest, context: Context) -> MetadataResponse:
+        """List the tables, unless some may be missing: the caller deletes those at once."""
+        if lack := self._offers.lack:
+            raise Unavailable(lack)
+        tables, response = self._engine.tables, MetadataResponse()
+        await tables.refresh()
+        for name in sorted(tables.intact.keys() | tables.damaged.keys()):
+            if self._offers.is_listed(name) and context.may_read(name):
+                with suppress(UnicodeDecodeError):
+                    response.tables.add(name=name.decode())
+        if not response.tables:
+            raise Unavailable("there is no table that the caller may read: it keeps those it has")
+        return response
+
+
+class Snapshot(Handlers):
+    """Handlers of replication.v1.Snapshot."""
+
+    descriptor = DESCRIPTOR.services_by_name["Snapshot"]
+    policies: ClassVar[Mapping[str, Policy]] = {"Stream": STREAM}
+
+    async def stream(
+        self, request: SnapshotRequest, context: Context
+    ) -> AsyncGenerator[SnapshotChunk]:
+        """Send the pairs of a table."""
+        server = TableServer(self._engine, self._offers, request.table)
+        with self._offers.copy_slot():
+            async with aclosing(server.snapshot()) as chunks:
+                async for chunk in chunks:
+                    yield chunk
+
+
+class Log(Handlers):
+    """Handlers of replication.v1.Log."""
+
+    descriptor = DESCRIPTOR.services_by_name["Log"]
+    policies: ClassVar[Mapping[str, Policy]] = {"Replicate": STREAM}
+
+    def replicate(
+        self, request: ReplicateRequest, context: Context
+    ) -> AsyncGenerator[ReplicateResponse]:
+        """Send the entries of a table from an index on."""
+        if not request.leader_index:
+            raise InvalidArgument("invalid leaderIndex: leaderIndex must be greater than 0")
+        server = TableServer(self._engine, self._offers, request.table)
+        return server.entries(request.leader_index - 1)
+
+
+def original_services(engine: Engine, offers: Offers) -> list[Service]:
+    """Return the three services."""
+    return [Metadata(engine, offers), Snapshot(engine, offers), Log(engine, offers)]

@@ -1,0 +1,144 @@
+"""Turns log entries of the original Regatta into puts and deletes.
+
+Its entries don't tell how a transaction ended: that is decided here, on the follower's own copy.
+"""
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator, Iterable, Iterator
+
+from regatta import limits
+from regatta.engine import Engine
+from regatta.errors import OutOfRange
+from regatta.following.original.log import checksum_of
+from regatta.history.origin import readable
+from regatta.pb.following_pb2 import FollowResponse
+from regatta.pb.following_pb2 import TablePosition
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.mvcc_pb2 import Compare
+from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.mvcc_pb2 import RequestOp
+from regatta.pb.mvcc_pb2 import Txn
+from regatta.pb.replication_pb2 import ReplicateCommand
+from regatta.printable import table_name
+
+log = logging.getLogger("regatta.following")
+
+
+class Converter:
+    """Converts the entries of one response. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, position: TablePosition) -> None:
+        """*position* is how far the table's entries are converted, and moves on with them."""
+        self._engine, self._position = engine, position
+        self._entries, self._size, self._previous = Command(), 0, position.revision  # of a batch
+        # The keys that change by entries which may not be applied yet; None for any.
+        self._pending: set[bytes] | None = None
+
+    async def batches(
+        self, entries: Iterable[ReplicateCommand]
+    ) -> AsyncGenerator[FollowResponse.Batch]:
+        """Yield batches, which the caller proposes. Raises OutOfRange if a copy is needed."""
+        position = self._position
+        for entry in entries:
+            compares, holds = entry.command.txn.compare, True
+            depends = any(map(self._is_pending, compares))
+            if self._is_full or (depends and self._size):
+                yield self._take()
+            if depends:
+                await self._engine.wait_for_revision(position.table, position.revision)
+                self._pending = set()
+            if compares:
+                holds = await asyncio.to_thread(self._holds, Txn(compare=compares))
+            self._add(entry, effects_of(entry.command, holds=holds))
+        if self._size:
+            yield self._take()
+
+    @property
+    def _is_full(self) -> bool:
+        count = len(self._entries.sequence)
+        return self._size >= limits.follower_batch_bytes or count >= limits.original_slice_entries
+
+    def _is_pending(self, compare: Compare) -> bool:
+        pending = self._pending
+        return pending is None or compare.key in pending or bool(compare.range_end and pending)
+
+    def _holds(self, conditions: Txn) -> bool:
+        with self._engine.snapshot() as snapshot:
+            table = readable(snapshot.find(self._position.table))
+            code, fails, _ = snapshot.transact(table.table_id, conditions.SerializeToString())
+        if code:
+            raise OutOfRange("the leader has run a transaction that can't be run here")
+        return not fails
+
+    def _add(self, entry: ReplicateCommand, effects: Iterable[Command]) -> None:
+        position = self._position
+        position.revision, position.checksum = entry.leader_index, checksum_of(entry)
+        converted = self._entries.sequence.add(
+            type=Command.SEQUENCE, leader_index=position.revision, checksum=position.checksum
+        )
+        for effect in effects:
+            if fits(position.table, effect.kv.key):
+                converted.sequence.append(effect)
+                if effect.range_end:
+                    self._pending = None
+                elif self._pending is not None:
+                    self._pending.add(effect.kv.key)
+        self._size += converted.ByteSize()
+
+    def _take(self) -> FollowResponse.Batch:
+        position = self._position
+        batch = FollowResponse.Batch(
+            table=position.table,
+            previous=self._previous,
+            revision=position.revision,
+            checksum=position.checksum,
+            entries=self._entries.SerializeToString(),
+        )
+        self._entries, self._size, self._previous = Command(), 0, position.revision
+        return batch
+
+
+def effects_of(command: Command, *, holds: bool) -> Iterator[Command]:
+    """Yield the puts and deletes of a command, whose conditions hold or not. Raises OutOfRange."""
+    if command.type == Command.PUT:
+        yield put(command.kv)
+    elif command.type == Command.DELETE:
+        if command.range_end or not command.HasField("range_end"):  # else the range is empty
+            yield delete(command.kv.key, command.range_end)
+    elif command.type == Command.PUT_BATCH:
+        yield from map(put, command.batch)
+    elif command.type == Command.DELETE_BATCH:
+        yield from (delete(pair.key) for pair in command.batch)
+    elif command.type == Command.TXN:
+        yield from writes_of(command.txn.success if holds else command.txn.failure)
+    elif command.type != Command.DUMMY:
+        raise OutOfRange(f"the leader's log has a command of type {command.type}")
+
+
+def writes_of(operations: Iterable[RequestOp]) -> Iterator[Command]:
+    """Yield the puts and deletes among the operations of a transaction."""
+    for one in operations:
+        if one.HasField("request_put"):
+            yield put(one.request_put)
+        elif one.HasField("request_delete_range"):
+            yield delete(one.request_delete_range.key, one.request_delete_range.range_end)
+
+
+def put(pair: KeyValue | RequestOp.Put) -> Command:
+    """Return the command that stores a pair."""
+    return Command(type=Command.PUT, kv=KeyValue(key=pair.key, value=pair.value))
+
+
+def delete(key: bytes, range_end: bytes = b"") -> Command:
+    """Return the command that deletes a key, or a range, which may begin with the empty key."""
+    first = KeyValue(key=key or (b"\0" if range_end else b""))
+    return Command(type=Command.DELETE, kv=first, range_end=range_end or None)
+
+
+def fits(name: bytes, key: bytes) -> bool:
+    """Return whether a key can be stored: in transactions the original takes any."""
+    if len(key) > limits.key_bytes_max:
+        text = "table %s: a write to a key of %d bytes is left out, as keys have up to %d"
+        log.warning(text, table_name(name), len(key), limits.key_bytes_max)
+    return 0 < len(key) <= limits.key_bytes_max

@@ -1,0 +1,38 @@
+"""Reads the log of a table from the original Regatta."""
+
+import zlib
+from contextlib import aclosing
+
+from regatta import limits
+from regatta.errors import DataLoss
+from regatta.errors import Unavailable
+from regatta.following.link import Link
+from regatta.pb.replication_pb2 import ReplicateCommand
+from regatta.pb.replication_pb2 import ReplicateRequest
+from regatta.pb.replication_pb2 import ReplicateResponse
+
+REPLICATE = "/replication.v1.Log/Replicate"
+
+
+async def read_from(link: Link, name: bytes, index: int) -> ReplicateResponse:
+    """Return the first response with the entries from an index on. Raises RegattaError."""
+    request = ReplicateRequest(table=name, leader_index=index)
+    # It refuses a call without a deadline.
+    responses = link.stream(REPLICATE, request, ReplicateResponse, limits.leader_silence_s_max)
+    async with aclosing(responses):
+        first = await anext(responses, None)
+        if first is None:
+            raise Unavailable("the leader can't read its log")
+        entries = first.commands_response.commands
+        if entries and entries[-1].leader_index - entries[0].leader_index != len(entries) - 1:
+            raise DataLoss("the leader has left out entries")
+        if entries and entries[0].leader_index != index:
+            raise DataLoss("the leader has sent other entries than were asked for")
+        if index + len(entries) > first.leader_index:
+            await anext(responses, None)  # a call that is cancelled shows in the leader's log
+        return first
+
+
+def checksum_of(entry: ReplicateCommand) -> int:
+    """Return a number other than 0, which tells an entry from another one of its index."""
+    return zlib.crc32(entry.command.SerializeToString()) or 1

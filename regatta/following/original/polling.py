@@ -1,0 +1,190 @@
+"""Asks the original Regatta for the changes of its tables, and tells them as our leaders do."""
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from contextlib import suppress
+from dataclasses import dataclass
+
+from regatta import limits
+from regatta.engine import Engine
+from regatta.errors import DataLoss
+from regatta.errors import OutOfRange
+from regatta.errors import RegattaError
+from regatta.errors import Unavailable
+from regatta.errors import Unimplemented
+from regatta.following.link import Link
+from regatta.following.original import PATH
+from regatta.following.original.effects import Converter
+from regatta.following.original.log import checksum_of
+from regatta.following.original.log import read_from
+from regatta.history.origin import origin_of
+from regatta.pb.following_pb2 import FollowRequest
+from regatta.pb.following_pb2 import FollowResponse
+from regatta.pb.following_pb2 import TablePosition
+from regatta.pb.replication_pb2 import LEADER_BEHIND
+from regatta.pb.replication_pb2 import MetadataResponse
+from regatta.pb.replication_pb2 import ReplicateResponse
+
+LIST = "/replication.v1.Metadata/Get"
+NO_SERVICE = (
+    "it can't be followed: it has an older version, or is the Regatta written in Go, which is "
+    "followed on the port of its --replication.address"
+)
+
+
+@dataclass(slots=True)
+class Polled:
+    """What is known of a table of the leader."""
+
+    as_of_s: float  # when it was asked for last
+    revision: int = 1  # the leader has at least that; 0 if it can't read the table
+    due_s: float = 0.0
+    pause_s: float = limits.original_poll_s
+
+
+class Poller:
+    """Polls one table after the other. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, link: Link) -> None:
+        self._engine, self._link = engine, link
+        self._tables: dict[bytes, Polled] = {}  # kept from one call to the next
+        self._positions: dict[bytes, TablePosition] = {}  # of those whose entries are wanted
+        self._listed_s = 0.0
+        self._wake = asyncio.Event()
+
+    def hurry(self, name: bytes) -> None:
+        """Ask for a table at once, as it has changed."""
+        if table := self._tables.get(name):
+            table.due_s, table.pause_s = 0.0, limits.original_poll_s
+            self._wake.set()
+
+    async def follow(
+        self, request: FollowRequest, begun_s: float
+    ) -> AsyncGenerator[FollowResponse]:
+        """Yield what a leader of ours would answer. Raises RegattaError."""
+        self._positions = {one.table: one for one in request.positions}
+        await self._list()
+        yield self._beat(FollowResponse(path=PATH), begun_s)
+        beat_s = time.monotonic() + limits.follower_beat_s
+        while True:
+            for name, found in await self._poll_due(beat_s):
+                async with aclosing(self._convert(name, found)) as responses:
+                    async for response in responses:
+                        yield response
+                        await asyncio.sleep(0)
+            if time.monotonic() >= beat_s:
+                gone = [
+                    FollowResponse.Table(name=one, is_deleted=True) for one in await self._list()
+                ]
+                yield self._beat(FollowResponse(tables=gone), begun_s)
+                beat_s = time.monotonic() + limits.follower_beat_s
+
+    async def _list(self) -> set[bytes]:
+        """Ask for the names of the tables; return those that are gone."""
+        asked_s = time.monotonic()
+        try:
+            found = await self._link.call(LIST, b"", limits.leader_silence_s_max)
+        except Unimplemented:
+            raise Unavailable(NO_SERVICE) from None
+        names = [one.name.encode() for one in MetadataResponse.FromString(found).tables]
+        before, self._listed_s = self._tables, asked_s
+        self._tables = {name: before.get(name) or Polled(asked_s) for name in names}
+        return before.keys() - self._tables.keys()
+
+    def _beat(self, response: FollowResponse, begun_s: float) -> FollowResponse:
+        for name, table in self._tables.items():
+            response.tables.add(name=name, revision=table.revision)
+        as_of_s = min((one.as_of_s for one in self._tables.values()), default=self._listed_s)
+        response.as_of_ms = int((as_of_s - begun_s) * 1000)
+        return response
+
+    async def _poll_due(self, end_s: float) -> list[tuple[bytes, ReplicateResponse]]:
+        """Poll the tables that have waited longest; else wait for one, or until *end_s*."""
+        self._wake.clear()
+        soonest = sorted((one.due_s, name) for name, one in self._tables.items())
+        now_s = time.monotonic()
+        names = [name for due_s, name in soonest[: limits.original_polls_max] if due_s <= now_s]
+        if not names:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(min(soonest[0][0] if soonest else end_s, end_s) - now_s):
+                    await self._wake.wait()
+        found = await asyncio.gather(*map(self._poll, names))
+        return [(name, one) for name, one in zip(names, found, strict=True) if one is not None]
+
+    async def _poll(self, name: bytes) -> ReplicateResponse | None:
+        """Note a table's revision; return the response if its entries are wanted."""
+        table, position, asked_s = self._tables[name], self._positions.get(name), time.monotonic()
+        revision = position.revision if position else self._stored_revision(name)
+        table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
+        table.due_s = asked_s + table.pause_s
+        try:
+            found = await self._read(name, revision, position, is_behind=table.revision > revision)
+        except RegattaError:
+            await self._link.call(LIST, b"", limits.leader_silence_s_max)  # raises if it is away
+            table.as_of_s, table.revision = asked_s, 0
+            return None
+        table.as_of_s, table.revision = asked_s, found.leader_index or revision or 1
+        if position and found.leader_index > revision:
+            table.pause_s = limits.original_poll_s
+            table.due_s = min(table.due_s, asked_s + table.pause_s)
+        return found if position else None
+
+    async def _read(
+        self, name: bytes, revision: int, position: TablePosition | None, *, is_behind: bool
+    ) -> ReplicateResponse:
+        """Return the entries after a revision; from that one on if they are wanted and checked."""
+        if not revision:
+            return ReplicateResponse()
+        is_checked = position is not None and position.checksum != 0
+        if not (is_checked and is_behind):
+            found = await read_from(self._link, name, revision + 1)
+            if not (is_checked and found.commands_response.commands):
+                return found
+        return await read_from(self._link, name, revision)
+
+    def _stored_revision(self, name: bytes) -> int:
+        with suppress(DataLoss), self._engine.snapshot() as snapshot:
+            table = snapshot.find(name)
+            if table and (origin := origin_of(snapshot, table)):
+                return origin.revision
+        return 0
+
+    async def _convert(
+        self, name: bytes, found: ReplicateResponse
+    ) -> AsyncGenerator[FollowResponse]:
+        """Yield the entries of a response, or that no more follow."""
+        position = self._positions[name]
+        end = end_of(position, found)
+        entries = found.commands_response.commands
+        new = (one for one in entries if one.leader_index > position.revision)
+        try:
+            async with aclosing(
+                Converter(self._engine, position).batches(() if end else new)
+            ) as batches:
+                async for batch in batches:
+                    yield FollowResponse(batches=[batch])
+        except OutOfRange as error:
+            end = FollowResponse.End(table=name, reason=str(error))
+        if end:
+            del self._positions[name]
+            yield FollowResponse(ends=[end])
+
+
+def end_of(position: TablePosition, found: ReplicateResponse) -> FollowResponse.End | None:
+    """Return why a response can't continue a table, None if it can."""
+    name, revision, entries = position.table, position.revision, found.commands_response.commands
+    if found.error_response.error == LEADER_BEHIND:
+        reason = f"the leader has not reached revision {revision}"
+    elif found.HasField("error_response"):
+        return FollowResponse.End(table=name, reason="the leader's log no longer has its changes")
+    elif (
+        entries
+        and entries[0].leader_index == revision
+        and checksum_of(entries[0]) != position.checksum
+    ):
+        reason = f"the leader has another write as revision {revision}"
+    else:
+        return None
+    return FollowResponse.End(table=name, has_diverged=True, reason=reason)
