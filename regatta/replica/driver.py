@@ -136,6 +136,7 @@ class Driver:
         self._is_idle = False  # no group needs the next tick
         # How far the log thread was at the last check, since when, and whether that is too long.
         self._log_seen, self._log_seen_s, self._log_is_slow = 0, 0.0, False
+        self._full_s = 0.0  # when writes last waited for room
         self._room_seen_s = -room_check_s  # time of the last check
         self._on_failure = on_failure
         self._crash_report = stores.crash_report
@@ -388,7 +389,9 @@ class Driver:
             self._run_soon()
         self._log_is_slow = is_slow
         # A full disk may get space again, and until then this node can be read.
-        if silent_s > limits.log_stall_s_max and not self._is_out_of_room:
+        if self._is_out_of_room:
+            self._full_s = now_s
+        if min(silent_s, now_s - self._full_s) > limits.log_stall_s_max:
             self._fail(f"the disk of the log has not answered for {silent_s:.0f} s")
 
     def _check_room(self) -> None:

@@ -21,6 +21,7 @@ from regatta.pb.members_pb2 import Member
 from regatta.peer import identity
 from regatta.raft import DamagedLog
 from regatta.raft import Message
+from regatta.replica import admission
 from regatta.replica import opening
 from regatta.replica.ticks import NODES as NODES_GROUP
 from tests.replica.neighbours import TICK_S
@@ -52,6 +53,32 @@ def test_the_disk_is_not_blamed_for_a_process_that_stood_still(
             await asyncio.sleep(SILENCE_S / 5)
             assert not nodes.failures
             await asyncio.sleep(3 * SILENCE_S)
+            assert "the disk of the log has not answered" in nodes.failures[0]
+        await nodes.close()
+
+    asyncio.run(asyncio.wait_for(run(), 60))
+
+
+def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has room a moment before the write is tried again."""
+    monkeypatch.setattr(limits, "log_stall_s_max", SILENCE_S)
+    writing = SimpleNamespace(committed=1, queued=2, stalled="No space left on device")
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(1, 2)
+        driver = nodes.engines[1]._driver
+        with monkeypatch.context() as patch:
+            patch.setattr(driver.storage, "log", writing)
+            with monkeypatch.context() as full:
+                full.setattr(admission, "full_bytes", 1 << 62)
+                await asyncio.sleep(3 * SILENCE_S)
+                driver._check_log(room_s := time.monotonic())
+            driver._check_log(room_s + 0.9 * SILENCE_S)
+            assert not nodes.failures
+            driver._check_log(room_s + 1.1 * SILENCE_S)
             assert "the disk of the log has not answered" in nodes.failures[0]
         await nodes.close()
 

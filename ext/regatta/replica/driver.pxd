@@ -26,6 +26,7 @@ cdef class Driver:
     cdef object _log_seen
     cdef double _log_seen_s
     cdef bint _log_is_slow
+    cdef double _full_s
     cdef double _room_seen_s
     cdef object _on_failure
     cdef object _crash_report
