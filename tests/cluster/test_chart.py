@@ -159,7 +159,7 @@ def test_a_pod_serves_as_its_flags_say(make_pods: Callable[[int], list[Pod]]) ->
     assert (pod.directory / "state-machine-1-1").is_dir()
     assert pod.stop() == 0
     warnings = [line for line in pod.stderr.splitlines() if "no effect" in line]
-    assert len(warnings) == len(set(warnings)) == 5
+    assert len(warnings) == len(set(warnings)) == 6
     assert '"level":"debug"' not in pod.stderr
 
 
