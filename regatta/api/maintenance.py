@@ -1,5 +1,6 @@
 """The service regatta.v1.Maintenance."""
 
+import logging
 from collections.abc import Mapping
 from typing import ClassVar
 
@@ -11,12 +12,18 @@ from regatta.engine import Engine
 from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
+from regatta.following.holding import hold
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 from regatta.pb.regatta_pb2 import HashRequest
 from regatta.pb.regatta_pb2 import HashResponse
+from regatta.pb.regatta_pb2 import HoldRequest
+from regatta.pb.regatta_pb2 import HoldResponse
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
 from regatta.pb.regatta_pb2 import ResponseHeader
+from regatta.printable import client_name
+
+log = logging.getLogger("regatta.following")
 
 
 class Maintenance:
@@ -26,6 +33,7 @@ class Maintenance:
     # A hash reads all data, so it has the long timeout of a write.
     policies: ClassVar[Mapping[str, Policy]] = {
         "Hash": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "Hold": Policy(limits.write_timeout_s, request_bytes_max=limits.slice_bytes_max),
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
     }
 
@@ -51,6 +59,14 @@ class Maintenance:
             context.proposed = True
             await self._engine.empty_all_tables(context.peer)
         return ResetResponse(header=self._header())
+
+    async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:
+        """Keep tables of a follower as they are, or let them follow again."""
+        context.proposed = True
+        count = await hold(self._engine, request.tables, releases=request.release)
+        done = "released" if request.release else "held"
+        log.info("%s has %s tables: %d", client_name(context.peer), done, count)
+        return HoldResponse(table_count=count)
 
     def _header(self) -> ResponseHeader:
         term, leader = self._engine.leaders.get(META_GROUP)

@@ -31,6 +31,7 @@ DIVERGED = (
     "has changes that the leader has lost: save what is needed of it, and delete it here to "
     "have it copied anew"
 )
+HELD = "is held: `regatta replication release` lets it go on"
 IS_LOCAL = "a table of this cluster has its name: delete that, or name it in local-tables"
 
 
@@ -65,14 +66,19 @@ class FollowedTable:
     def measure(self, as_of_s: float) -> bool:
         """Update the lag; return whether there is any."""
         origin, _ = self.origin()
-        has_diverged = origin is not None and origin.has_diverged
-        self.is_stopped = has_diverged or self._is_halted or self._is_local
+        is_marked = origin is not None and (origin.has_diverged or origin.is_held)
+        self.is_stopped = is_marked or self._is_halted or self._is_local
         is_idle = self.is_stopped or not self.lag.leader_revision
         revision = origin.revision if origin else 0
         self.is_offered = revision > 0 and not is_idle
         self.is_awaited = not (revision or self.is_stopped or self.gone_s is not None)
         self.lag.have(revision, as_of_s, is_stopped=is_idle)
         return self.lag.as_of_s is not None
+
+    @property
+    def _is_held(self) -> bool:
+        origin, _ = self.origin()
+        return origin is not None and origin.is_held
 
     @property
     def _is_local(self) -> bool:
@@ -84,6 +90,8 @@ class FollowedTable:
             return IS_LOCAL
         if origin is not None and origin.has_diverged:
             return f"it {DIVERGED}"
+        if origin is not None and origin.is_held:
+            return f"it {HELD}"
         if not is_connected:
             return "no connection to the leader"
         if self.gone_s is not None:
@@ -108,7 +116,8 @@ class FollowedTable:
         if self.position is not None or self._job is not None or time.monotonic() < self._retry_s:
             return
         if self.gone_s is not None:
-            if leads and may_delete and time.monotonic() - self.gone_s > limits.gone_table_kept_s:
+            is_due = time.monotonic() - self.gone_s > limits.gone_table_kept_s
+            if leads and may_delete and is_due and not self._is_held:
                 self._begin(tables.delete, self.name, "its leader, which has not had it for a day")
         elif self.name not in tables and tables.catalogue.leads:
             self._begin(tables.create_followed, self.name)
@@ -117,7 +126,9 @@ class FollowedTable:
 
     def _follow(self, replica: Replica, copy: Copy) -> None:
         origin, incarnation = self.origin()
-        if origin is None or (origin.has_diverged and not origin.checksum):
+        if origin is None or origin.is_held:
+            return
+        if origin.has_diverged and not origin.checksum:
             return  # nothing could show that the leader has its changes after all
         if origin.revision and not self._needs_copy:
             self.position = TablePosition(
@@ -146,6 +157,8 @@ class FollowedTable:
         self._job = asyncio.create_task(run())
 
     def _fail(self, error: RegattaError) -> None:
+        if self._is_held:
+            return
         if str(error) != self._logged:
             self._logged = str(error)
             log.warning("table %s waits: %s", table_name(self.name), error)
@@ -185,7 +198,7 @@ class FollowedTable:
             self._propose(marked.source(position.revision), b"", proposals)
         self._is_halted = end.has_diverged or origin.has_diverged
         self._needs_copy, self.position = not self._is_halted, None
-        if self._needs_copy and self.gone_s is None:
+        if self._needs_copy and self.gone_s is None and not origin.is_held:
             log.warning("table %s is copied anew, as %s", name, reason)
         self._wake()
 

@@ -20,7 +20,9 @@ from regatta.store import ReadSnapshot
 from regatta.store import TableState
 from regatta.store._env import Environment
 
-TOPIC = "(leader)"  # no topic of Kafka has this name; the state machine knows it, too
+# No topics of Kafka have these names; the state machine knows them, too.
+TOPIC = "(leader)"
+HOLD_TOPIC = "(hold)"  # its position is 1 while the table is held
 AWAITED = b"\xff" * 16  # the incarnation of a table until its first copy is complete
 TOPIC_ID = struct.Struct("<16sI?")  # the fields of Origin beside the revision
 probed_entries = 16  # that are read at once in the search for a revision
@@ -33,6 +35,7 @@ class Origin(NamedTuple):
     revision: int
     checksum: int = 0  # of the log entry of that revision; 0 if it isn't known
     has_diverged: bool = False  # that cluster has lost changes that this table has
+    is_held: bool = False  # it takes no changes until a person releases it
 
     def source(self, previous: int) -> Command.Source:
         """Return the source of a command that brings a table here from the revision *previous*."""
@@ -44,10 +47,13 @@ def origin_of(snapshot: ReadSnapshot, table: TableState) -> Origin | None:
     """Return how much a table has of the one that it follows, None if it follows none."""
     if table.incarnation == AWAITED:
         return Origin(b"", 0)
-    for position in snapshot.positions(table.group):
-        if position.topic == TOPIC:
+    is_held = False
+    for position in snapshot.positions(table.group):  # sorted by topic
+        if position.topic == HOLD_TOPIC:
+            is_held = position.next > 0
+        elif position.topic == TOPIC:
             cluster, checksum, has_diverged = TOPIC_ID.unpack(position.topic_id)
-            return Origin(cluster, position.next, checksum, has_diverged)
+            return Origin(cluster, position.next, checksum, has_diverged, is_held)
     return None
 
 

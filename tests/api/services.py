@@ -80,6 +80,7 @@ class Upkeep:
     descriptor = regatta_pb2.DESCRIPTOR.services_by_name["Maintenance"]
     policies: ClassVar = {
         "Hash": Policy(limits.read_timeout_s),
+        "Hold": Policy(limits.write_timeout_s),
         "Reset": Policy(limits.write_timeout_s),
     }
 
@@ -94,6 +95,8 @@ class Upkeep:
     async def reset(self, request, context):
         await asyncio.sleep(0)
         return regatta_pb2.ResetResponse(header=HEADER)
+
+    hold = reset  # it has no route
 
 
 class Names:

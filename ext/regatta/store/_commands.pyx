@@ -46,7 +46,7 @@ from regatta.store._pairs cimport pairs_delete
 from regatta.store._pairs cimport pairs_touch
 from regatta.store._pairs cimport status_from_code
 from regatta.store._positions cimport SourcePosition
-from regatta.store._positions cimport has_leader_position
+from regatta.store._positions cimport has_position
 from regatta.store._positions cimport position_advance
 from regatta.store._positions cimport position_claim
 from regatta.store._positions cimport positions_compare
@@ -162,17 +162,19 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, const 
 cdef int check_writer(Execution *run, MDB_txn *txn, Group *group, const Command *command,
                       CommandStatus *status) noexcept nogil:
     """Refuse own writes to a table that follows another cluster, and that one's to other tables."""
+    cdef bint is_held
     cdef int code
     if group.is_followed_as_of != group.table.id:
-        code = has_leader_position(txn, run.tables.meta, group.id, &group.is_followed)
+        code = has_position(txn, run.tables.meta, group.id, b"(leader)", &group.is_followed)
         if code != 0:
             return code
         group.is_followed = group.is_followed or is_awaited(group)
         group.is_followed_as_of = group.table.id
     if command.type == COMMAND_REPLICATED:
-        if group.is_followed and run.depth == 0:
-            return 0
-        status.text = b"the table follows no other cluster"
+        code = has_position(txn, run.tables.meta, group.id, b"(hold)", &is_held)
+        if code != 0 or group.is_followed and run.depth == 0 and not is_held:
+            return code
+        status.text = b"the table is held, or follows no other cluster"
     elif not group.is_followed or command.type == COMMAND_DUMMY or command.has_restore:
         return 0
     else:

@@ -2,7 +2,8 @@
 
 A record in ``meta``: ``p`` + id of the table's group + partition + topic. It is updated in the
 transaction that applies a batch, so that no record is applied twice or skipped. A table that follows
-another cluster has one of the topic ``(leader)``. Functions return 0, or an LMDB code.
+another cluster has one of the topic ``(leader)``, and one of ``(hold)``. Functions return 0, or an
+LMDB code.
 """
 from libc.stdint cimport int32_t
 from libc.stdint cimport int64_t
@@ -42,8 +43,9 @@ cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source
 # Advance a claimed *position* after its batch, which put or deleted *record_count* records.
 cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
                           SourcePosition *position, uint64_t record_count) noexcept nogil
-# Set *found* to whether a group has a position in the log of another cluster, even a damaged one.
-cdef int has_leader_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil
+# Set *found* to whether a group has a position above 0 in a topic, or a damaged one.
+cdef int has_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, const char *topic,
+                      bint *found) noexcept nogil
 cdef int positions_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
 # Replace all positions of a group by those in *commands*, a sequence of commands with sources.
 cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands) noexcept nogil

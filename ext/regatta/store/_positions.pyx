@@ -2,6 +2,7 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint16_t
 from libc.string cimport memcpy
 from libc.string cimport memset
+from libc.string cimport strlen
 
 from regatta.store._catalogue cimport CATALOGUE_DAMAGED
 from regatta.store._env cimport cursor_close
@@ -80,12 +81,13 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     return _store(txn, meta, group, position)
 
 
-cdef int has_leader_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil:
+cdef int has_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, const char *topic,
+                      bint *found) noexcept nogil:
     cdef SourcePosition position
     cdef Source source
     cdef int code
     memset(&source, 0, sizeof(source))
-    source.topic = Slice(<const uint8_t *>b"(leader)", 8)
+    source.topic = Slice(<const uint8_t *>topic, strlen(topic))
     code = _load(txn, meta, group, &source, &position)
     found[0] = code == CATALOGUE_DAMAGED or position.next > 0
     return 0 if code == CATALOGUE_DAMAGED else code

@@ -94,10 +94,8 @@ EXAMPLES = {
     ),
     "replication": (
         ("how far a follower is behind", "regatta replication status"),
-        (
-            "who follows the core",
-            "regatta replication status --address=https://core.example.com:8443",
-        ),
+        ("keep a table as it is", "regatta replication hold prices"),
+        ("let it follow again", "regatta replication release prices"),
         ("in a script", "regatta replication status >/dev/null || echo behind"),
     ),
     "members": (

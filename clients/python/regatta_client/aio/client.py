@@ -26,6 +26,8 @@ from regatta_client.cluster import to_replication
 from regatta_client.cluster import to_status
 from regatta_client.pb.regatta_pb2 import HashRequest
 from regatta_client.pb.regatta_pb2 import HashResponse
+from regatta_client.pb.regatta_pb2 import HoldRequest
+from regatta_client.pb.regatta_pb2 import HoldResponse
 from regatta_client.pb.regatta_pb2 import MemberListRequest
 from regatta_client.pb.regatta_pb2 import MemberListResponse
 from regatta_client.pb.regatta_pb2 import ReplicationStatusRequest
@@ -145,6 +147,25 @@ class AsyncClient:
             is_read=True,
         )
         return to_replication(answer)
+
+    async def hold(self, *tables: Text) -> int:
+        """Keep tables of a follower as they are, all without names; return how many."""
+        return await self._hold(tables, release=False)
+
+    async def release(self, *tables: Text) -> int:
+        """Let held tables follow their leader again, all without names; return how many."""
+        return await self._hold(tables, release=True)
+
+    async def _hold(self, tables: tuple[Text, ...], *, release: bool) -> int:
+        request = HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)
+        answer = await self._nodes.call(
+            "/regatta.v1.Maintenance/Hold",
+            request,
+            HoldResponse,
+            is_read=True,  # it can be repeated
+            timeout_s=hash_timeout_s,
+        )
+        return answer.table_count
 
     async def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
         """Return a hash of a table, or of all; nodes with the same pairs have the same."""

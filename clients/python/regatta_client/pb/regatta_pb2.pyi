@@ -311,6 +311,20 @@ class ListTablesResponse(_message.Message):
     tables: _containers.RepeatedCompositeFieldContainer[TableInfo]
     def __init__(self, tables: _Optional[_Iterable[_Union[TableInfo, _Mapping]]] = ...) -> None: ...
 
+class HoldRequest(_message.Message):
+    __slots__ = ("tables", "release")
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    RELEASE_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedScalarFieldContainer[bytes]
+    release: bool
+    def __init__(self, tables: _Optional[_Iterable[bytes]] = ..., release: _Optional[bool] = ...) -> None: ...
+
+class HoldResponse(_message.Message):
+    __slots__ = ("table_count",)
+    TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+    table_count: int
+    def __init__(self, table_count: _Optional[int] = ...) -> None: ...
+
 class HashRequest(_message.Message):
     __slots__ = ("table",)
     TABLE_FIELD_NUMBER: _ClassVar[int]

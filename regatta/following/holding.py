@@ -1,0 +1,52 @@
+"""Holds tables of a follower as they are, and releases them, for all nodes of its cluster."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from regatta.engine import Engine
+from regatta.errors import TABLE_NOT_FOUND
+from regatta.errors import Aborted
+from regatta.errors import FailedPrecondition
+from regatta.errors import NotFound
+from regatta.history.origin import HOLD_TOPIC
+from regatta.history.origin import origin_of
+from regatta.pb.mvcc_pb2 import Command
+from regatta.printable import table_name
+
+
+async def hold(engine: Engine, names: Sequence[bytes], *, releases: bool) -> int:
+    """Hold or release tables, or all without *names*; return how many. Raises RegattaError."""
+    await engine.tables.refresh()
+    for name in names:
+        await engine.catch_up(name)
+        check(engine, name)
+    chosen = sorted(set(names) or (one for one in engine.tables.intact if has_copy(engine, one)))
+    if not chosen:
+        raise FailedPrecondition("this cluster has no table of another one: call a follower")
+    source = Command.Source(topic=HOLD_TOPIC, previous=int(releases), next=int(not releases))
+    command = Command(type=Command.DUMMY, source=source).SerializeToString()
+    for name in chosen:
+        with suppress(Aborted):  # it is so already
+            if replica := engine.tables.intact.get(name):
+                await engine.propose(replica, command, adds_data=False)
+    return len(chosen)
+
+
+def check(engine: Engine, name: bytes) -> None:
+    """Raise NotFound or FailedPrecondition unless a table can be held."""
+    if name not in engine.tables:
+        raise NotFound(f"{TABLE_NOT_FOUND}: {table_name(name)}")
+    if not has_copy(engine, name):
+        raise FailedPrecondition(
+            f"table {table_name(name)} is no complete copy of a leader's table"
+        )
+
+
+def has_copy(engine: Engine, name: bytes) -> bool:
+    """Return whether a table has come from another cluster, and is complete."""
+    if name not in engine.tables.followed:
+        return False
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(name)
+        origin = origin_of(snapshot, table) if table else None
+    return origin is not None and origin.revision > 0
