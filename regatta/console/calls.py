@@ -45,6 +45,7 @@ from regatta.pb.regatta_pb2 import ListMembersRequest
 from regatta.pb.regatta_pb2 import MemberListRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
+from regatta.pb.regatta_pb2 import ReplicationStatusRequest
 from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.pb.regatta_pb2 import WatchRequest
@@ -78,7 +79,7 @@ class Calls:
 
     routes = (
         *("health", "overview", "rates", "tables", "revision"),
-        *("keys", "search", "pair", "changes", "members", "topics", "settings"),
+        *("keys", "search", "pair", "changes", "members", "topics", "replication", "settings"),
         *("put", "delete"),
     )
 
@@ -207,6 +208,19 @@ class Calls:
             found.append({**asdict(metrics), "partitions": partitions})
         is_connected = consumer.metrics.broker_count > 0
         return {"group": consumer.group_id, "is_connected": is_connected, "topics": found}
+
+    async def replication(self, fields: Fields, context: Context) -> Json:
+        """Answer whom this node follows, with the tables that wait or lag most, and who follows."""
+        found = await self._call("Replication/Status", ReplicationStatusRequest(), context)
+        tables = sorted(found.tables, key=lambda one: (not one.waits_for, -(one.lag_ms // 5000)))
+        return {
+            "leader": found.leader,
+            "problem": found.problem,
+            "lag_ms": found.lag_ms,
+            "count": len(tables),
+            "tables": [as_json(one) for one in tables[:tables_max]],
+            "followers": [as_json(one) for one in found.followers],
+        }
 
     # Tables.
 

@@ -1,4 +1,4 @@
-"""The pages of what a node has to do with others: a cluster, and topics."""
+"""The pages of what a node has to do with others: a cluster, followers, and topics."""
 
 import re
 from pathlib import Path
@@ -19,6 +19,8 @@ from tests.cluster.scrape import fetch
 from tests.console.looking import keep_picture
 from tests.console.looking import opened
 from tests.console.requests import ask
+from tests.following.clusters import sites
+from tests.following.clusters import wait_until_equal
 from tests.kafka.records import Account
 from tests.kafka.records import Writer
 
@@ -62,6 +64,29 @@ def test_a_cluster_shows_who_is_gone_and_behind(browser: Browser, tmp_path: Path
             expect(page.get_by_role("alert")).to_contain_text("leader")
             assert "leader" in fetch(nodes[0], "/readyz").text
             keep_picture(page, "not-ready")
+
+
+@pytest.mark.long
+def test_a_follower_shows_its_tables_and_a_leader_its_followers(
+    browser: Browser, tmp_path: Path, certificate: Certificate
+) -> None:
+    for site in sites(tmp_path, certificate):
+        core = site.node("core")
+        site.start(core, region := site.node("region", leaders=(core,)))
+        there, here = site.client(core), site.client(region)
+        for name in "first", "<b>second":
+            there.table(name).put("key", "1")
+            wait_until_equal(there, here, name)
+        with opened(browser, core, "replication") as page:
+            expect(page.get_by_role("row").last).to_have_text(re.compile(r"127\.0\.0\.1.*2$"))
+        here.hold("first")
+        with opened(browser, region, "replication") as page:
+            rows = page.get_by_role("row")
+            expect(rows.nth(1)).to_have_text(re.compile("^first.*is held"))
+            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*followed$"))
+            keep_picture(page, "follower")
+            core.kill_9()
+            expect(page.locator("main .warning")).to_contain_text("Not connected")
 
 
 def give_hosts(nodes: list[Daemon]) -> None:

@@ -92,6 +92,7 @@ PAGES = {
     "keys": ("browse/orders", "[role=treeitem][aria-expanded]"),
     "value": (f"browse/orders/{quote('eu/2026/0003', safe='')}", "pre .literal"),
     "cluster": ("cluster", "text=Last entry"),
+    "replication": ("replication", "text=--replication.leader-address"),
     "kafka": ("kafka", "text=--kafka.topics"),
     "configuration": ("configuration", "text=--console.write"),
 }

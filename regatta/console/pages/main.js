@@ -8,8 +8,9 @@ import { fill, h, note } from "./dom.js";
 import { health, watch } from "./health.js";
 import * as kafka from "./kafka.js";
 import * as overview from "./overview.js";
+import * as replication from "./replication.js";
 
-const pages = { overview, browse, cluster, kafka, configuration };
+const pages = { overview, browse, cluster, replication, kafka, configuration };
 const main = document.getElementById("page");
 let shown = null; // the page, what ends it, and what takes another address of the same page
 

@@ -1,0 +1,58 @@
+// Whom this node follows, how far behind each table is, and who follows it.
+
+import { call } from "./api.js";
+import { facts, h, note, renew, repeat, table } from "./dom.js";
+import { address, count, duration, fromText, plural } from "./format.js";
+import { name } from "./marks.js";
+
+const every_ms = 2000;
+
+export async function show(place, _path, signal) {
+  const notice = h("div");
+  const content = h("div");
+  place.append(notice, h("h1", null, "Replication"), content);
+  const look = async () => {
+    const found = await call("replication");
+    renew(content, leader(found), found.followers.length > 0 && followers(found.followers));
+  };
+  await repeat(look, every_ms, signal, notice);
+}
+
+function leader(found) {
+  if (!found.leader) {
+    const flag = h("code", null, "--replication.leader-address");
+    return h("p", { class: "empty" }, "This node follows no other cluster. ", flag, " names one.");
+  }
+  const columns = [
+    ["Table", ""],
+    ["Revision", "number"],
+    ["At the leader", "number"],
+    ["Lag", "number"],
+    ["State", ""],
+  ];
+  const rows = found.tables.map((one) => [
+    h("a", { href: address(fromText(one.name)) }, name(fromText(one.name))),
+    count(one.revision),
+    one.leader_revision ? count(one.leader_revision) : "unknown",
+    duration(one.lag_ms / 1000),
+    one.waits_for || h("span", { class: "badge good" }, "followed"),
+  ]);
+  return h(
+    "section",
+    null,
+    h("h2", null, "Leader"),
+    facts(found.leader, `as of ${duration(found.lag_ms / 1000)} ago`, plural(found.count, "table")),
+    found.problem && note(`Not connected: ${found.problem}`, "warning"),
+    rows.length > 0 && table("Tables of the leader", columns, rows),
+    rows.length < found.count && note("Those that wait or lag most are shown."),
+  );
+}
+
+function followers(found) {
+  const columns = [
+    ["Node", ""],
+    ["Tables that it pulls", "number"],
+  ];
+  const rows = found.map((one) => [one.client, count(one.table_count)]);
+  return h("section", null, h("h2", null, "Followers"), table("Followers", columns, rows));
+}
