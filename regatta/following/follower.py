@@ -125,7 +125,8 @@ class Follower:
         if table is None or self.is_local(name):
             return self.is_local(name)
         is_damaged = name in self._engine.tables.damaged
-        return bool(self.problem or table.is_stopped or self.is_gone(name) or is_damaged)
+        is_stopped = table.needs_person(table.origin()[0])
+        return bool(self.problem or is_stopped or self.is_gone(name) or is_damaged)
 
     @property
     def lack(self) -> str:

@@ -66,14 +66,18 @@ class FollowedTable:
     def measure(self, as_of_s: float) -> bool:
         """Update the lag; return whether there is any."""
         origin, _ = self.origin()
-        is_marked = origin is not None and (origin.has_diverged or origin.is_held)
-        self.is_stopped = is_marked or self._is_halted or self._is_local
+        self.is_stopped = self.needs_person(origin)
         is_idle = self.is_stopped or not self.lag.leader_revision
         revision = origin.revision if origin else 0
         self.is_offered = revision > 0 and not is_idle
         self.is_awaited = not (revision or self.is_stopped or self.gone_s is not None)
         self.lag.have(revision, as_of_s, is_stopped=is_idle)
         return self.lag.as_of_s is not None
+
+    def needs_person(self, origin: Origin | None) -> bool:
+        """Return whether it is not followed until somebody acts; *origin* is what is stored."""
+        is_marked = origin is not None and (origin.has_diverged or origin.is_held)
+        return is_marked or self._is_halted or self._is_local
 
     @property
     def _is_held(self) -> bool:
