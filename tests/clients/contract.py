@@ -296,6 +296,10 @@ CASES = [
         (PRECONDITION, "this node is alone"),
     ),
     Case("Maintenance/Hash", "all", pb.HashRequest()),
+    Case(
+        *("Maintenance/Hold", "at no follower", pb.HoldRequest()),
+        (PRECONDITION, "this cluster has no table of another one"),
+    ),
     *backups(),
     Case("Maintenance/Reset", "all", pb.ResetRequest()),
     *strangers(),

@@ -71,6 +71,10 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
         "Watch": "server_stream",
         "Follow": "server_stream",
         "Copy": "server_stream",
+        "Hold": "unary",
+        "Get": "unary",
+        "Replicate": "server_stream",
+        "Stream": "server_stream",
     }
     for name, labels in methods.items():
         called = 1.0 if name == "Check" else 0.0  # the health check of the start

@@ -96,7 +96,6 @@ EXAMPLES = {
         ("how far a follower is behind", "regatta replication status"),
         ("keep a table as it is", "regatta replication hold prices"),
         ("let it follow again", "regatta replication release prices"),
-        ("in a script", "regatta replication status >/dev/null || echo behind"),
     ),
     "members": (
         ("show all nodes", "regatta members list"),
