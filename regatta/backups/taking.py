@@ -38,18 +38,23 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     again.
     """
     piece_request = await begin(engine, request)
-    yield SnapshotChunk(data=frames.stream_identifier, len=len(frames.stream_identifier))
+    yield chunk_of(frames.stream_identifier)
     is_last = False
     while not is_last:
         packed, key_count, is_last = await next_pieces(engine, piece_request)
         for data in packed:
-            yield SnapshotChunk(data=data, len=len(data))
+            yield chunk_of(data)
     yield SnapshotChunk(
         index=piece_request.index,
         incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
         key_count=key_count,
         taken_ms=time_of(engine),
     )
+
+
+def chunk_of(data: bytes) -> SnapshotChunk:
+    """Return the message for a part of the stream."""
+    return SnapshotChunk(data=data, len=len(data))
 
 
 async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> bytes:

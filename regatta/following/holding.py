@@ -9,7 +9,7 @@ from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
 from regatta.history.origin import HOLD_TOPIC
-from regatta.history.origin import origin_of
+from regatta.history.origin import copied_revision
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import table_name
 
@@ -47,6 +47,4 @@ def has_copy(engine: Engine, name: bytes) -> bool:
     if name not in engine.tables.followed:
         return False
     with engine.snapshot() as snapshot:
-        table = snapshot.find(name)
-        origin = origin_of(snapshot, table) if table else None
-    return origin is not None and origin.revision > 0
+        return copied_revision(snapshot, name) > 0

@@ -57,6 +57,13 @@ def origin_of(snapshot: ReadSnapshot, table: TableState) -> Origin | None:
     return None
 
 
+def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
+    """Return the revision that a table has of another cluster, 0 without a complete copy."""
+    table = snapshot.find(name)
+    origin = origin_of(snapshot, table) if table else None
+    return origin.revision if origin else 0
+
+
 def revision_of(snapshot: ReadSnapshot, table: TableState) -> int:
     """Return the newest revision of a table."""
     origin = origin_of(snapshot, table)

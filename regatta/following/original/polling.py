@@ -19,7 +19,7 @@ from regatta.following.original import PATH
 from regatta.following.original.effects import Converter
 from regatta.following.original.log import checksum_of
 from regatta.following.original.log import read_from
-from regatta.history.origin import origin_of
+from regatta.history.origin import copied_revision
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
@@ -146,9 +146,7 @@ class Poller:
 
     def _stored_revision(self, name: bytes) -> int:
         with suppress(DataLoss), self._engine.snapshot() as snapshot:
-            table = snapshot.find(name)
-            if table and (origin := origin_of(snapshot, table)):
-                return origin.revision
+            return copied_revision(snapshot, name)
         return 0
 
     async def _convert(

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Iterable, Iterator
 
 from regatta import limits
 from regatta.backups import frames
+from regatta.backups.taking import chunk_of
 from regatta.engine import Engine
 from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import Aborted
@@ -19,6 +20,7 @@ from regatta.errors import Unavailable
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
 from regatta.following.pieces import add_pairs
+from regatta.following.pieces import log_wait_s
 from regatta.history._changes import encode_changes
 from regatta.history.origin import history_begin
 from regatta.history.origin import index_of
@@ -36,7 +38,6 @@ from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.store import ReadSnapshot
 
 ALL_KEYS = b"\0", b"\0"
-log_wait_s = 0.001  # for an entry that is applied, until the event loop knows of it
 
 
 class TableServer:
@@ -170,8 +171,3 @@ def pack(commands: Iterable[Command], times: int = 1) -> list[bytes]:
     encoded = (command.SerializeToString() for command in commands)
     records = b"".join((len(one).to_bytes(8, "little") + one) * times for one in encoded)
     return frames.pack(records, limits.backup_chunk_bytes) if records else []
-
-
-def chunk_of(data: bytes) -> SnapshotChunk:
-    """Return the message for a part of a snapshot."""
-    return SnapshotChunk(data=data, len=len(data))
