@@ -20,7 +20,10 @@ settings.load_profile("regatta")
 
 def pytest_configure(config: pytest.Config) -> None:
     """Refuse to test another build than the one that was asked for, by its folder."""
-    # A shell has what it runs in the background ignore SIGINT, and so would all that tests start.
+    # What a shell runs in the background, or nohup, ignores these. So would all that tests start.
+    for number in (signal.SIGHUP, signal.SIGQUIT):
+        if signal.getsignal(number) is signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     config.pluginmanager.register(watchdog)

@@ -23,6 +23,7 @@ from regatta_client import NotFound
 from regatta_client import Put
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.nodes import WAIT_S
 from testing.nodes import cluster
 from testing.nodes import wait_until
 
@@ -216,7 +217,9 @@ def test_a_mirror_leaves_a_node_that_stands_still(tmp_path: Path) -> None:
             table.put("key", "0")
             mirror = db.table("table").mirror()  # the first node has the first turn
             os.kill(nodes[0].process_id, signal.SIGSTOP)
-            wait_until(lambda: mirror.error, "the error")
-            wait_until(lambda: not mirror.error, "another node")
-            mirror.wait_for(table.put("key", "1").revision)
-            assert mirror["key"] == b"1"
+            stopped_s = time.monotonic()
+            # Its error lasts only until the next node answers, which may be too short to see.
+            wait_until(lambda: time.monotonic() - mirror.age_s > stopped_s + 1.0, "another node")
+            assert time.monotonic() - stopped_s > 2.0, "it was not at the node that stands still"
+            mirror.wait_for(table.put("key", "1").revision, WAIT_S)
+            assert (mirror["key"], mirror.error) == (b"1", None)
