@@ -143,7 +143,7 @@ def is_map_entry(message: Any) -> bool:
 def type_of(field: Any) -> str:
     """Return a field's type as the .proto file has it."""
     kinds = {field.TYPE_BYTES: "bytes", field.TYPE_BOOL: "bool", field.TYPE_STRING: "string"}
-    kinds |= {field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64"}
+    kinds |= {field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}
     if is_map_entry(field.message_type):
         return f"map<{', '.join(map(type_of, field.message_type.fields))}>"
     if field.message_type is not None:

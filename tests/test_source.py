@@ -30,7 +30,7 @@ ALLOWED: dict[str, set[str]] = {
     "replica": {"pb", "printable", "raft", "store"},
     "peer": {"files", "printable", "paced_log", "pb", "wire", "raft"},
     "history": {"pb", "wire", "raft", "store", "replica"},
-    "expiry": {"pb", "raft", "store", "replica"},
+    "expiry": {"pb", "raft", "store", "replica", "history"},
     "copies": {"printable", "pb", "raft", "store", "replica", "history"},
     "members": {"printable", "pb", "raft", "store", "replica"},
     "kv": {"measure", "wire", "http2", "raft", "store", "replica", "history"},

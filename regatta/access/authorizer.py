@@ -98,6 +98,9 @@ def is_known(rights: Rights, request: Any) -> bool:
 
 READS = Rule(may_read, "read these keys")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
+WHOLE_AT_POSITION = Rule(
+    lambda rights, request: may_back_up(rights, request.position), "read the whole table"
+)
 KNOWN = Rule(is_known, "do this")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
 NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
@@ -118,6 +121,7 @@ RULES = {
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
     "/regatta.following.v1.Leader/Follow": KNOWN,
+    "/regatta.following.v1.Leader/Report": KNOWN,
     "/replication.v1.Metadata/Get": KNOWN,
     "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,
@@ -128,9 +132,8 @@ RULES = {
     "/maintenance.v1.Maintenance/Backup": WHOLE_TABLE,
     "/replication.v1.Log/Replicate": WHOLE_TABLE,
     "/replication.v1.Snapshot/Stream": WHOLE_TABLE,
-    "/regatta.following.v1.Leader/Copy": Rule(
-        lambda rights, request: may_back_up(rights, request.position), "read the whole table"
-    ),
+    "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
+    "/regatta.following.v1.Leader/Digests": WHOLE_AT_POSITION,
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": KNOWN,
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": KNOWN,
 }

@@ -14,10 +14,10 @@ def replication_metrics(replication: Replication) -> Iterator[Metric]:
     gauges: dict[str, tuple[str, float]] = {
         "followers": (
             "Nodes of other clusters that follow this one.",
-            len(replication.leader.streams),
+            replication.leader.stream_count,
         ),
     }
-    if (follower := replication.follower) is not None:
+    if (follower := replication.following) is not None:
         gauges |= {
             "connected": ("Whether the leader's cluster is followed.", not follower.problem),
             "lag_seconds": (

@@ -62,7 +62,7 @@ class NodeStatus:
         """Return why the node is not ready, in one line; empty if it is."""
         if self.phase or self.node is None:
             return self.phase
-        follower = self.node.replication.follower
+        follower = self.node.replication.following
         return problem_of(self.node.engine) or (follower.lack if follower else "")
 
     def notice(self) -> str:
@@ -75,8 +75,7 @@ class NodeStatus:
         notices.append(f"{unlike} tables differ from other nodes: see the log" if unlike else "")
         notices.append(workers.notice if workers is not None else "")
         notices.append(self.node.consumer.notice if self.node.consumer is not None else "")
-        follower = self.node.replication.follower
-        notices.append(follower.notice if follower is not None else "")
+        notices.append(self.node.replication.notice)
         return "; ".join(filter(None, notices))
 
     def scrape(self, accept: str) -> tuple[bytes, str]:

@@ -12,14 +12,20 @@ from regatta.engine import check_fields
 from regatta.errors import InvalidArgument
 from regatta.errors import ResourceExhausted
 from regatta.errors import too_long
+from regatta.following.comparing import digests
 from regatta.following.offers import Offers
 from regatta.following.pieces import TableSender
+from regatta.following.reports import Reports
 from regatta.following.sending import ChangeStream
 from regatta.pb.following_pb2 import DESCRIPTOR
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.following_pb2 import DigestsRequest
+from regatta.pb.following_pb2 import DigestsResponse
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
+from regatta.pb.following_pb2 import ReportRequest
+from regatta.pb.following_pb2 import ReportResponse
 from regatta.printable import client_name
 
 
@@ -36,36 +42,54 @@ class Leader:
     policies: ClassVar[Mapping[str, Policy]] = {
         "Follow": Policy(None, decode=decode_follow),
         "Copy": Policy(None, request_bytes_max=limits.short_request_bytes_max),
+        "Digests": Policy(limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "Report": Policy(limits.read_timeout_s, request_bytes_max=limits.follower_report_bytes_max),
     }
 
     def __init__(self, engine: Engine, offers: Offers) -> None:
         self._engine, self.offers = engine, offers
-        self.streams: dict[ChangeStream, str] = {}  # with the names of their clients
+        self.stream_count = 0  # of nodes that follow
+        self.reports = Reports()
 
     async def follow(
         self, request: FollowRequest, context: Context
     ) -> AsyncGenerator[FollowResponse]:
         """List the tables, and send the entries of those that the caller has."""
-        if len(self.streams) >= limits.followers_max:
-            raise ResourceExhausted(f"{len(self.streams)} nodes follow it: follow one of those")
+        if self.stream_count >= limits.followers_max:
+            raise ResourceExhausted(f"{self.stream_count} nodes follow it: follow one of those")
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
         stream = ChangeStream(self._engine, self.offers, request, context.may_read)
-        self.streams[stream] = client_name(context.peer)
+        self.stream_count += 1
         try:
             async with aclosing(stream.responses()) as responses:
                 async for response in responses:
                     yield response
         finally:
-            del self.streams[stream]
+            self.stream_count -= 1
 
     async def copy(self, request: CopyRequest, context: Context) -> AsyncGenerator[CopyResponse]:
         """Send a table in pieces."""
-        if not request.position.table:
-            raise InvalidArgument("position.table must be set")
-        if len(request.last_key) > limits.key_bytes_max:
-            raise too_long("last_key", len(request.last_key))
+        check(request)
         with self.offers.copy_slot():
             async with aclosing(TableSender(self._engine, self.offers, request).pieces()) as found:
                 async for piece in found:
                     yield piece
+
+    async def digests(self, request: DigestsRequest, context: Context) -> DigestsResponse:
+        """Tell a digest of each of the next pairs of a table."""
+        check(request)
+        return await digests(self._engine, self.offers, request)
+
+    async def report(self, request: ReportRequest, context: Context) -> ReportResponse:
+        """Take note of how a follower is doing."""
+        self.reports.add(client_name(context.peer), request)
+        return ReportResponse()
+
+
+def check(request: CopyRequest | DigestsRequest) -> None:
+    """Raise InvalidArgument if a request for pairs is malformed."""
+    if not request.position.table:
+        raise InvalidArgument("position.table must be set")
+    if len(request.last_key) > limits.key_bytes_max:
+        raise too_long("last_key", len(request.last_key))

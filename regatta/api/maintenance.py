@@ -2,9 +2,10 @@
 
 import logging
 from collections.abc import Mapping
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from regatta import limits
+from regatta.api import answer_sizes
 from regatta.api.context import Context
 from regatta.api.service import Policy
 from regatta.engine import META_GROUP
@@ -13,15 +14,21 @@ from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
 from regatta.following.holding import hold
+from regatta.following.promotion import promote
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 from regatta.pb.regatta_pb2 import HashRequest
 from regatta.pb.regatta_pb2 import HashResponse
 from regatta.pb.regatta_pb2 import HoldRequest
 from regatta.pb.regatta_pb2 import HoldResponse
+from regatta.pb.regatta_pb2 import PromoteRequest
+from regatta.pb.regatta_pb2 import PromoteResponse
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
 from regatta.pb.regatta_pb2 import ResponseHeader
 from regatta.printable import client_name
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
 
 log = logging.getLogger("regatta.following")
 
@@ -34,11 +41,16 @@ class Maintenance:
     policies: ClassVar[Mapping[str, Policy]] = {
         "Hash": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         "Hold": Policy(limits.write_timeout_s, request_bytes_max=limits.slice_bytes_max),
+        "Promote": Policy(
+            limits.write_timeout_s,
+            answer_sizes.of_tables,
+            request_bytes_max=limits.short_request_bytes_max,
+        ),
         "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
     }
 
-    def __init__(self, engine: Engine) -> None:
-        self._engine = engine
+    def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
+        self._engine, self._follower = engine, follower
 
     async def hash(self, request: HashRequest, context: Context) -> HashResponse:
         """Return a hash of all tables, keys and values, or of one table."""
@@ -67,6 +79,17 @@ class Maintenance:
         done = "released" if request.release else "held"
         log.info("%s has %s tables: %d", client_name(context.peer), done, count)
         return HoldResponse(table_count=count)
+
+    async def promote(self, request: PromoteRequest, context: Context) -> PromoteResponse:
+        """Have this cluster take the writes in the place of its leader."""
+        context.proposed = True
+        has_leader = self._follower is not None and self._follower.reaches_origin
+        revisions = await promote(self._engine, has_leader=has_leader and not request.force)
+        log.warning("%s has promoted this cluster: it takes the writes", client_name(context.peer))
+        response = PromoteResponse()
+        for name, revision in revisions.items():
+            response.tables.add(name=name.decode(errors="backslashreplace"), revision=revision)
+        return response
 
     def _header(self) -> ResponseHeader:
         term, leader = self._engine.leaders.get(META_GROUP)

@@ -32,10 +32,21 @@ class Replication:
         ),
     }
 
-    def __init__(self, engine: Engine, follower: "Follower | None") -> None:
-        """*follower* is None unless this node follows another cluster."""
+    def __init__(self, engine: Engine, follower: "Follower | None", bytes_per_s: int) -> None:
+        """*follower* is None unless the settings name a leader; see Offers for *bytes_per_s*."""
         self.follower = follower
-        self.leader = Leader(engine, Offers(engine, follower))
+        self.leader = Leader(engine, Offers(engine, follower, bytes_per_s))
+
+    @property
+    def following(self) -> "Follower | None":
+        """The follower, unless this cluster was promoted; for any thread."""
+        return None if self.follower is None or self.follower.is_promoted else self.follower
+
+    @property
+    def notice(self) -> str:
+        """What is wrong between this node and other clusters, or nothing; for any thread."""
+        follower = self.following
+        return follower.notice if follower else self.leader.offers.notice
 
     async def status(
         self, request: ReplicationStatusRequest, context: Context
@@ -43,10 +54,12 @@ class Replication:
         """Tell whom this node follows, how far behind it is, and who follows it."""
         response = ReplicationStatusResponse()
         if context.is_administrator:
-            for stream, client in self.leader.streams.items():
-                response.followers.add(client=client, table_count=len(stream.wanted))
-        if self.follower is not None:
-            await add_tables(response, self.follower, context)
+            response.followers.extend(self.leader.reports.lines())
+        if (follower := self.following) is not None:
+            await add_tables(response, follower, context)
+        else:
+            response.problem = self.leader.offers.notice
+            response.is_promoted = self.leader.offers.was_promoted
         return response
 
 

@@ -24,7 +24,7 @@ GROUPS = {
         "hash": "print a hash of all tables, or of one, by which nodes can be compared",
         "bench": "measure how many calls a node answers, and how fast",
         "members": "take nodes into a cluster and out of it",
-        "replication": "show how far a follower is behind; hold and release its tables",
+        "replication": "show how far a follower is behind; hold its tables, or promote it",
         "backup": "write all tables of a node that runs to a directory",
         "restore": "put them back, there or elsewhere",
         "check": "look for damage in a stopped node's directories",

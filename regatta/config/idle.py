@@ -37,6 +37,7 @@ def without_others(values: Values) -> Iterator[str]:
         flag.name
         for flag in FLAGS.by_name.values()
         if flag.name.startswith("replication.") and not flag.help.startswith(no_effect)
+        if flag.name != "replication.max-send-bytes-per-second"
     ]
     for names, is_idle, reason in (
         (following, not values["replication.leader-address"], "without a leader's address"),

@@ -45,6 +45,7 @@ def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
         ),
         raft=raft_settings(values),
         replication=replication_settings(values),
+        followers_bytes_per_s=values["replication.max-send-bytes-per-second"],
         shown=values.shown,
         given=values.given,
         warnings=(*warnings, *values.warnings, *idle_settings(values)),

@@ -187,6 +187,7 @@ class Settings:
     memberlist: MemberlistSettings
     raft: RaftSettings
     replication: ReplicationSettings | None  # None unless the node follows another cluster
+    followers_bytes_per_s: int  # that all followers get together; 0 for no limit
     shown: Mapping[str, str]  # every flag as text, without secrets
     given: Mapping[str, str]  # the place of each flag that is not as by default
     # What has no effect: settings accepted for others' sake, unknown keys.

@@ -427,6 +427,12 @@ FLAGS = Flags(
             "0",
             "of those copies together; 0 for no limit",
         ),
+        Flag(
+            "replication.max-send-bytes-per-second",
+            SIZE,
+            "0",
+            "to all followers of this node, changes before copies; 0 for no limit",
+        ),
         *ACCEPTED,
     ],
     titles={

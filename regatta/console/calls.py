@@ -216,6 +216,7 @@ class Calls:
         return {
             "leader": found.leader,
             "problem": found.problem,
+            "is_promoted": found.is_promoted,
             "lag_ms": found.lag_ms,
             "count": len(tables),
             "tables": [as_json(one) for one in tables[:tables_max]],

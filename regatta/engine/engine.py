@@ -89,7 +89,6 @@ class Engine:
         self.watches = Watches(stores.data, self._driver.wait_until_latest)
         self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
         self._emptying = asyncio.Lock()
-        self._cluster_id = b""
         self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self.tables.on_damage_found)
         self.peers.check(cluster or ClusterConfig((node,)))
 
@@ -246,11 +245,11 @@ class Engine:
 
         Raises FailedPrecondition if a node's version knows no followers, and the errors of a write.
         """
-        if not self._cluster_id:
+        if not self.tables.cluster_id:
             if not self.peers.all_have(FOLLOWING):
                 raise FailedPrecondition(NO_FOLLOWING)
-            self._cluster_id = await self.tables.cluster_id()
-        return self._cluster_id
+            await self.tables.make_cluster_id()
+        return self.tables.cluster_id
 
     def propose(
         self, group: Replica, command: bytes, *, adds_data: bool

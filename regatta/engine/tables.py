@@ -12,6 +12,7 @@ from functools import partial
 
 from regatta import limits
 from regatta.errors import TABLE_NOT_FOUND
+from regatta.errors import Aborted
 from regatta.errors import DataLoss
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
@@ -19,6 +20,7 @@ from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
 from regatta.errors import StartError
 from regatta.errors import Unavailable
+from regatta.history.epochs import first_id
 from regatta.history.origin import AWAITED
 from regatta.history.origin import origin_of
 from regatta.kv._work import command_work_us
@@ -65,6 +67,7 @@ class Tables:
         self.damaged: dict[bytes, Replica] = {}  # those with damaged pages
         self.followed: set[bytes] = set()  # those that follow a table of another cluster
         self.is_follower = False  # writes to tables that don't exist go to another cluster
+        self.cluster_id = b""  # by which other clusters know this one; empty until it is needed
         self._names: dict[int, bytes] = {}  # of both, by group
         self._unopened: dict[bytes, None] = {}  # created in the catalogue, and not opened yet
         self._reopening: asyncio.TimerHandle | None = None
@@ -110,9 +113,9 @@ class Tables:
         return name in self or name in self._creating
 
     def is_followed(self, name: bytes) -> bool:
-        """Return whether a table follows that of another cluster; a restore ends that."""
+        """Return whether a table follows that of another cluster; that can end."""
         if name in self.followed:
-            self._note_origin(name)
+            self.note_origin(name)
         return name in self.followed
 
     def groups(self) -> dict[bytes, int]:
@@ -144,6 +147,7 @@ class Tables:
             stored = {table.group: table for table in snapshot.groups()}
             deleted = [group for group in log_states.keys() - stored if snapshot.was_created(group)]
         empty = TableState(b"", META_GROUP, 0, 0, 0, 0, 0)
+        self._note_cluster_id(stored.get(META_GROUP, empty).incarnation)
         catalogue = self._open(stored.pop(META_GROUP, empty))
         catalogue.listeners.append(self._follow)
         # All at once, so that they share their syncs.
@@ -163,16 +167,20 @@ class Tables:
     def _add(self, table: TableState) -> Replica:
         replica = self.intact[table.name] = self._open(table)
         self._names[table.group] = table.name
-        self._note_origin(table.name)
+        self.note_origin(table.name)
         if not replica.has_members:  # only its copy from another node will tell
             replica.listeners.append(partial(self._note_copy, table.name))
         return replica
 
     def _note_copy(self, name: bytes, entries: list[Entry], _: object) -> None:
         if not entries and name in self:
-            self._note_origin(name)
+            self.note_origin(name)
 
-    def _note_origin(self, name: bytes) -> None:
+    def _note_cluster_id(self, stored: bytes) -> None:
+        self.cluster_id = stored if any(stored) else b""
+
+    def note_origin(self, name: bytes) -> None:
+        """Look whether a table has begun or ended to follow that of another cluster."""
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
             table = snapshot.find(name)
             if table is not None and origin_of(snapshot, table) is not None:
@@ -190,7 +198,9 @@ class Tables:
                     are_members_new = True
                 elif command.type == Command.DELETE:
                     self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
-                elif command.kv.key != cluster_id_key:
+                elif command.kv.key == cluster_id_key:
+                    self._note_cluster_id(command.kv.value[incarnation_bytes:])
+                else:
                     self._unopened[command.kv.key] = None
         if not entries:
             self._match_catalogue()
@@ -201,7 +211,9 @@ class Tables:
     def _match_catalogue(self) -> None:
         """Open and close tables after a copy has replaced the catalogue."""
         with ReadSnapshot(self._stores.data) as snapshot:
-            stored = {table.name: table.group for table in snapshot.groups() if table.name}
+            groups = snapshot.groups()
+        stored = {table.name: table.group for table in groups if table.name}
+        self._note_cluster_id(b"".join(table.incarnation for table in groups if not table.name))
         for name, group in self.groups().items():
             if stored.get(name) != group:
                 self._close(name, group)
@@ -306,19 +318,25 @@ class Tables:
         refusal = self._table_limit.refusal(self._expected_count)
         return ResourceExhausted(refusal) if refusal and is_table_name(name) else None
 
-    async def create_followed(self, name: bytes) -> Replica:
-        """Create a table that is to be copied from another cluster; until then it can't be read."""
-        return await self._create(name, "the leader's cluster", AWAITED)
+    async def create_followed(self, name: bytes, base: int) -> Replica:
+        """Create a table that is to be copied from another cluster; until then it can't be read.
 
-    async def cluster_id(self) -> bytes:
-        """Return the random id that the catalogue has of the cluster; make it if there is none."""
-        while True:
-            with ReadSnapshot(self._stores.data) as snapshot:
-                found = b"".join(one.incarnation for one in snapshot.groups(1) if not one.name)
-            if any(found):
-                return found
-            made = KeyValue(key=cluster_id_key, value=secrets.token_bytes(incarnation_bytes))
-            await self._propose(self.catalogue, Command(type=Command.PUT, kv=made))
+        Its log begins after the index *base*.
+        """
+        return await self._create(name, "the leader's cluster", AWAITED + base.to_bytes(8))
+
+    async def make_cluster_id(self) -> None:
+        """Give the cluster an id, unless another node does."""
+        while not self.cluster_id:
+            with suppress(Aborted):
+                await self.change_cluster_id(bytes(incarnation_bytes), first_id())
+            await self.refresh()
+
+    async def change_cluster_id(self, old: bytes, new: bytes) -> None:
+        """Give the cluster a new id. Raises Aborted unless it has the old one."""
+        change = KeyValue(key=cluster_id_key, value=old + new)
+        await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
+        await self.refresh()
 
     async def _create(self, name: bytes, creator: str, incarnation: bytes = b"") -> Replica:
         made = KeyValue(key=name, value=incarnation or secrets.token_bytes(incarnation_bytes))

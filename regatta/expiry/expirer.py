@@ -20,6 +20,7 @@ from regatta.expiry.expiring import Due
 from regatta.expiry.expiring import expire
 from regatta.expiry.outages import Outage
 from regatta.expiry.pace import Pace
+from regatta.history.origin import is_topic
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.replica.driver import Driver
@@ -67,7 +68,7 @@ class TableLog:
     def steps(self, outage: Outage) -> Iterator[Due]:
         """Yield the deadlines that an outage moves, as they were before the first was moved."""
         with ReadSnapshot(self._data) as snapshot:
-            if snapshot.positions(self._replica.id):
+            if any(is_topic(one.topic) for one in snapshot.positions(self._replica.id)):
                 return  # nobody renews the records of a topic
             after = outage.begin_ms, b""
             while due := due_keys(snapshot, self._table_id, outage.last_ms, *step_max, after=after):
@@ -103,6 +104,7 @@ class Expirer:
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
         self._pace = Pace(lambda: (monotonic(), driver.storage.machine.queued, count_added()))
         self._problem = ""  # why the last look failed
+        self._passes_over = False  # deadlines of a table that follows, which may be promoted
         self._added = -1  # deadlines that were added up to the last look
         self._wanted = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -135,8 +137,8 @@ class Expirer:
         self._wanted.set()
 
     def look_soon(self) -> None:
-        """Look again if deadlines were added; to be called when entries were applied."""
-        if self._added != count_added():
+        """Look again if there may be new deadlines; to be called when entries were applied."""
+        if self._added != count_added() or self._passes_over:
             self._wanted.set()
 
     @property
@@ -179,6 +181,7 @@ class Expirer:
             for group, (_, first_ms) in first.items()
             if group in replicas and not self._is_followed(group)
         }
+        self._passes_over = len(found) < len(first)
         jobs = self.decisions.look(now_ms, self._cluster(), found)
         self._file.note(self._alive())
         if self._driver.other_nodes:

@@ -2,10 +2,10 @@
 
 The old pairs stay readable until the copy replaces them. Whoever leads the table next goes on with
 it: its position has the leader's revision, and its greatest key is where the next pairs begin.
+Values that the old pairs have are not sent again.
 """
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 
@@ -15,31 +15,24 @@ from regatta.engine import Replica
 from regatta.errors import DataLoss
 from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
+from regatta.following.known_values import put_back
+from regatta.following.original import PATH
 from regatta.following.proposals import Proposals
+from regatta.following.throttle import Throttle
 from regatta.history.origin import Origin
+from regatta.history.origin import copied_revision
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.mvcc_pb2 import Command
 
 # A position is the revision times this, and the number of a step: no two steps in a row are equal.
-STEPS = 1 << 16
+STEPS = 1 << 10
 Source = Callable[[CopyRequest], AsyncGenerator[CopyResponse]]
 
 
-class Throttle:
-    """Limits the bytes per second of all copies together."""
-
-    def __init__(self, bytes_per_s: int) -> None:
-        """0 is no limit."""
-        self._bytes_per_s = bytes_per_s
-        self._free_s = 0.0  # when the bytes so far have had their time
-
-    async def take(self, size: int) -> None:
-        """Return when there has been time for so many more bytes."""
-        if self._bytes_per_s:
-            self._free_s = max(self._free_s, time.monotonic()) + size / self._bytes_per_s
-            await asyncio.sleep(self._free_s - time.monotonic())
+class OtherHistory(DataLoss):
+    """The leader has other pairs than the follower under revisions that both have."""
 
 
 class TableCopy:
@@ -51,6 +44,7 @@ class TableCopy:
         self._proposals = Proposals(engine)
         self._errors: list[RegattaError] = []
         self._id, self._position, self._last_key = b"", 0, b""  # as of what was proposed
+        self.byte_count = 0  # that the leader has sent
 
     async def run(self, source: Source, throttle: Throttle) -> None:
         """Return once the copy has replaced the table. Raises RegattaError."""
@@ -59,12 +53,17 @@ class TableCopy:
         try:
             async with aclosing(source(request)) as pieces:
                 async for piece in pieces:
+                    if not piece.HasField("position"):  # it has only shown that it is there
+                        continue
+                    self.byte_count += (size := len(piece.entries) + len(piece.pairs))
+                    throttle.count(size, is_copy=True)
+                    await self._complete(piece)
                     self._add(piece)
                     if piece.is_last:
                         return await self._finish(piece)
                     await self._proposals.wait()
                     self._check()
-                    await throttle.take(len(piece.entries) + len(piece.pairs))
+                    await throttle.wait_for_copy()
         except (OutOfRange, DataLoss):
             await self._engine.propose(self._replica, CANCEL_RESTORE, adds_data=False)
             raise
@@ -76,9 +75,23 @@ class TableCopy:
             if begun := snapshot.restoring(self._replica.id):
                 self._id, self._position = begun.id, begun.position
                 self._last_key = snapshot.last_restored_key(self._replica.id)
+            table, known = snapshot.find(self._name), copied_revision(snapshot, self._name)
         revision = self._position // STEPS
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
-        return CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
+        request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
+        if table and self._cluster not in PATH:  # each copy of the original has other revisions
+            request.known.incarnation, request.known.revision = table.incarnation, known
+        return request
+
+    async def _complete(self, piece: CopyResponse) -> None:
+        """Add the values to a piece that the table has. Raises OtherHistory if it lacks them."""
+        if piece.known_revision:
+            snapshot = self._engine.snapshot()  # not closed here: see TableSender
+            table = snapshot.find(self._name)
+            if table is None or not await asyncio.to_thread(put_back, piece, snapshot, table):
+                raise OtherHistory(
+                    f"the leader has other writes up to revision {piece.known_revision}"
+                )
 
     def _add(self, piece: CopyResponse) -> None:
         """Propose the entries of a piece for the pairs so far, and then its pairs."""

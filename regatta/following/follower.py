@@ -1,7 +1,8 @@
 """Keeps a node's tables the same as those of the leader's cluster.
 
 Every node calls the leader, and so knows its tables and the lag. It asks for the entries of those
-tables whose groups it leads, and calls anew when these are others.
+tables whose groups it leads, and calls anew when these are others. A promoted cluster goes on
+calling, only to learn whether another one was promoted after it.
 """
 
 import asyncio
@@ -23,14 +24,20 @@ from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.errors import Unimplemented
 from regatta.following.copying import TableCopy
-from regatta.following.copying import Throttle
 from regatta.following.link import Link
+from regatta.following.offers import IS_OUTDATED
 from regatta.following.original import PATH
 from regatta.following.original.loading import load
 from regatta.following.original.polling import Poller
+from regatta.following.promotion import followed_names
+from regatta.following.promotion import step_down
 from regatta.following.proposals import Proposals
 from regatta.following.table import GONE
 from regatta.following.table import FollowedTable
+from regatta.following.throttle import Throttle
+from regatta.history.epochs import epoch_of
+from regatta.history.epochs import log_base
+from regatta.history.epochs import replaces
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.printable import table_name
@@ -53,8 +60,7 @@ class Follower:
         self._engine, self.link, self.local_tables = engine, link, settings.local_tables
         engine.tables.is_follower = True
         self._wake = asyncio.Event()
-        names = filter(engine.tables.is_followed, engine.tables.followed.copy())
-        self.tables = {name: self._new_table(name) for name in names}
+        self.tables = {name: self._new_table(name) for name in followed_names(engine)}
         cluster = self._followed_cluster()
         self.path: Sequence[bytes] = [cluster] if cluster else []  # see Upstream, as for the next
         self.version = 0
@@ -64,6 +70,7 @@ class Follower:
         self.heard_s = time.monotonic()  # when the leader had no more than it has told of
         # Those that may lack something.
         self._behind = {one for one in self.tables.values() if one.measure(self.heard_s)}
+        self._newest_revision = 0  # of any table of the leader
         self._is_complete = False  # it has had all tables since the start
         self.poller = Poller(engine, link)  # in case the leader is the original Regatta
         self._proposals = Proposals(engine)
@@ -85,9 +92,22 @@ class Follower:
     def _followed_cluster(self) -> bytes:
         """Return the id of the cluster that the tables here are from, empty without any."""
         origins = (table.origin()[0] for table in self.tables.values())
-        return next((one.cluster for one in origins if one is not None and one.cluster), b"")
+        found = {one.cluster for one in origins if one is not None and one.cluster}
+        return max(found, key=epoch_of, default=b"")
 
     # What others ask.
+
+    @property
+    def is_promoted(self) -> bool:
+        """Whether this cluster takes the writes in the place of its leader; for any thread."""
+        own = self._engine.tables.cluster_id
+        return epoch_of(own) > 0 and not any(replaces(one, own) for one in self.path[:1])
+
+    @property
+    def reaches_origin(self) -> bool:
+        """Whether the cluster that takes the writes is another one, and news of it come."""
+        is_current = time.monotonic() - self.heard_s < limits.leader_silence_s_max
+        return is_current and not (self.problem or self.is_promoted)
 
     def as_of(self, table: FollowedTable) -> float:
         """Return when the leader had no more of a table than this node has; for any thread."""
@@ -103,7 +123,8 @@ class Follower:
     @property
     def stopped_count(self) -> int:
         """How many tables are not followed until a person has seen to them; for any thread."""
-        return sum(one.is_stopped for one in self._behind.copy())
+        differing = {one for one in self.tables.copy().values() if one.difference}
+        return len(differing.union(one for one in self._behind.copy() if one.is_stopped))
 
     @property
     def follows_original(self) -> bool:
@@ -117,6 +138,9 @@ class Follower:
     def is_local(self, name: bytes) -> bool:
         """Return whether this cluster takes the writes to a table itself."""
         tables = self._engine.tables
+        if self.is_promoted:
+            tables.is_followed(name)  # so that native code takes the next write
+            return True
         return not tables.is_followed(name) if name in tables else name in self.local_tables
 
     def may_delete(self, name: bytes) -> bool:
@@ -125,7 +149,7 @@ class Follower:
         if table is None or self.is_local(name):
             return self.is_local(name)
         is_damaged = name in self._engine.tables.damaged
-        is_stopped = table.needs_person(table.origin()[0])
+        is_stopped = table.needs_person(table.origin()[0]) or table.difference
         return bool(self.problem or is_stopped or self.is_gone(name) or is_damaged)
 
     @property
@@ -167,7 +191,7 @@ class Follower:
             await asyncio.sleep(random.uniform(retry_s / 2, retry_s))
 
     def _note_problem(self, problem: str) -> None:
-        if self._logged.get(self.link.address) != problem:
+        if self._logged.get(self.link.address) != problem and not self.is_promoted:
             self._logged[self.link.address] = problem
             log.warning("the leader's cluster is not followed: %s", problem)
         self.problem = problem
@@ -177,14 +201,19 @@ class Follower:
 
     async def _follow(self, own: bytes) -> None:
         """Make one call, and return when another one is needed. Raises RegattaError."""
+        if was_promoted := self.is_promoted:
+            self._forget_tables()
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = FollowRequest(cluster=own, positions=[position for _, position in asked])
+        request.origin = own if was_promoted else self._followed_cluster()
         begun_s = time.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())
         try:
             while not call.done():
                 await self._wait()
+                if self.is_promoted and not was_promoted:
+                    return
                 if self.connected.is_set():
                     self._arrange()
                 wanted = [(one, one.position) for one in self.tables.values() if one.position]
@@ -201,6 +230,12 @@ class Follower:
             call.cancel()
             await asyncio.gather(call, return_exceptions=True)
 
+    def _forget_tables(self) -> None:
+        self._note_problem("this cluster was promoted")
+        while self.tables:
+            self.tables.popitem()[1].stop()
+        self._behind = set()
+
     async def _wait(self) -> None:
         """Return when there is something to arrange, or may be: nobody tells of new leaders."""
         with suppress(TimeoutError):
@@ -212,8 +247,9 @@ class Follower:
         """Have each table do what it needs."""
         is_current = time.monotonic() - self.heard_s < limits.leader_silence_s_max
         may_delete = is_current and any(one.gone_s is None for one in self.tables.values())
+        base = log_base(self._newest_revision, len(self.path))
         for table in list(self.tables.values()):
-            table.arrange(self._copy, may_delete=may_delete)
+            table.arrange(self._copy, may_delete=may_delete, log_base=base)
             if table.gone_s is not None and table.name not in self._engine.tables.followed:
                 self._behind.discard(self.tables.pop(table.name))
 
@@ -221,8 +257,12 @@ class Follower:
         async with self._copies:
             await self.connected.wait()
             source = partial(load, self.link) if self.follows_original else self.link.copy
-            await TableCopy(self._engine, replica, name, self.path[0]).run(source, self._throttle)
-        log.info("copied table %s from %s", table_name(name), self.link.address)
+            copy = TableCopy(self._engine, replica, name, self.path[0])
+            await copy.run(source, self._throttle)
+        log.info(
+            "copied table %s from %s, which sent %d bytes",
+            *(table_name(name), self.link.address, copy.byte_count),
+        )
 
     # Responses.
 
@@ -236,6 +276,7 @@ class Follower:
         async with aclosing(responses):
             async for response in responses:
                 if response.path:
+                    await self._check_origin(response)
                     self._begin(response)
                 for batch in response.batches:
                     if table := self.tables.get(batch.table):
@@ -248,10 +289,20 @@ class Follower:
                         self._behind.add(table)
                 await self._proposals.wait()
 
+    async def _check_origin(self, first: FollowResponse) -> None:
+        """Raise FailedPrecondition for a cluster that isn't followed; step down for a successor."""
+        origin, own = first.path[0], self._engine.tables.cluster_id
+        known = own if self.is_promoted else self._followed_cluster()
+        if known not in (b"", origin) and not replaces(origin, known):
+            raise FailedPrecondition(IS_OUTDATED if replaces(known, origin) else OTHER_CLUSTER)
+        if replaces(origin, own):
+            parted = {one.name: one.promoted_revision for one in first.tables}
+            await step_down(self._engine, origin, parted, self.local_tables)
+            for name in self._engine.tables.followed - self.tables.keys():
+                self._behind.add(self.tables.setdefault(name, self._new_table(name)))
+
     def _begin(self, first: FollowResponse) -> None:
-        """Take the first response of a call, unless it is of another cluster."""
-        if self._followed_cluster() not in (b"", first.path[0]):
-            raise FailedPrecondition(OTHER_CLUSTER)
+        """Take the first response of a call."""
         if self.path != list(first.path):
             self.path, self.version = list(first.path), self.version + 1
         for name in self.tables.keys() - {one.name for one in first.tables}:
@@ -288,12 +339,14 @@ class Follower:
         if not table.lag.leader_revision:
             self._wake.set()
         if told.revision != table.lag.leader_revision or not told.revision:
+            self._newest_revision = max(self._newest_revision, told.revision)
             table.lag.hear(told.revision, self.heard_s)
             self._behind.add(table)
 
     def _note_gone(self, table: FollowedTable) -> None:
         if table.gone_s is None:
-            log.warning("table %s is deleted in a day, as %s", table_name(table.name), GONE)
+            if not table.needs_person(table.origin()[0]):
+                log.warning("table %s is deleted in a day, as %s", table_name(table.name), GONE)
             table.gone_s, self.version = time.monotonic(), self.version + 1
             table.lag.hear(0, self.heard_s)
             table.stop()

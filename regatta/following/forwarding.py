@@ -11,7 +11,7 @@ from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.following.original.writes import check_known
 from regatta.following.table import DIVERGED
-from regatta.following.table import HELD
+from regatta.following.table import stop_reason
 from regatta.history.origin import Origin
 from regatta.history.origin import wait_for_origin
 from regatta.pb.regatta_pb2 import ResetResponse
@@ -40,10 +40,8 @@ class Forwarder:
             raise Unavailable(
                 f"the leader's cluster is not followed, and nothing was written: {follower.problem}"
             ) from None
-        origin = self._origin(name)
-        if origin.has_diverged or origin.is_held:
-            state = DIVERGED if origin.has_diverged else HELD
-            raise FailedPrecondition(f"nothing was written: the table {state}")
+        if reason := stop_reason(self._origin(name)):
+            raise FailedPrecondition(f"nothing was written: the table {reason}")
 
     def _origin(self, name: bytes) -> Origin:
         table = self._follower.tables.get(name)

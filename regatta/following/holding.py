@@ -23,13 +23,18 @@ async def hold(engine: Engine, names: Sequence[bytes], *, releases: bool) -> int
     chosen = sorted(set(names) or (one for one in engine.tables.intact if has_copy(engine, one)))
     if not chosen:
         raise FailedPrecondition("this cluster has no table of another one: call a follower")
-    source = Command.Source(topic=HOLD_TOPIC, previous=int(releases), next=int(not releases))
-    command = Command(type=Command.DUMMY, source=source).SerializeToString()
+    command = hold_command(releases=releases)
     for name in chosen:
         with suppress(Aborted):  # it is so already
             if replica := engine.tables.intact.get(name):
                 await engine.propose(replica, command, adds_data=False)
     return len(chosen)
+
+
+def hold_command(*, releases: bool) -> bytes:
+    """Return the command that holds or releases a table."""
+    source = Command.Source(topic=HOLD_TOPIC, previous=int(releases), next=int(not releases))
+    return Command(type=Command.DUMMY, source=source).SerializeToString()
 
 
 def check(engine: Engine, name: bytes) -> None:

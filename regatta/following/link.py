@@ -15,8 +15,11 @@ from regatta.errors import Unavailable
 from regatta.errors import error_of
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.following_pb2 import DigestsRequest
+from regatta.pb.following_pb2 import DigestsResponse
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
+from regatta.pb.following_pb2 import ReportRequest
 from regatta.printable import printable
 from regatta_client import credentials
 from regatta_client import errors as client_errors
@@ -75,6 +78,15 @@ class Link:
     def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
         """Yield the pieces of a table. Raises RegattaError."""
         return self.stream(f"{SERVICE}/Copy", request, CopyResponse)
+
+    async def digests(self, request: DigestsRequest) -> DigestsResponse:
+        """Return the digests of the next pairs of a table. Raises RegattaError."""
+        encoded, timeout_s = request.SerializeToString(), limits.leader_silence_s_max
+        return DigestsResponse.FromString(await self.call(f"{SERVICE}/Digests", encoded, timeout_s))
+
+    async def report(self, request: ReportRequest) -> None:
+        """Tell how this node and its followers are doing. Raises RegattaError."""
+        await self.call(f"{SERVICE}/Report", request.SerializeToString(), limits.follower_report_s)
 
     async def stream(
         self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None

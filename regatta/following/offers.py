@@ -1,5 +1,6 @@
 """Which tables a node offers to followers: its own, or those that it follows itself."""
 
+import logging
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -13,9 +14,20 @@ from regatta.errors import FailedPrecondition
 from regatta.errors import ResourceExhausted
 from regatta.errors import Unavailable
 from regatta.following.original import PATH
+from regatta.following.throttle import Throttle
+from regatta.history.epochs import epoch_of
+from regatta.history.epochs import replaces
 from regatta.history.origin import origin_of
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
+
+log = logging.getLogger("regatta.following")
+
+WAS_REPLACED = (
+    "a follower was promoted in the place of this cluster, and what is written here doesn't reach "
+    "it: start all nodes here with its address as --replication.leader-address"
+)
+IS_OUTDATED = "it has the tables of a cluster that a promoted one has replaced"
 
 
 class Upstream(Protocol):
@@ -23,6 +35,10 @@ class Upstream(Protocol):
 
     path: Sequence[bytes]  # their ids, from the one that takes the writes on; empty if unknown
     version: int  # grows when the path changes, or which tables they have
+
+    @property
+    def is_promoted(self) -> bool:
+        """Whether this cluster takes the writes in their place."""
 
     @property
     def as_of_s(self) -> float:
@@ -47,9 +63,27 @@ class Offer(NamedTuple):
 class Offers:
     """The tables that followers may have. Its methods belong to the event loop's thread."""
 
-    def __init__(self, engine: Engine, upstream: Upstream | None) -> None:
-        self._engine, self._upstream = engine, upstream
+    def __init__(self, engine: Engine, follower: Upstream | None, bytes_per_s: int) -> None:
+        """*bytes_per_s* limits what all followers get together; 0 is no limit."""
+        self._engine, self._follower = engine, follower
+        self.throttle = Throttle(bytes_per_s)
         self._renewed_count = self._copy_count = 0
+        self._successor = b""  # a cluster that a follower has named, which has replaced this one
+
+    @property
+    def _upstream(self) -> Upstream | None:
+        return None if self._follower is None or self._follower.is_promoted else self._follower
+
+    @property
+    def was_promoted(self) -> bool:
+        """Whether this cluster has ever taken the place of another one."""
+        return epoch_of(self._engine.tables.cluster_id) > 0
+
+    @property
+    def notice(self) -> str:
+        """That this cluster takes writes though another one was promoted; for any thread."""
+        is_replaced = replaces(self._successor, self._engine.tables.cluster_id)
+        return WAS_REPLACED if is_replaced and self._upstream is None else ""
 
     @property
     def is_origin(self) -> bool:
@@ -77,9 +111,10 @@ class Offers:
         self._renewed_count += 1
 
     @property
-    def version(self) -> int:
-        """A number that grows when followers should ask anew."""
-        return self._renewed_count + (self._upstream.version if self._upstream else 0)
+    def version(self) -> tuple[int, bytes]:
+        """What changes when followers should ask anew."""
+        count = self._renewed_count + (self._follower.version if self._follower else 0)
+        return count, self._engine.tables.cluster_id
 
     @property
     def as_of_s(self) -> float:
@@ -88,21 +123,33 @@ class Offers:
             return self._upstream.as_of_s
         return time.monotonic() - self._engine.status.age_s
 
-    async def path(self, follower: bytes) -> list[bytes]:
-        """Return the ids of the clusters from the origin to this one, for another cluster."""
+    async def path(self, follower: bytes = b"", origin: bytes = b"") -> list[bytes]:
+        """Return the ids of the clusters from the origin to this one.
+
+        They are for the cluster *follower*, whose tables are of *origin*.
+        """
         if self._upstream is not None and not self._upstream.path:
             raise Unavailable("it follows another cluster itself, and has nothing of that yet")
         own = await self._engine.cluster_id()
         path = [*(self._upstream.path if self._upstream else ()), own]
         if follower in path:
             raise FailedPrecondition("it has its tables from the cluster that asks for them")
+        if replaces(origin, path[0]):
+            self._note_successor(origin)
+            raise FailedPrecondition(IS_OUTDATED)
         return path
+
+    def _note_successor(self, cluster: bytes) -> None:
+        was_known, self._successor = bool(self.notice), cluster
+        if self.notice and not was_known:
+            log.error(self.notice)
 
     def is_listed(self, name: bytes) -> bool:
         """Return whether followers are to have a table of this node, if only later."""
-        if self._upstream is None:
-            return not self._engine.tables.is_followed(name)
-        return name in self._engine.tables.followed and not self._upstream.is_gone(name)
+        tables = self._engine.tables
+        if self._upstream is None:  # a promotion may not have come to all tables yet
+            return not tables.is_followed(name) or self.was_promoted
+        return name in tables.followed and not self._upstream.is_gone(name)
 
     def find(self, snapshot: ReadSnapshot, name: bytes) -> Offer | None:
         """Return a table that is listed, unless this node has no complete and sound copy of it."""

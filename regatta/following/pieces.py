@@ -12,10 +12,13 @@ from regatta.engine import Engine
 from regatta.errors import FailedPrecondition
 from regatta.errors import OutOfRange
 from regatta.errors import Unavailable
+from regatta.following.known_values import PAIRS_FIELD
+from regatta.following.known_values import leave_out
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
 from regatta.history import pairs_from
 from regatta.history.batches import BatchCursor
+from regatta.history.batches import check_not_parted
 from regatta.history.batches import checksum_of
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
@@ -25,7 +28,6 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
 
-PAIRS_FIELD = Command.DESCRIPTOR.fields_by_name["batch"].number
 log_wait_s = 0.001  # for an entry that is applied, until the event loop knows of it
 
 
@@ -35,20 +37,23 @@ class TableSender:
     def __init__(self, engine: Engine, offers: Offers, request: CopyRequest) -> None:
         self._engine, self._offers = engine, offers
         self._position, self._last_key = request.position, request.last_key
-        self._origin = request.origin
+        self._origin, self._known = request.origin, request.known
         self._cursor: BatchCursor | None = None
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
         """Yield the pieces. Raises OutOfRange if the copy has to begin anew, and Unavailable."""
         position = self._position
-        if (await self._offers.path(b""))[0] != self._origin:
+        if (await self._offers.path())[0] != self._origin:
             raise FailedPrecondition("origin: its tables are of another cluster")
         with suppress(Unavailable):  # then it is another table, as far as this node can tell
             await self._engine.wait_for_revision(position.table, position.revision)
-        piece = CopyResponse()
+        piece, throttle = CopyResponse(), self._offers.throttle
         while not piece.is_last:
-            # Not closed here: after a cancellation a thread may still read it.
-            piece = await self._next(self._engine.snapshot())
+            piece = CopyResponse()  # an empty one is a sign of life
+            if await throttle.wait_for_copy(limits.leader_silence_s_max / 3):
+                # Not closed here: after a cancellation a thread may still read it.
+                piece = await self._next(self._engine.snapshot())
+                throttle.count(len(piece.entries) + len(piece.pairs), is_copy=True)
             yield piece
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
@@ -65,7 +70,9 @@ class TableSender:
         piece = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
         if cursor.index >= table.applied_index:
             await asyncio.to_thread(add_pairs, piece, snapshot, table)
-            self._last_key = piece.last_key
+            self._last_key, known = piece.last_key, self._known
+            if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
+                await asyncio.to_thread(leave_out, piece, known.revision)
         if piece.is_last:
             piece.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
         return piece
@@ -78,6 +85,7 @@ class TableSender:
         if position.incarnation != offer.table.incarnation or position.revision > offer.revision:
             raise OutOfRange("the table was restored or reset")
         if self._cursor is None:
+            check_not_parted(snapshot, offer.replica, offer.table, position.revision)
             self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
         return self._cursor
 

@@ -18,7 +18,10 @@ from regatta.errors import RegattaError
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
 from regatta.history.batches import BatchCursor
+from regatta.history.batches import Parted
+from regatta.history.batches import check_not_parted
 from regatta.history.batches import checksum_of
+from regatta.history.origin import promotion_of
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
@@ -54,7 +57,7 @@ class ChangeStream:
     ) -> None:
         """*may_read* returns whether the follower has the right to a table."""
         self._engine, self._offers, self._may_read = engine, offers, may_read
-        self._cluster = request.cluster
+        self._cluster, self._origin = request.cluster, request.origin
         self.wanted = {one.table: Wanted(one) for one in request.positions}
         self._begun_s = time.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
@@ -67,17 +70,16 @@ class ChangeStream:
 
     async def responses(self) -> AsyncGenerator[FollowResponse]:
         """Yield the responses, until the follower has to ask anew."""
+        response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
         version, catalogue = self._offers.version, self._engine.tables.catalogue
-        response = FollowResponse(path=await self._offers.path(self._cluster))
         catalogue.listeners.append(self._note_catalogue)
         try:
             await self._add_beat(response)
-            yield response
             while self._offers.version == version:
-                response = await self._next()
                 yield response
                 if sum(one.revision - one.previous for one in response.batches) >= busy_revisions:
                     await asyncio.sleep(0 if self._due else limits.follower_pause_s)
+                response = await self._next()
         finally:
             catalogue.listeners.remove(self._note_catalogue)
             for name in self._listed.keys() | self.wanted.keys():
@@ -85,16 +87,17 @@ class ChangeStream:
 
     async def _next(self) -> FollowResponse:
         """Return the next response, once there is something to tell."""
-        response = FollowResponse()
+        response, throttle = FollowResponse(), self._offers.throttle
         while True:
             self._wake.clear()
-            self._add_entries(response)
+            if time.monotonic() >= throttle.changes_s:
+                throttle.count(self._add_entries(response), is_copy=False)
             if time.monotonic() >= self._beat_s:
                 await self._add_beat(response)
             if response.batches or response.ends or response.HasField("as_of_ms"):
                 return response
             if self._due:
-                await asyncio.sleep(0)
+                await asyncio.sleep(min(throttle.changes_s, self._beat_s) - time.monotonic())
                 continue
             wait_s = self._beat_s - time.monotonic()
             timer = asyncio.get_running_loop().call_later(wait_s, self._wake.set)
@@ -126,7 +129,9 @@ class ChangeStream:
             with self._engine.snapshot() as snapshot:
                 for name in filter(self._listed.__contains__, some):
                     offer = self._offers.find(snapshot, name)
-                    response.tables.add(name=name, revision=offer.revision if offer else 0)
+                    told = response.tables.add(name=name, revision=offer.revision if offer else 0)
+                    if response.path and offer and (part := promotion_of(snapshot, offer.table)):
+                        told.promoted_revision = part.revision
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
         response.as_of_ms = int((as_of_s - self._begun_s) * 1000)
@@ -165,10 +170,10 @@ class ChangeStream:
 
     # Entries.
 
-    def _add_entries(self, response: FollowResponse) -> None:
-        """Add what the tables have that are due, as far as it fits. Tables take turns."""
+    def _add_entries(self, response: FollowResponse) -> int:
+        """Add what the tables have that are due, by turns, as far as it fits; return its size."""
         if not self._due:
-            return
+            return 0
         size = 0
         with self._engine.snapshot() as snapshot:
             for name in list(islice(self._due, limits.follower_slice_tables)):
@@ -176,12 +181,13 @@ class ChangeStream:
                 try:
                     size += self._add_table(response, snapshot, name)
                 except (Diverged, OutOfRange) as error:
-                    has_diverged = isinstance(error, Diverged)
+                    has_diverged = isinstance(error, Diverged | Parted)
                     reason = str(error) if has_diverged else NEEDS_COPY
                     response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
                     self._end(name)
                 if size >= limits.follower_batch_bytes:
-                    return
+                    break
+        return size
 
     def _add_table(self, response: FollowResponse, snapshot: ReadSnapshot, name: bytes) -> int:
         """Add the next entries of a table; return their size. Raises Diverged and OutOfRange."""
@@ -210,6 +216,7 @@ class ChangeStream:
             return False
         if not is_same:
             raise OutOfRange
+        check_not_parted(snapshot, offer.replica, offer.table, position.revision)
         checksum = checksum_of(snapshot, offer.replica, offer.table, position.revision)
         if checksum and position.checksum not in (0, checksum):
             raise Diverged(f"the leader has another write as revision {position.revision}")

@@ -13,7 +13,9 @@ from regatta.errors import Aborted
 from regatta.errors import DataLoss
 from regatta.errors import Internal
 from regatta.errors import RegattaError
+from regatta.following.copying import OtherHistory
 from regatta.following.lag import Lag
+from regatta.following.promotion import set_position
 from regatta.following.proposals import Proposals
 from regatta.history.origin import Origin
 from regatta.history.origin import origin_of
@@ -31,8 +33,21 @@ DIVERGED = (
     "has changes that the leader has lost: save what is needed of it, and delete it here to "
     "have it copied anew"
 )
+WAS_OWN = (
+    "was written here until another cluster was promoted{}: save what is needed of it, and delete "
+    "it here to have it copied anew"
+)
+DIFFERS = "differs from the leader's ({}): delete it here to have it copied anew"
 HELD = "is held: `regatta replication release` lets it go on"
 IS_LOCAL = "a table of this cluster has its name: delete that, or name it in local-tables"
+
+
+def stop_reason(origin: Origin) -> str:
+    """Return why a table's stored state keeps it from being followed, empty if it doesn't."""
+    if origin.was_own:
+        shared = f", which has it up to revision {origin.revision}" if origin.revision > 1 else ""
+        return WAS_OWN.format(shared)
+    return DIVERGED if origin.has_diverged else HELD if origin.is_held else ""
 
 
 class FollowedTable:
@@ -47,6 +62,7 @@ class FollowedTable:
         self.position: TablePosition | None = None
         # As of the last `measure`: it needs a person; others can follow it; it is yet to be copied.
         self.is_stopped, self.is_offered, self.is_awaited = False, False, True
+        self.difference = ""  # that the last comparison with the leader's table has found
         self._replica: Replica | None = None
         self._job: asyncio.Task[None] | None = None  # that creates, copies or deletes it
         self._needs_copy = False
@@ -76,13 +92,13 @@ class FollowedTable:
 
     def needs_person(self, origin: Origin | None) -> bool:
         """Return whether it is not followed until somebody acts; *origin* is what is stored."""
-        is_marked = origin is not None and (origin.has_diverged or origin.is_held)
+        is_marked = origin is not None and bool(stop_reason(origin))
         return is_marked or self._is_halted or self._is_local
 
     @property
-    def _is_held(self) -> bool:
+    def _is_marked(self) -> bool:
         origin, _ = self.origin()
-        return origin is not None and origin.is_held
+        return origin is not None and bool(stop_reason(origin))
 
     @property
     def _is_local(self) -> bool:
@@ -92,10 +108,10 @@ class FollowedTable:
         """Return why it is not followed now, empty if it is; *origin* is what is stored."""
         if self._is_local:
             return IS_LOCAL
-        if origin is not None and origin.has_diverged:
-            return f"it {DIVERGED}"
-        if origin is not None and origin.is_held:
-            return f"it {HELD}"
+        if origin is not None and (reason := stop_reason(origin)):
+            return f"it {reason}"
+        if self.difference:
+            return f"it {DIFFERS.format(self.difference)}"
         if not is_connected:
             return "no connection to the leader"
         if self.gone_s is not None:
@@ -107,13 +123,13 @@ class FollowedTable:
 
     # What is to be done.
 
-    def arrange(self, copy: Copy, *, may_delete: bool) -> None:
-        """Begin or end what this node does for the table."""
+    def arrange(self, copy: Copy, *, may_delete: bool, log_base: int) -> None:
+        """Begin or end what this node does for the table; a new log begins after *log_base*."""
         tables = self._engine.tables
         replica = tables.intact.get(self.name)
         leads = replica is not None and replica.leads and self.name in tables.followed
         if replica is not self._replica or (replica is not None and not leads):
-            self._replica = replica
+            self._replica, self.difference = replica, ""
             self.stop()
         if self.position is not None and not self.lag.leader_revision:
             self.position = None
@@ -121,10 +137,10 @@ class FollowedTable:
             return
         if self.gone_s is not None:
             is_due = time.monotonic() - self.gone_s > limits.gone_table_kept_s
-            if leads and may_delete and is_due and not self._is_held:
+            if leads and may_delete and is_due and not self._is_marked:
                 self._begin(tables.delete, self.name, "its leader, which has not had it for a day")
         elif self.name not in tables and tables.catalogue.leads:
-            self._begin(tables.create_followed, self.name)
+            self._begin(tables.create_followed, self.name, log_base)
         elif replica is not None and leads and self.lag.leader_revision and not self._is_halted:
             self._follow(replica, copy)
 
@@ -143,7 +159,20 @@ class FollowedTable:
             )
             self._problem = ""
         else:
-            self._begin(copy, replica, self.name)
+            self._begin(self._copy, copy, replica, origin)
+
+    async def _copy(self, copy: Copy, replica: Replica, origin: Origin) -> None:
+        try:
+            await copy(replica, self.name)
+            self.difference = ""
+        except OtherHistory as error:
+            self._log_divergence(str(error))
+            marked = Origin(origin.cluster, origin.revision, has_diverged=True)
+            await set_position(self._engine, replica, marked.source(origin.revision))
+
+    def _log_divergence(self, reason: str) -> None:
+        name = table_name(self.name)
+        log.error("table %s is no longer followed, as %s. It %s", name, reason, DIVERGED)
 
     def _begin(self, work: Callable[..., Awaitable[object]], *arguments: object) -> None:
         async def run() -> None:
@@ -161,7 +190,7 @@ class FollowedTable:
         self._job = asyncio.create_task(run())
 
     def _fail(self, error: RegattaError) -> None:
-        if self._is_held:
+        if self._is_marked:
             return
         if str(error) != self._logged:
             self._logged = str(error)
@@ -196,7 +225,7 @@ class FollowedTable:
             return
         name, reason = table_name(self.name), printable(end.reason[:200])
         if end.has_diverged and not origin.has_diverged:
-            log.error("table %s is no longer followed, as %s. It %s", name, reason, DIVERGED)
+            self._log_divergence(reason)
             position = self.position
             marked = Origin(origin.cluster, position.revision, position.checksum, has_diverged=True)
             self._propose(marked.source(position.revision), b"", proposals)

@@ -5,13 +5,21 @@ from typing import NamedTuple
 from regatta import limits
 from regatta.errors import OutOfRange
 from regatta.history._batches import encode_batches
+from regatta.history.epochs import block_of
+from regatta.history.origin import foreign_end
+from regatta.history.origin import foreign_part
 from regatta.history.origin import history_begin
 from regatta.history.origin import index_of
+from regatta.history.origin import next_batch
 from regatta.history.origin import origin_of
 from regatta.history.reading import check_known
 from regatta.replica.replica import Replica
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
+
+
+class Parted(OutOfRange):
+    """A reader has a revision that was lost when a follower was promoted."""
 
 
 class Batch(NamedTuple):
@@ -30,9 +38,9 @@ class BatchCursor:
         self, snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
     ) -> None:
         """Begin after a revision that the table has. Raises OutOfRange if that is too old."""
-        self._replica, self.revision = replica, revision
-        self._is_followed = origin_of(snapshot, table) is not None
+        self._replica, self._table, self.revision = replica, table, revision
         self.index = index_of(snapshot, replica, table, revision)
+        self._is_foreign = True  # until it is known that the next entries are not
 
     def read(self, snapshot: ReadSnapshot, last_index: int, last: int = 2**63) -> list[Batch]:
         """Return some batches up to an index that *snapshot* has, and up to the revision *last*.
@@ -41,19 +49,46 @@ class BatchCursor:
         """
         log = self._replica.log
         check_known(self.index, history_begin(snapshot, self._replica))
+        if self._is_foreign:
+            foreign = foreign_end(snapshot, self._table, self.index)
+            self._is_foreign, last_index = foreign > 0, min(last_index, foreign or last_index)
         # An entry may be applied a moment before this thread knows that the log has it.
         end = min(last_index, log.last_index()) + 1
         entries = log.entries(self.index + 1, end, limits.follower_batch_bytes)
         batches = []
         for encoded, revision, checksum in encode_batches(
             *(snapshot, self._replica.id, entries, self.revision),
-            is_followed=self._is_followed,
+            is_followed=self._is_foreign,
             last=last,
         ):
             batches.append(Batch(encoded, self.revision, revision, checksum))
             self.revision = revision
         self.index = entries[-1].index if entries else self.index
         return batches
+
+
+def check_not_parted(
+    snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
+) -> None:
+    """Raise Parted if a promotion has skipped a revision below the table's newest one.
+
+    Raises OutOfRange if the log no longer tells.
+    """
+    part = foreign_part(snapshot, table)
+    if part is None or revision >= part.end:
+        return
+    shared = min(revision, part.revision)  # the last one that both have
+    if block_of(revision) < block_of(part.revision):  # it has followed through a promotion
+        index = index_of(snapshot, replica, table, revision)
+        if found := next_batch(snapshot, replica, index, index + 1):
+            cursor = BatchCursor(snapshot, replica, table, found[1])
+            cursor.read(snapshot, found[0], revision)
+            shared = cursor.revision
+    if shared < revision:
+        raise Parted(
+            f"a follower was promoted that had revision {shared}: "
+            f"the changes from there to revision {revision} are lost"
+        )
 
 
 def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:

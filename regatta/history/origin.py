@@ -23,8 +23,10 @@ from regatta.store._env import Environment
 # No topics of Kafka have these names; the state machine knows them, too.
 TOPIC = "(leader)"
 HOLD_TOPIC = "(hold)"  # its position is 1 while the table is held
+PROMOTED_TOPIC = "(promoted)"  # its position and id are the fields of ForeignPart
 AWAITED = b"\xff" * 16  # the incarnation of a table until its first copy is complete
-TOPIC_ID = struct.Struct("<16sI?")  # the fields of Origin beside the revision
+TOPIC_ID = struct.Struct("<16sI??")  # the fields of Origin beside the revision
+ENDLESS = 1 << 63  # above all indexes
 probed_entries = 16  # that are read at once in the search for a revision
 
 
@@ -35,12 +37,34 @@ class Origin(NamedTuple):
     revision: int
     checksum: int = 0  # of the log entry of that revision; 0 if it isn't known
     has_diverged: bool = False  # that cluster has lost changes that this table has
+    was_own: bool = False  # this cluster took its writes, until that one was promoted
     is_held: bool = False  # it takes no changes until a person releases it
 
     def source(self, previous: int) -> Command.Source:
         """Return the source of a command that brings a table here from the revision *previous*."""
-        rest = TOPIC_ID.pack(self.cluster, self.checksum, self.has_diverged)
+        rest = TOPIC_ID.pack(self.cluster, self.checksum, self.has_diverged, self.was_own)
         return Command.Source(topic=TOPIC, previous=previous, next=self.revision, topic_id=rest)
+
+
+class ForeignPart(NamedTuple):
+    """The first part of a table's log, whose entries have the revisions of another cluster."""
+
+    revision: int  # the last of these
+    end: int  # its last index; ENDLESS unless the table was promoted
+
+    def source(self, previous: int) -> Command.Source:
+        """Return the source of a command that stores this over the revision *previous*."""
+        return Command.Source(
+            topic=PROMOTED_TOPIC,
+            previous=previous,
+            next=self.revision,
+            topic_id=self.end.to_bytes(8),
+        )
+
+
+def is_topic(name: str) -> bool:
+    """Return whether a table's position is that of a topic of Kafka."""
+    return name not in (TOPIC, HOLD_TOPIC, PROMOTED_TOPIC)
 
 
 def origin_of(snapshot: ReadSnapshot, table: TableState) -> Origin | None:
@@ -51,10 +75,32 @@ def origin_of(snapshot: ReadSnapshot, table: TableState) -> Origin | None:
     for position in snapshot.positions(table.group):  # sorted by topic
         if position.topic == HOLD_TOPIC:
             is_held = position.next > 0
-        elif position.topic == TOPIC:
-            cluster, checksum, has_diverged = TOPIC_ID.unpack(position.topic_id)
-            return Origin(cluster, position.next, checksum, has_diverged, is_held)
+        elif position.topic == TOPIC and position.next:
+            cluster, checksum, has_diverged, was_own = TOPIC_ID.unpack(position.topic_id)
+            return Origin(cluster, position.next, checksum, has_diverged, was_own, is_held)
     return None
+
+
+def promotion_of(snapshot: ReadSnapshot, table: TableState) -> ForeignPart | None:
+    """Return what a promotion has stored of a table; it counts once the table follows no more."""
+    for position in snapshot.positions(table.group):
+        if position.topic == PROMOTED_TOPIC:
+            return ForeignPart(position.next, int.from_bytes(position.topic_id))
+    return None
+
+
+def foreign_part(snapshot: ReadSnapshot, table: TableState) -> ForeignPart | None:
+    """Return how much of a table's log is of another cluster, None if nothing is."""
+    origin = origin_of(snapshot, table)
+    if origin is None or origin.was_own:
+        return promotion_of(snapshot, table)
+    return ForeignPart(origin.revision, ENDLESS)
+
+
+def foreign_end(snapshot: ReadSnapshot, table: TableState, index: int) -> int:
+    """Return up to which index the entries after *index* are of another cluster, 0 if none is."""
+    part = foreign_part(snapshot, table)
+    return part.end if part is not None and index < part.end else 0
 
 
 def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
@@ -67,7 +113,7 @@ def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
 def revision_of(snapshot: ReadSnapshot, table: TableState) -> int:
     """Return the newest revision of a table."""
     origin = origin_of(snapshot, table)
-    return table.applied_index if origin is None else origin.revision
+    return table.applied_index if origin is None or origin.was_own else origin.revision
 
 
 def readable(table: TableState | None) -> TableState:
@@ -101,15 +147,15 @@ def index_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revisi
 
     Raises OutOfRange if they are no longer known.
     """
-    low, origin = history_begin(snapshot, replica), origin_of(snapshot, table)
-    if origin is None:
+    low, part = history_begin(snapshot, replica), foreign_part(snapshot, table)
+    if part is None or part.end <= max(revision, low - 1):
         check_known(revision, low)
         return revision
-    if revision >= origin.revision:
-        return table.applied_index
-    high = min(table.applied_index, replica.log.last_index())
+    if revision >= part.revision:
+        return min(table.applied_index, part.end)
+    high = min(table.applied_index, part.end, replica.log.last_index())
     found = next_batch(snapshot, replica, low, high)
-    check_known(revision, found[1] if found else origin.revision)
+    check_known(revision, found[1] if found else part.revision)
     assert found is not None
     low = found[0]  # of the last batch so far that begins at or before the revision
     while low < high:

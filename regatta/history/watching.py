@@ -16,9 +16,11 @@ from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.history._changes import encode_changes
 from regatta.history._changes import read_changes
+from regatta.history.batches import Parted
+from regatta.history.batches import check_not_parted
+from regatta.history.origin import foreign_end
 from regatta.history.origin import history_begin
 from regatta.history.origin import index_of
-from regatta.history.origin import origin_of
 from regatta.history.origin import readable
 from regatta.history.origin import revision_of
 from regatta.history.reading import Cursor
@@ -56,7 +58,7 @@ class TableWatch:
         self._revision = request.since_revision  # all changes up to it are sent
         # The same in the table's log, once it is known: another number if the table is followed.
         self._index: int | None = None
-        self.is_followed = False
+        self.is_followed = False  # the entries after that index are of another cluster
         # The last key whose pair was sent while the state is being sent; else None.
         self._last_key: bytes | None = None
         # When this node had all that any had acknowledged, and when the last response was sent.
@@ -120,7 +122,7 @@ class TableWatch:
     def _begin_at(self, snapshot: ReadSnapshot, table: TableState) -> None:
         """Send the changes after the state of a snapshot."""
         self._index, self._revision = table.applied_index, revision_of(snapshot, table)
-        self.is_followed = origin_of(snapshot, table) is not None
+        self.is_followed = foreign_end(snapshot, table, self._index) > 0
 
     def _head(self, table: TableState, revision: int) -> bytes:
         self._incarnation = table.incarnation
@@ -175,9 +177,19 @@ class TableWatch:
                 f"since_revision: the table only has revision {newest}, so that it is "
                 "another one: read it anew, with state set"
             )
+        try:
+            check_not_parted(snapshot, self.replica, table, self._revision)
+        except Parted as error:
+            raise OutOfRange(f"since_revision: {error}. Read it anew, with state set") from None
         self._index = index_of(snapshot, self.replica, table, self._revision)
-        self.is_followed = origin_of(snapshot, table) is not None
+        self.is_followed = foreign_end(snapshot, table, self._index) > 0
         return self._index
+
+    def _last_alike(self, snapshot: ReadSnapshot, table: TableState, index: int) -> int:
+        """Return up to which index the entries after *index* can be read at once."""
+        end = foreign_end(snapshot, table, index) if self.is_followed else 0
+        self.is_followed = end > 0
+        return min(end or table.applied_index, table.applied_index)
 
     # Changes and pairs.
 
@@ -206,7 +218,7 @@ class TableWatch:
         """Read changes from the entries that are in memory."""
         replica = self.replica
         # An entry may be applied a moment before this thread knows that the log has it.
-        last = min(replica.done, replica.log.last_index())
+        last = min(replica.done, replica.log.last_index(), self._last_alike(snapshot, table, index))
         entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
         if not entries:
             return []
@@ -242,6 +254,7 @@ class TableWatch:
         self, snapshot: ReadSnapshot, table: TableState, index: int
     ) -> tuple[list[bytes], int]:
         """Return changes of the pairs that the client has, and the index of the last entry."""
+        table = table._replace(applied_index=self._last_alike(snapshot, table, index))
         found, self._index, self._revision = read_changes(
             *(snapshot, self._log, table, index, limits.watch_entries_bytes_max),
             *self._selected(),

@@ -79,7 +79,6 @@ from regatta.store.recovery_mark import check_ended
 
 if TYPE_CHECKING:
     from regatta.access.file import AccessFile
-    from regatta.following.follower import Follower
     from regatta.following.link import Link
     from regatta.node.topics import Topics
 
@@ -185,7 +184,7 @@ class Node:
         """Open the clients' port, and start what runs beside it; *own* describes this node."""
         settings, rights = self._settings, self._rights
         access, token = (rights.access, rights.own_token) if rights else (None, "")
-        replication = Replication(engine, self._follow(engine))
+        replication = self._replicate(engine)
         if rights:
             rights.listeners += [engine.watches.release, replication.leader.offers.renew]
         router, health = build_router(
@@ -212,15 +211,22 @@ class Node:
         )
         return parts, health
 
-    def _follow(self, engine: Engine) -> "Follower | None":
-        """Begin to follow the leader's cluster, if the settings name one."""
-        if self._link is None or self._settings.replication is None:
-            return None
+    def _replicate(self, engine: Engine) -> Replication:
+        """Begin to follow the leader's cluster, if the settings name one; serve followers."""
+        settings = self._settings
+        if self._link is None or settings.replication is None:
+            return Replication(engine, None, settings.followers_bytes_per_s)
+        from regatta.following.checks import Checks
         from regatta.following.follower import Follower
 
-        follower = Follower(engine, self._settings.replication, self._link)
+        follower = Follower(engine, settings.replication, self._link)
         self._exit_stack.push_async_callback(follower.close)
-        return follower
+        replication = Replication(engine, follower, settings.followers_bytes_per_s)
+        checks = Checks(
+            engine, follower, replication.leader.reports, settings.raft.compare_interval_s
+        )
+        self._exit_stack.push_async_callback(checks.close)
+        return replication
 
     def _watch_files(self) -> tuple[Expiry | None, Expiry | None]:
         """Reload changed certificates and rights from now on; return the certificates' watchers."""
@@ -381,7 +387,7 @@ def build_router(
     if settings.tables.enabled:
         own_services.append(Tables(engine, read_only, follower))
     if settings.maintenance.enabled:
-        own_services += [Maintenance(engine), Backups(engine, read_only, follower)]
+        own_services += [Maintenance(engine, follower), Backups(engine, read_only, follower)]
     services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
     methods = authorizer.guarded(methods_of(services))
     engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])

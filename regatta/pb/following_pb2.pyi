@@ -1,3 +1,4 @@
+from regatta.pb import regatta_pb2 as _regatta_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
@@ -19,24 +20,28 @@ class TablePosition(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("cluster", "positions")
+    __slots__ = ("cluster", "positions", "origin")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
-    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ...) -> None: ...
+    origin: bytes
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
     class Table(_message.Message):
-        __slots__ = ("name", "revision", "is_deleted")
+        __slots__ = ("name", "revision", "is_deleted", "promoted_revision")
         NAME_FIELD_NUMBER: _ClassVar[int]
         REVISION_FIELD_NUMBER: _ClassVar[int]
         IS_DELETED_FIELD_NUMBER: _ClassVar[int]
+        PROMOTED_REVISION_FIELD_NUMBER: _ClassVar[int]
         name: bytes
         revision: int
         is_deleted: bool
-        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ...) -> None: ...
+        promoted_revision: int
+        def __init__(self, name: _Optional[bytes] = ..., revision: _Optional[int] = ..., is_deleted: _Optional[bool] = ..., promoted_revision: _Optional[int] = ...) -> None: ...
     class Batch(_message.Message):
         __slots__ = ("table", "previous", "revision", "checksum", "entries")
         TABLE_FIELD_NUMBER: _ClassVar[int]
@@ -72,27 +77,65 @@ class FollowResponse(_message.Message):
     def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
-    __slots__ = ("position", "last_key", "origin")
+    __slots__ = ("position", "last_key", "origin", "known")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     last_key: bytes
     origin: bytes
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ...) -> None: ...
+    known: TablePosition
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
-    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count")
+    __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     ENTRIES_FIELD_NUMBER: _ClassVar[int]
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     IS_LAST_FIELD_NUMBER: _ClassVar[int]
     KEY_COUNT_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_REVISION_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     entries: bytes
     pairs: bytes
     last_key: bytes
     is_last: bool
     key_count: int
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ...) -> None: ...
+    known_revision: int
+    known_checksum: int
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., entries: _Optional[bytes] = ..., pairs: _Optional[bytes] = ..., last_key: _Optional[bytes] = ..., is_last: _Optional[bool] = ..., key_count: _Optional[int] = ..., known_revision: _Optional[int] = ..., known_checksum: _Optional[int] = ...) -> None: ...
+
+class DigestsRequest(_message.Message):
+    __slots__ = ("position", "last_key")
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    position: TablePosition
+    last_key: bytes
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ...) -> None: ...
+
+class DigestsResponse(_message.Message):
+    __slots__ = ("revision", "digests", "last_key")
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    DIGESTS_FIELD_NUMBER: _ClassVar[int]
+    LAST_KEY_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    digests: _containers.RepeatedScalarFieldContainer[int]
+    last_key: bytes
+    def __init__(self, revision: _Optional[int] = ..., digests: _Optional[_Iterable[int]] = ..., last_key: _Optional[bytes] = ...) -> None: ...
+
+class ReportRequest(_message.Message):
+    __slots__ = ("node", "own", "below")
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    OWN_FIELD_NUMBER: _ClassVar[int]
+    BELOW_FIELD_NUMBER: _ClassVar[int]
+    node: int
+    own: _regatta_pb2.ReplicationStatusResponse.Follower
+    below: _containers.RepeatedCompositeFieldContainer[_regatta_pb2.ReplicationStatusResponse.Follower]
+    def __init__(self, node: _Optional[int] = ..., own: _Optional[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]] = ..., below: _Optional[_Iterable[_Union[_regatta_pb2.ReplicationStatusResponse.Follower, _Mapping]]] = ...) -> None: ...
+
+class ReportResponse(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...

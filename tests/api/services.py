@@ -81,6 +81,7 @@ class Upkeep:
     policies: ClassVar = {
         "Hash": Policy(limits.read_timeout_s),
         "Hold": Policy(limits.write_timeout_s),
+        "Promote": Policy(limits.write_timeout_s),
         "Reset": Policy(limits.write_timeout_s),
     }
 
@@ -96,7 +97,7 @@ class Upkeep:
         await asyncio.sleep(0)
         return regatta_pb2.ResetResponse(header=HEADER)
 
-    hold = reset  # it has no route
+    hold = promote = reset  # they have no routes
 
 
 class Names:

@@ -297,6 +297,10 @@ CASES = [
     ),
     Case("Maintenance/Hash", "all", pb.HashRequest()),
     Case(
+        *("Maintenance/Promote", "at no follower", pb.PromoteRequest()),
+        (PRECONDITION, "this cluster has no table of another one"),
+    ),
+    Case(
         *("Maintenance/Hold", "at no follower", pb.HoldRequest()),
         (PRECONDITION, "this cluster has no table of another one"),
     ),

@@ -116,7 +116,7 @@ def shortened(text: str) -> str:
 def test_each_method_has_a_call_that_is_fine(service: str) -> None:
     methods = pb.DESCRIPTOR.services_by_name[service].methods
     fine = {case.method for case in CASES if case.outcome == FINE}
-    fine.add("Maintenance/Hold")  # only at a follower: see tests/following
+    fine |= {"Maintenance/Hold", "Maintenance/Promote"}  # only at a follower: see tests/following
     assert {f"{service}/{method.name}" for method in methods} <= fine
 
 

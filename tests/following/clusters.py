@@ -12,6 +12,7 @@ from regatta_client import Client
 from regatta_client import Delete
 from regatta_client import Key
 from regatta_client import NoConnection
+from regatta_client import OutOfRange
 from regatta_client import Pair
 from regatta_client import Put
 from regatta_client import RegattaError
@@ -19,6 +20,8 @@ from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.nodes import wait_until
+
+SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
 
 
 class Site:
@@ -93,6 +96,21 @@ def write_anything(table: Table, draw: random.Random) -> None:
             ),
         ]
     )()
+
+
+def compact_beyond(table: Table, revision: int) -> None:
+    """Write 30 keys again and again, until a SHORT_LOG lacks the changes after a revision."""
+
+    def is_compacted() -> bool:
+        for number in range(30):
+            table.put(f"key {number}", "1")
+        try:
+            with table.watch(since=revision):
+                return False
+        except OutOfRange:
+            return True
+
+    wait_until(is_compacted, "a short log")
 
 
 def content(client: Client, name: str) -> list[Pair] | None:

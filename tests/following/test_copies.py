@@ -2,7 +2,9 @@
 
 import itertools
 import random
+import re
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -19,12 +21,13 @@ from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import wait_until
 from tests.cluster.scrape import fetch
+from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
+from tests.following.clusters import compact_beyond
 from tests.following.clusters import wait_until_equal
 
 pytestmark = pytest.mark.long
 PAIRS = 600
-SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
 
 
 def fill(client: Client, value_bytes: int) -> None:
@@ -87,31 +90,47 @@ def data_bytes(node: Daemon) -> int:
     return path.stat().st_size
 
 
-def test_a_follower_that_was_away_for_too_long_copies_anew(site: Site) -> None:
+def test_a_follower_that_was_away_for_too_long_copies_what_differs(site: Site) -> None:
     core = site.node("core", *SHORT_LOG)
     follower = site.node("follower", leaders=(core,))
     site.start(core, follower)
     there, here = site.client(core), site.client(follower)
-    revision = there.table("table").put("deleted meanwhile", "1").revision
+    table = there.table("table")
+    table.update({f"{number:04}": str(number) * 2000 for number in range(PAIRS)})
+    table.put("renewed", "1", ttl_s=1000)
+    revision = table.put("deleted meanwhile", "1").revision
     wait_until_equal(there, here, "table")
     follower.kill_9()
-    there.table("table").delete("deleted meanwhile")
-
-    def is_compacted() -> bool:
-        for number in range(30):
-            there.table("table").put(f"key {number}", "1")
-        try:
-            with there.table("table").watch(since=revision):
-                return False
-        except OutOfRange:
-            return True
-
-    wait_until(is_compacted, "a short log")
+    table.delete("deleted meanwhile")
+    table.put("0300", "changed")
+    table.touch("renewed", 2000)
+    compact_beyond(table, revision)
     follower.start()
-    assert len(wait_until_equal(there, here, "table")) == 30
+    assert len(wait_until_equal(there, here, "table")) == PAIRS + 31
     follower.wait_for_line("table table is copied anew")
+    wait_until(lambda: follower.stderr.count("which sent") == 2, "a line for each copy")
+    whole, again = map(int, re.findall(r"which sent (\d+) bytes", follower.stderr))
+    assert again < 20_000 < 3_000_000 < whole
     with pytest.raises(OutOfRange), here.table("table").watch(since=revision):
         pass
+
+
+def test_changes_pass_before_a_copy_that_the_leader_limits(site: Site) -> None:
+    core = site.node("core", "--replication.max-send-bytes-per-second=1MiB")
+    follower = site.node("follower", leaders=(core,))
+    site.start(core, follower)
+    there, here = site.client(core), site.client(follower)
+    there.table("small").put("key", "1")
+    wait_until_equal(there, here, "small")
+    follower.kill_9()
+    fill(there, 8 << 10)
+    begun_s = time.monotonic()
+    follower.start()
+    wait_until(lambda: pieces_sent(core) > 1, "the copy")
+    here.table("small").put("key", "2")
+    wait_until_equal(there, here, "table")
+    assert time.monotonic() - begun_s > 3.5
+    assert "has no effect" not in core.stderr
 
 
 def test_a_cluster_follows_whichever_of_its_nodes_leads(site: Site) -> None:

@@ -2,7 +2,6 @@
 
 import random
 import subprocess
-import time
 from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
@@ -185,7 +184,13 @@ def test_a_backup_of_the_core_is_not_continued_at_a_follower(tree: Tree, name: s
 
 def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
     revision = tree.edge.table(name).put("key", "1").revision
-    time.sleep(1)
+    wait_until(
+        lambda: [one.depth for one in tree.core.replication().followers] == [1, 2], "reports"
+    )
+    region, edge = tree.core.replication().followers
+    assert region.cluster != edge.cluster
+    assert [one.cluster for one in tree.region.replication().followers] == [edge.cluster]
+    wait_until(lambda: state_of(tree.edge, name) == "", "a table that is followed")
     status = tree.edge.replication()
     (table,) = [one for one in status.tables if one.name == name]
     assert (table.revision, table.waits_for, status.problem) == (revision, "", "")
@@ -195,4 +200,5 @@ def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
     assert lines[0].startswith(f"following https://localhost:{tree.nodes[0].port}, as of ")
     assert lines[1].split() == ["TABLE", "REVISION", "LEADER", "LAG", "STATE"]
     assert [line.split()[-1] for line in lines if line.startswith(name)] == ["followed"]
-    assert lines[-2].split() == ["FOLLOWER", "TABLES"]
+    assert lines[-2].split() == ["FOLLOWER", "CLUSTER", "TABLES", "LAG", "STATE"]
+    assert edge.cluster in lines[-1]

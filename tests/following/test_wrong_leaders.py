@@ -12,7 +12,9 @@ from regatta_client import Unavailable
 from testing.daemon import Daemon
 from testing.nodes import wait_until
 from tests.cluster.scrape import fetch
+from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
+from tests.following.clusters import compact_beyond
 from tests.following.clusters import content
 from tests.following.clusters import problem_of
 from tests.following.clusters import standing_still
@@ -28,7 +30,7 @@ class Two:
 
     def __init__(self, site: Site) -> None:
         self.site, self.core = site, site.node("core")
-        self.follower = site.node("follower", leaders=(self.core,))
+        self.follower = site.node("follower", "--raft.compare-interval=0.5s", leaders=(self.core,))
         site.start(self.core, self.follower)
         self.here = site.client(self.follower)
         self.write("first")
@@ -117,6 +119,35 @@ def test_another_history_with_the_same_revisions_is_noticed(two: Two, tmp_path: 
     two.follower.start()
     two.follower.wait_for_line("the leader has another write as revision")
     assert two.keys() == [b"first", b"lost"]
+
+
+def test_a_difference_before_equal_entries_is_found_by_comparing(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost", "same")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other", "same")
+    two.follower.start()
+    wait_for_state(two.here, "table", "the leader has another pair for the key lost, or none")
+    assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
+    two.here.tables.delete("table")
+    wait_until_equal(two.there(), two.here, "table")
+    assert two.keys() == [b"first", b"other", b"same"]
+
+
+def test_a_difference_that_the_log_has_forgotten_stops_the_copy(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost")
+    kept = wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    two.core.flags += SHORT_LOG
+    put_back(two.core, tmp_path / "copy")
+    table = two.there().table("table")
+    compact_beyond(table, table.put("lost", "another value").revision)
+    two.follower.start()
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    assert content(two.here, "table") == kept
 
 
 def test_writes_that_time_out_stop_nothing(two: Two) -> None:

@@ -77,20 +77,26 @@ class FollowedTable(NamedTuple):
 
 
 class Follower(NamedTuple):
-    """A node of another cluster that follows this one."""
+    """A node of another cluster that follows this one, or one below it."""
 
     client: str  # where it calls from, and the name in its certificate
     table_count: int  # whose changes it gets
+    cluster: str  # the same for all nodes of one cluster
+    depth: int  # 1 if it follows this node, 2 if it follows the last one with 1, and so on
+    lag_s: float  # of the table that is furthest behind
+    stopped_count: int  # of tables that wait for a person
+    silent_s: float  # for how long it has not reported; 0 if it does
 
 
 class ReplicationStatus(NamedTuple):
     """Whom a node follows, and who follows it."""
 
     leader: str  # empty if it is no follower
-    problem: str  # why it is not connected to the leader; empty if it is
+    problem: str  # why it is not connected to the leader, or that it was replaced; else empty
     lag_s: float  # of tables that lack nothing that the node knows of
     tables: list[FollowedTable]
     followers: list[Follower]
+    is_promoted: bool  # it takes the writes in the place of a cluster that it has followed
 
 
 def to_replication(message: Any) -> ReplicationStatus:
@@ -99,9 +105,15 @@ def to_replication(message: Any) -> ReplicationStatus:
         FollowedTable(one.name, one.revision, one.leader_revision, one.lag_ms / 1000, one.waits_for)
         for one in message.tables
     ]
-    followers = [Follower(one.client, one.table_count) for one in message.followers]
-    lag_s = message.lag_ms / 1000
-    return ReplicationStatus(message.leader, message.problem, lag_s, tables, followers)
+    followers = [
+        Follower(
+            *(one.client, one.table_count, one.cluster, one.depth),
+            *(one.lag_ms / 1000, one.stopped_count, one.silent_ms / 1000),
+        )
+        for one in message.followers
+    ]
+    head = message.leader, message.problem, message.lag_ms / 1000
+    return ReplicationStatus(*head, tables, followers, message.is_promoted)
 
 
 def to_status(message: Any) -> Status:

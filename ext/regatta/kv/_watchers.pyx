@@ -452,11 +452,11 @@ cdef inline int64_t interval_ns(int number) noexcept nogil:
 
 
 cdef bint replaces_table(Slice message) noexcept nogil:
-    """Return whether a command may give the table another incarnation."""
+    """Return whether a command may give the table another incarnation, or promote it."""
     cdef Command command
     if command_decode(message, &command) < 0:
         return False
-    return (command.restore.incarnation.size > 0
+    return (command.restore.incarnation.size > 0 or (command.has_source and command.source.next == 0)
             or (command.type == COMMAND_DELETE and command.kv.value.size == INCARNATION_SIZE))
 
 

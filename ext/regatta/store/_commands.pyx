@@ -3,13 +3,13 @@ from libc.stddef cimport size_t
 from libc.stdint cimport int64_t
 from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
+from libc.string cimport memcmp
 from libc.string cimport memcpy
 from libc.string cimport memset
 
 from regatta.store._batches cimport ITEM_UNDONE
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._catalogue cimport META_GROUP
-from regatta.store._catalogue cimport has_incarnation
 from regatta.store._catalogue cimport is_awaited
 from regatta.store._deadlines cimport deadline_first
 from regatta.store._deletions cimport DeletionMark
@@ -108,6 +108,7 @@ cdef enum:
     MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
     CLUSTER_ID_KEY = 2          # likewise, if it gives the cluster its id
 
+cdef int ABORTED = Code.ABORTED
 cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
 cdef int INTERNAL = Code.INTERNAL
 cdef int UNAVAILABLE = Code.UNAVAILABLE
@@ -150,9 +151,12 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, const 
     cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
     if first == MEMBERS_KEY:
         return members_replace(run.tables, txn, command.kv.value, revision, status)
-    if first == CLUSTER_ID_KEY:     # the first one stays
-        if command.kv.value.size == INCARNATION_SIZE and not has_incarnation(catalogue):
-            memcpy(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE)
+    if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
+        if (command.kv.value.size == 2 * INCARNATION_SIZE
+                and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
+            memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
+        else:
+            status.code, status.text = ABORTED, b"the cluster has got another id meanwhile"
         return 0
     if command.type == COMMAND_DELETE:
         return table_delete(run.tables, txn, command.kv, status)
@@ -206,6 +210,8 @@ cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice messa
     run.in_source = False
     if code != 0:
         return code
+    if command.type == COMMAND_DUMMY:
+        group.is_followed_as_of = 0     # it may begin or end to follow
     return position_advance(txn, run.tables.meta, group.id, &command.source, &position,
                             run.record_count - count_before)
 
@@ -308,8 +314,7 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
     if code == 0 and deletions_add(&run.deletions, &query, deleted) < 0:
         return ENOMEM
     if code == 0 and is_whole_table(&query):
-        # The records imported from topics are gone: import them again from the beginning.
-        code = positions_drop(txn, run.tables.meta, group.id)
+        code = topics_rewind(run, txn, group)
         if command.kv.value.size == INCARNATION_SIZE:
             memcpy(group.incarnation, command.kv.value.data, INCARNATION_SIZE)
     if code == 0 and (command.count or command.prev_kvs):
@@ -383,6 +388,13 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
                 or marks_set_part(&run.marks, rest) < 0):
             return ENOMEM
     return code
+
+
+cdef int topics_rewind(Execution *run, MDB_txn *txn, const Group *group) noexcept nogil:
+    """Have the records of topics imported again, as they are gone. A promoted table has none."""
+    cdef bint is_promoted
+    cdef int code = has_position(txn, run.tables.meta, group.id, b"(promoted)", &is_promoted)
+    return code if code != 0 or is_promoted else positions_drop(txn, run.tables.meta, group.id)
 
 
 cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *command) noexcept nogil:

@@ -57,6 +57,7 @@ from regatta.errors import Code
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
+cdef uint64_t LOG_BASE_MAX = <uint64_t>1 << 62
 OUTCOMES_OF = <uint64_t>1 << 63
 
 
@@ -105,13 +106,16 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, Pair
     """Create a table unless it exists. *wanted* is its name and its incarnation.
 
     Its members are the catalogue's. Its log begins after the logs of all deleted tables, so that no
-    index is used twice for one name.
+    index is used twice for one name, and after an index that may follow the incarnation.
     """
     cdef Slice name = wanted.key
     cdef Group group
     cdef CachedGroup *slot
-    cdef uint64_t existing
+    cdef uint64_t existing, base = 0
     cdef int code
+    if wanted.value.size == INCARNATION_SIZE + sizeof(base):
+        base = min(number_read(wanted.value.data + INCARNATION_SIZE), LOG_BASE_MAX)
+        wanted.value.size = INCARNATION_SIZE
     if not 1 <= name.size <= NAME_SIZE_MAX:
         status.code, status.text = INTERNAL, b"malformed table name in the log"
         return 0
@@ -130,8 +134,8 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, Pair
     memcpy(group.name, name.data, name.size)
     group.membership_size = catalogue.membership_size
     memcpy(group.membership, catalogue.membership, catalogue.membership_size)
-    group.applied_index, group.first_index = (tables.counters.deleted_index,
-                                              tables.counters.deleted_index + 1)
+    group.applied_index = max(tables.counters.deleted_index, base)
+    group.first_index = group.applied_index + 1
     group.applied_term = group.applied_index > 0    # the term in which such a log begins
     if wanted.value.size == INCARNATION_SIZE:
         memcpy(group.incarnation, wanted.value.data, INCARNATION_SIZE)

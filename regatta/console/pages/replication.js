@@ -19,6 +19,10 @@ export async function show(place, _path, signal) {
 }
 
 function leader(found) {
+  if (!found.leader && found.problem) return note(`Replaced: ${found.problem}`, "warning");
+  if (found.is_promoted) {
+    return h("p", { class: "empty" }, "This cluster was promoted, and takes the writes.");
+  }
   if (!found.leader) {
     const flag = h("code", null, "--replication.leader-address");
     return h("p", { class: "empty" }, "This node follows no other cluster. ", flag, " names one.");
@@ -48,11 +52,26 @@ function leader(found) {
   );
 }
 
+function state(follower) {
+  if (follower.silent_ms) return `silent for ${duration(follower.silent_ms / 1000)}`;
+  if (follower.stopped_count) return `${plural(follower.stopped_count, "table")} not followed`;
+  return h("span", { class: "badge good" }, "following");
+}
+
 function followers(found) {
   const columns = [
     ["Node", ""],
+    ["Cluster", ""],
     ["Tables that it pulls", "number"],
+    ["Lag", "number"],
+    ["State", ""],
   ];
-  const rows = found.map((one) => [one.client, count(one.table_count)]);
+  const rows = found.map((one) => [
+    "\u2003".repeat(one.depth - 1) + one.client,
+    one.cluster,
+    count(one.table_count),
+    duration(one.lag_ms / 1000),
+    state(one),
+  ]);
   return h("section", null, h("h2", null, "Followers"), table("Followers", columns, rows));
 }

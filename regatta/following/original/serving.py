@@ -5,6 +5,7 @@ conditions on revisions, and a command of an unknown type would stop them.
 """
 
 import asyncio
+import time
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Iterable, Iterator
 
@@ -22,6 +23,8 @@ from regatta.following.offers import Offers
 from regatta.following.pieces import add_pairs
 from regatta.following.pieces import log_wait_s
 from regatta.history._changes import encode_changes
+from regatta.history.epochs import block_of
+from regatta.history.origin import foreign_end
 from regatta.history.origin import history_begin
 from regatta.history.origin import index_of
 from regatta.history.reading import check_known
@@ -76,6 +79,8 @@ class TableServer:
             found = await self._fill(piece)
             revision = revision or found
             for data in await asyncio.to_thread(pack_pairs, self._name, piece.pairs):
+                await self._offers.throttle.wait_for_copy()
+                self._offers.throttle.count(len(data), is_copy=True)
                 yield chunk_of(data)
         for data in pack([Command(table=self._name, type=Command.DUMMY, leader_index=revision)]):
             yield chunk_of(data)
@@ -94,8 +99,12 @@ class TableServer:
             last = self._begin(after)
             while self._revision < last:
                 before, changes = self._revision, self._read()
+                if block_of(self._revision) != block_of(before):
+                    raise OutOfRange  # a promotion has skipped revisions, and it takes no gaps
                 converted = responses_of(changes, range(before + 1, self._revision + 1), last)
                 for response in await asyncio.to_thread(list, converted):
+                    await asyncio.sleep(self._offers.throttle.changes_s - time.monotonic())
+                    self._offers.throttle.count(response.ByteSize(), is_copy=False)
                     yield response
                 await asyncio.sleep(0 if self._revision > before else log_wait_s)
         except OutOfRange:
@@ -121,15 +130,17 @@ class TableServer:
         with self._engine.snapshot() as snapshot:
             replica, table, _ = self._find(snapshot)
             check_known(self._index, history_begin(snapshot, replica))
-            last = min(table.applied_index, replica.log.last_index())
+            foreign = foreign_end(snapshot, table, self._index)
+            last = min(
+                table.applied_index, replica.log.last_index(), foreign or table.applied_index
+            )
             end = min(last, self._index + limits.original_slice_entries) + 1
             entries = replica.log.entries(self._index + 1, end, limits.follower_batch_bytes)
             if not entries:
                 return []
-            is_followed = self._name in self._engine.tables.followed
             changes, self._index, self._revision = encode_changes(
                 *(snapshot, table, entries, *ALL_KEYS),
-                leader_revision=self._revision if is_followed else 0,
+                leader_revision=self._revision if foreign else 0,
             )
             return changes
 

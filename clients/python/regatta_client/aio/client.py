@@ -30,6 +30,8 @@ from regatta_client.pb.regatta_pb2 import HoldRequest
 from regatta_client.pb.regatta_pb2 import HoldResponse
 from regatta_client.pb.regatta_pb2 import MemberListRequest
 from regatta_client.pb.regatta_pb2 import MemberListResponse
+from regatta_client.pb.regatta_pb2 import PromoteRequest
+from regatta_client.pb.regatta_pb2 import PromoteResponse
 from regatta_client.pb.regatta_pb2 import ReplicationStatusRequest
 from regatta_client.pb.regatta_pb2 import ReplicationStatusResponse
 from regatta_client.pb.regatta_pb2 import StatusRequest
@@ -155,6 +157,19 @@ class AsyncClient:
     async def release(self, *tables: Text) -> int:
         """Let held tables follow their leader again, all without names; return how many."""
         return await self._hold(tables, release=True)
+
+    async def promote(self, *, force: bool = False) -> dict[str, int]:
+        """Have a follower take the writes; return the last revision that each table has followed.
+
+        Without *force* it raises FailedPrecondition while the leader answers.
+        """
+        answer = await self._nodes.call(
+            "/regatta.v1.Maintenance/Promote",
+            PromoteRequest(force=force),
+            PromoteResponse,
+            timeout_s=hash_timeout_s,
+        )
+        return {table.name: table.revision for table in answer.tables}
 
     async def _hold(self, tables: tuple[Text, ...], *, release: bool) -> int:
         request = HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)

@@ -234,7 +234,7 @@ class ReplicationStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ReplicationStatusResponse(_message.Message):
-    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers")
+    __slots__ = ("leader", "problem", "lag_ms", "tables", "followers", "is_promoted")
     class Table(_message.Message):
         __slots__ = ("name", "revision", "leader_revision", "lag_ms", "waits_for")
         NAME_FIELD_NUMBER: _ClassVar[int]
@@ -249,23 +249,35 @@ class ReplicationStatusResponse(_message.Message):
         waits_for: str
         def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ..., leader_revision: _Optional[int] = ..., lag_ms: _Optional[int] = ..., waits_for: _Optional[str] = ...) -> None: ...
     class Follower(_message.Message):
-        __slots__ = ("client", "table_count")
+        __slots__ = ("client", "table_count", "cluster", "depth", "lag_ms", "stopped_count", "silent_ms")
         CLIENT_FIELD_NUMBER: _ClassVar[int]
         TABLE_COUNT_FIELD_NUMBER: _ClassVar[int]
+        CLUSTER_FIELD_NUMBER: _ClassVar[int]
+        DEPTH_FIELD_NUMBER: _ClassVar[int]
+        LAG_MS_FIELD_NUMBER: _ClassVar[int]
+        STOPPED_COUNT_FIELD_NUMBER: _ClassVar[int]
+        SILENT_MS_FIELD_NUMBER: _ClassVar[int]
         client: str
         table_count: int
-        def __init__(self, client: _Optional[str] = ..., table_count: _Optional[int] = ...) -> None: ...
+        cluster: str
+        depth: int
+        lag_ms: int
+        stopped_count: int
+        silent_ms: int
+        def __init__(self, client: _Optional[str] = ..., table_count: _Optional[int] = ..., cluster: _Optional[str] = ..., depth: _Optional[int] = ..., lag_ms: _Optional[int] = ..., stopped_count: _Optional[int] = ..., silent_ms: _Optional[int] = ...) -> None: ...
     LEADER_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
     TABLES_FIELD_NUMBER: _ClassVar[int]
     FOLLOWERS_FIELD_NUMBER: _ClassVar[int]
+    IS_PROMOTED_FIELD_NUMBER: _ClassVar[int]
     leader: str
     problem: str
     lag_ms: int
     tables: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Table]
     followers: _containers.RepeatedCompositeFieldContainer[ReplicationStatusResponse.Follower]
-    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ...) -> None: ...
+    is_promoted: bool
+    def __init__(self, leader: _Optional[str] = ..., problem: _Optional[str] = ..., lag_ms: _Optional[int] = ..., tables: _Optional[_Iterable[_Union[ReplicationStatusResponse.Table, _Mapping]]] = ..., followers: _Optional[_Iterable[_Union[ReplicationStatusResponse.Follower, _Mapping]]] = ..., is_promoted: _Optional[bool] = ...) -> None: ...
 
 class CreateTableRequest(_message.Message):
     __slots__ = ("name", "config")
@@ -310,6 +322,25 @@ class ListTablesResponse(_message.Message):
     TABLES_FIELD_NUMBER: _ClassVar[int]
     tables: _containers.RepeatedCompositeFieldContainer[TableInfo]
     def __init__(self, tables: _Optional[_Iterable[_Union[TableInfo, _Mapping]]] = ...) -> None: ...
+
+class PromoteRequest(_message.Message):
+    __slots__ = ("force",)
+    FORCE_FIELD_NUMBER: _ClassVar[int]
+    force: bool
+    def __init__(self, force: _Optional[bool] = ...) -> None: ...
+
+class PromoteResponse(_message.Message):
+    __slots__ = ("tables",)
+    class Table(_message.Message):
+        __slots__ = ("name", "revision")
+        NAME_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        name: str
+        revision: int
+        def __init__(self, name: _Optional[str] = ..., revision: _Optional[int] = ...) -> None: ...
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    tables: _containers.RepeatedCompositeFieldContainer[PromoteResponse.Table]
+    def __init__(self, tables: _Optional[_Iterable[_Union[PromoteResponse.Table, _Mapping]]] = ...) -> None: ...
 
 class HoldRequest(_message.Message):
     __slots__ = ("tables", "release")

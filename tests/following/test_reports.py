@@ -1,0 +1,36 @@
+"""The status has a line for each node below, and no follower decides how many."""
+
+import time
+
+import pytest
+
+from regatta import limits
+from regatta.following.reports import Line
+from regatta.following.reports import Reports
+from regatta.pb.following_pb2 import ReportRequest
+
+
+def report(node: int, *below: Line) -> ReportRequest:
+    return ReportRequest(node=node, own=Line(cluster="region", client="a lie"), below=below)
+
+
+def test_a_node_that_reports_no_more_is_shown_alone_and_then_forgotten(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    reports, begun_s = Reports(), time.monotonic()
+    reports.add("address", report(1, Line(client="edge", depth=1)))
+    assert [(one.client, one.depth) for one in reports.lines()] == [("address", 1), ("edge", 2)]
+    monkeypatch.setattr(time, "monotonic", lambda: begun_s + 100)
+    assert [one.silent_ms > 50_000 for one in reports.lines()] == [True]
+    monkeypatch.setattr(time, "monotonic", lambda: begun_s + 2 * limits.follower_report_kept_s)
+    assert reports.lines() == []
+
+
+def test_lines_are_limited_in_number_and_size() -> None:
+    reports, huge = Reports(), Line(client="x" * 1000, cluster="y" * 1000, depth=2**32 - 1)
+    for node in range(2 * limits.followers_max):
+        reports.add("address", report(node))
+    assert len(reports.lines()) == limits.followers_max
+    reports.add("address", report(0, *[huge] * 1000))
+    assert len(lines := reports.lines()) == limits.follower_lines_max
+    assert report(0, *lines).ByteSize() < limits.follower_report_bytes_max
