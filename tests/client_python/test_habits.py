@@ -2,6 +2,8 @@
 
 import asyncio
 import datetime
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -142,3 +144,26 @@ def test_the_client_for_asyncio_has_what_can_be_awaited(node: Daemon) -> None:
             assert await value == b"2"
 
     asyncio.run(use())
+
+
+INTERRUPTED = """
+import sys, threading
+from regatta_client import Client
+
+def interrupt(thread, start=threading.Thread.start):
+    threading.Thread.start = start
+    raise KeyboardInterrupt
+
+try:
+    with Client(sys.argv[1], ca=sys.argv[2]) as db:
+        threading.Thread.start = interrupt  # gRPC starts one for a stream
+        list(db.table("table").scan())
+except KeyboardInterrupt:
+    print("ended")
+"""
+
+
+def test_ctrl_c_ends_a_program_while_it_begins_a_call(node: Daemon) -> None:
+    target = f"localhost:{node.port}", node.certificate.certificate_path
+    command = sys.executable, "-c", INTERRUPTED, *target
+    assert subprocess.check_output(command, timeout=60) == b"ended\n"

@@ -1,11 +1,13 @@
 """Most nodes are lost for good: one that is left begins a new cluster with all that it has."""
 
+import itertools
 import shutil
 import signal
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import grpc
@@ -25,6 +27,8 @@ from regatta.store import ReadSnapshot
 from regatta.store import TableState
 from regatta.store.opening import Stores
 from regatta.store.opening import open_stores
+from regatta_client import Client
+from regatta_client import OutOfRange
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
@@ -324,6 +328,16 @@ def append_change(stores: Stores) -> None:
     RaftLog(stores.log, -1).replay()
 
 
+def is_compacted(node: Daemon, table: str) -> bool:
+    """Return whether a node's log lacks a table's first entries, which waits for a checkpoint."""
+    with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=30) as db:
+        try:
+            with db.table(table).watch(since=2):
+                return False
+        except OutOfRange:
+            return True
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("is_new", [True, False], ids=["new member", "tables made while away"])
 def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
@@ -342,6 +356,8 @@ def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
         new = nodes[2]
         new.kill_9()
         fill(nodes[0], 1000, 2000, tables=6)
+        for node, number in itertools.product(nodes[:2], range(6)):
+            wait_until(partial(is_compacted, node, f"table {number}"), "a short log")
         new.launch()
         if is_new:
             wait_until(lambda: is_known(nodes[:2]), "a record of the members")

@@ -273,7 +273,7 @@ class AsyncClient:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        await self.close()
+        await self._nodes.close(is_interrupted=isinstance(error, KeyboardInterrupt))
 
 
 def is_sendable(token: str) -> bool:

@@ -272,7 +272,7 @@ class Client:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self.close()
+        self._nodes.close(is_interrupted=isinstance(error, KeyboardInterrupt))
 
 
 def is_sendable(token: str) -> bool:

@@ -181,12 +181,17 @@ class Nodes:
                 wait_s = tries.wait_s(error)
             time.sleep(wait_s)
 
-    def close(self) -> None:
-        """Close all connections; a later call opens them anew."""
+    def close(self, *, is_interrupted: bool = False) -> None:
+        """Close all connections; a later call opens them anew. After Ctrl-C it doesn't wait."""
         self.endless.close()
         for node in self._nodes + self._listening:
             connection, node.connection = node.connection, None
-            if connection is not None:
+            if connection is None:
+                continue
+            if is_interrupted and connection.loop is None:
+                # gRPC waits for ever for a call that it was just beginning.
+                threading.Thread(target=connection.channel.close, daemon=True).start()
+            else:
                 connection.channel.close()
 
     def _tries(self, timeout_s: float | None, *, is_read: bool, is_renewal: bool = False) -> Tries:
