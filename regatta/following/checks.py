@@ -11,7 +11,6 @@ from regatta.engine import Engine
 from regatta.errors import RegattaError
 from regatta.following.comparing import compare
 from regatta.following.follower import Follower
-from regatta.following.original import PATH
 from regatta.following.reports import Line
 from regatta.following.reports import Reports
 from regatta.following.reports import label_of
@@ -57,11 +56,11 @@ class Checks:
             await asyncio.sleep(limits.follower_report_s)
 
     async def _compare_all(self, interval_s: float) -> None:
-        """Compare the tables that this node pulls. Those of the original have no such revisions."""
+        """Compare the tables that this node pulls, unless their leader is the original Regatta."""
         while True:
             await asyncio.sleep(interval_s * random.uniform(0.5, 1.0))
             for table in list(self._follower.tables.values()):
-                if table.position is not None and self._follower.path[:1] != PATH:
+                if table.position is not None and not self._follower.follows_original:
                     with suppress(RegattaError):  # the next round tries again
                         await self._compare(table, table.position.incarnation)
                     await asyncio.sleep(limits.follower_compare_pause_s)

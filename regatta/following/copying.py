@@ -12,11 +12,11 @@ from contextlib import aclosing
 from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
 from regatta.engine import Replica
+from regatta.errors import Aborted
 from regatta.errors import DataLoss
 from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
 from regatta.following.known_values import put_back
-from regatta.following.original import PATH
 from regatta.following.proposals import Proposals
 from regatta.following.throttle import Throttle
 from regatta.history.origin import Origin
@@ -79,7 +79,7 @@ class TableCopy:
         revision = self._position // STEPS
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
-        if table and self._cluster not in PATH:  # each copy of the original has other revisions
+        if table:
             request.known.incarnation, request.known.revision = table.incarnation, known
         return request
 
@@ -88,7 +88,9 @@ class TableCopy:
         if piece.known_revision:
             snapshot = self._engine.snapshot()  # not closed here: see TableSender
             table = snapshot.find(self._name)
-            if table is None or not await asyncio.to_thread(put_back, piece, snapshot, table):
+            if table is None or copied_revision(snapshot, self._name) != piece.known_revision:
+                raise Aborted("the table has changed while it was copied")
+            if not await asyncio.to_thread(put_back, piece, snapshot, table):
                 raise OtherHistory(
                     f"the leader has other writes up to revision {piece.known_revision}"
                 )

@@ -201,20 +201,20 @@ class Follower:
 
     async def _follow(self, own: bytes) -> None:
         """Make one call, and return when another one is needed. Raises RegattaError."""
-        if was_promoted := self.is_promoted:
+        if self.is_promoted:
             self._forget_tables()
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = FollowRequest(cluster=own, positions=[position for _, position in asked])
-        request.origin = own if was_promoted else self._followed_cluster()
+        request.origin = own if self.is_promoted else self._followed_cluster()
         begun_s = time.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())
         try:
             while not call.done():
                 await self._wait()
-                if self.is_promoted and not was_promoted:
-                    return
                 if self.connected.is_set():
+                    if self.is_promoted:
+                        return
                     self._arrange()
                 wanted = [(one, one.position) for one in self.tables.values() if one.position]
                 is_same = len(wanted) == len(asked) and all(
