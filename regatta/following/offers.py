@@ -85,10 +85,11 @@ class Offers:
         is_replaced = replaces(self._successor, self._engine.tables.cluster_id)
         return WAS_REPLACED if is_replaced and self._upstream is None else ""
 
-    @property
-    def is_origin(self) -> bool:
-        """Whether this cluster takes the writes, or has them straight from the original Regatta."""
-        return self._upstream is None or self._upstream.path == PATH
+    def is_origin(self, name: bytes) -> bool:
+        """Return whether a table takes writes here, or has them straight from the original."""
+        if self._upstream is None:  # a promotion may not have come to it yet
+            return not self._engine.tables.is_followed(name)
+        return self._upstream.path == PATH
 
     @property
     def lack(self) -> str:

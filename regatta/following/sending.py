@@ -225,8 +225,8 @@ class ChangeStream:
 
     def _is_confirmed(self, wanted: Wanted) -> bool:
         """Return whether this node is known to have all that the origin has; else find out."""
-        if wanted.confirming is None and self._offers.is_origin:
-            name = wanted.position.table
+        name = wanted.position.table
+        if wanted.confirming is None and self._offers.is_origin(name):
             wanted.confirming = asyncio.create_task(self._confirm(name))
             wanted.confirming.add_done_callback(partial(self._note_change, name))
         return bool(wanted.confirming and wanted.confirming.done() and wanted.confirming.result())

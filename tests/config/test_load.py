@@ -47,6 +47,7 @@ def test_defaults_are_those_of_the_contract() -> None:
         "replication.local-tables": ("strings", ""),
         "replication.max-recovery-in-flight": ("uint", "2"),
         "replication.max-snapshot-recv-bytes-per-second": ("uint", "0"),
+        "replication.max-send-bytes-per-second": ("uint", "0"),
         "dev-mode": ("bool", "false"),
         "core-dumps": ("bool", "false"),
         "log-level": ("level", "DEBUG"),

@@ -78,7 +78,9 @@ def test_a_follower_shows_its_tables_and_a_leader_its_followers(
             there.table(name).put("key", "1")
             wait_until_equal(there, here, name)
         with opened(browser, core, "replication") as page:
-            expect(page.get_by_role("row").last).to_have_text(re.compile(r"127\.0\.0\.1.*2$"))
+            cells = page.get_by_role("row").last.get_by_role("cell")
+            expected = [r"127\.0\.0\.1:\d+", "[0-9a-f]{8}", "2", ".*s", "following"]
+            expect(cells).to_have_text([re.compile(f"^{one}$") for one in expected])
         here.hold("first")
         with opened(browser, region, "replication") as page:
             rows = page.get_by_role("row")

@@ -36,7 +36,8 @@ def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: 
     nodes = [core := site.node("core"), region := site.node("region", leaders=(core,))]
     nodes += [site.node("edge", leaders=(region,))]
     nodes += [site.node(name, leaders=(core, region)) for name in ("behind", "ahead")]
-    site.start(*nodes)
+    core.start()  # else some would follow the region
+    site.start(*nodes[1:])
     there, here, edge, behind, ahead = map(site.client, nodes)
     first = there.table("table").put("first", "1").revision
     for client in here, edge, behind, ahead:

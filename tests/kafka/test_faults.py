@@ -121,6 +121,7 @@ def test_a_daemon_is_killed_while_it_catches_up(
     fill(writer, topic, partition_count, 10_000, 0)
     kills_on_the_way = kills_while_starting = 0
     before: dict[int, int] = {}
+    latest_s = 0.15  # of a kill, after the daemon has got its partitions
     for round_number in range(1, 4 * KILL_COUNT):
         # On a busy machine the moments that are picked may all be too early or too late.
         if round_number > KILL_COUNT and kills_on_the_way:
@@ -132,9 +133,10 @@ def test_a_daemon_is_killed_while_it_catches_up(
             kills_while_starting += 1
         else:
             daemon.wait_until_assigned()
-            time.sleep(chance.uniform(0, 0.15))
+            time.sleep(chance.uniform(0, latest_s))
         daemon.kill_9()
         after = positions_of(daemon, topic)
+        latest_s = min(2 * latest_s, 3.0) if before == after else 0.15
         kills_on_the_way += before != after and after != account.ends(topic)
         before = after
     daemon.start()
