@@ -3,6 +3,9 @@ from libc.stdint cimport int64_t
 from libc.stdint cimport uint8_t
 from libc.stdint cimport uint32_t
 from libc.stdint cimport uint64_t
+from posix.mman cimport MADV_WILLNEED
+from posix.mman cimport madvise
+from posix.mman cimport mincore
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
@@ -27,6 +30,7 @@ from regatta.store._env cimport get
 from regatta.store._lmdb_h cimport MDB_BAD_TXN
 from regatta.store._lmdb_h cimport MDB_CORRUPTED
 from regatta.store._lmdb_h cimport MDB_CURSOR_FULL
+from regatta.store._lmdb_h cimport MDB_GET_CURRENT
 from regatta.store._lmdb_h cimport MDB_INCOMPATIBLE
 from regatta.store._lmdb_h cimport MDB_INVALID
 from regatta.store._lmdb_h cimport MDB_LAST
@@ -70,6 +74,10 @@ from regatta import limits
 from regatta.errors import DataLoss
 from regatta.errors import Internal
 from regatta.errors import ResourceExhausted
+
+cdef enum:
+    READ_AHEAD_BYTES = 1 << 20  # at least, in a long read
+    PAGE_BYTES_MAX = 1 << 16    # of the kernel
 
 cdef int64_t FOREVER_NS = 1 << 62
 cdef size_t slice_pairs = limits.slice_pairs_max
@@ -349,6 +357,8 @@ cdef class RangeScan:
     cdef Buffer page
     cdef uint32_t number
     cdef int state
+    cdef size_t reached         # address of the value after the last slice
+    cdef size_t read_ahead_at   # address from which on more is to be read ahead
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number):
         cdef Query asked
@@ -397,7 +407,23 @@ cdef class RangeScan:
                 self.state = scan_step(&self.scan, &self.page, self.number, slice_pairs, slice_bytes)
                 if self.state != SCAN_PAUSED or now_ns() >= until_ns:
                     break
+                self._read_ahead()
         return self._page_complete() or self.snapshot.cancelled
+
+    cdef void _read_ahead(self) noexcept nogil:
+        """Have the kernel load the next pages, while the pairs lie in the file in their order.
+
+        Else each page that isn't cached is a read of its own.
+        """
+        cdef MDB_val key, value
+        cdef size_t before = self.reached
+        if cursor_get(self.scan.cursor, &key, &value, MDB_GET_CURRENT) != 0:
+            return
+        self.reached = <size_t>value.mv_data
+        if before < self.reached <= before + 4 * slice_bytes and (
+                not self.read_ahead_at - READ_AHEAD_BYTES <= self.reached < self.read_ahead_at):
+            load_soon(<uint8_t *>(self.reached & ~<size_t>(PAGE_BYTES_MAX - 1)), 2 * READ_AHEAD_BYTES)
+            self.read_ahead_at = self.reached + READ_AHEAD_BYTES
 
     def take_page(self):
         """Return (encoded pairs, number of them, further pairs exist) and begin the next page."""
@@ -418,6 +444,13 @@ cdef class RangeScan:
         if self.state == SCAN_FAILED:
             check(self.scan.error)
         return self.state != SCAN_PAUSED
+
+
+cdef void load_soon(uint8_t *pages, size_t size) noexcept nogil:
+    """Have the kernel read pages of a mapped file, unless the page cache has their end."""
+    cdef unsigned char state = 0
+    if mincore(pages + size - PAGE_BYTES_MAX, 1, &state) == 0 and not state & 1:
+        madvise(pages, size, MADV_WILLNEED)
 
 
 cdef bint tells_damage(int code) noexcept nogil:
