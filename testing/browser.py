@@ -54,13 +54,13 @@ def running_browser() -> "Iterator[Browser]":
 def axe_source() -> str:
     """Return the script of axe-core, which npm fetches once. Raises ProgramError if it can't."""
     with locked(AXE):
-        if not (AXE / "package/axe.min.js").exists():
+        if not (AXE / "axe.min.js").exists():
             fetch_axe()
-    return (AXE / "package/axe.min.js").read_text()
+    return (AXE / "axe.min.js").read_text()
 
 
 def fetch_axe() -> None:
-    """Unpack the package from npm's registry."""
+    """Unpack the script from the package in npm's registry."""
     if shutil.which("npm") is None:
         raise ProgramError("needs npm")
     package = f"axe-core@{AXE.name.rpartition('-')[2]}"
@@ -74,4 +74,6 @@ def fetch_axe() -> None:
     if done.returncode != 0:
         raise ProgramError(f"npm can't fetch {package}: {done.stderr}")
     with tarfile.open(AXE / done.stdout.strip()) as archive:
-        archive.extractall(AXE, filter="data")
+        script = archive.extractfile("package/axe.min.js")
+        assert script is not None
+        (AXE / "axe.min.js").write_bytes(script.read())

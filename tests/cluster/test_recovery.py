@@ -329,8 +329,9 @@ def append_change(stores: Stores) -> None:
 
 
 def is_compacted(node: Daemon, table: str) -> bool:
-    """Return whether a node's log lacks a table's first entries, which waits for a checkpoint."""
+    """Write more to a table, and return whether a node's log lacks its first entries by now."""
     with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=30) as db:
+        db.table(table).put("more", bytes(100_000))
         try:
             with db.table(table).watch(since=2):
                 return False

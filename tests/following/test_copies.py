@@ -93,13 +93,15 @@ def data_bytes(node: Daemon) -> int:
 def test_a_follower_that_was_away_for_too_long_copies_what_differs(site: Site) -> None:
     core = site.node("core", *SHORT_LOG)
     follower = site.node("follower", leaders=(core,))
-    site.start(core, follower)
+    core.start()
     there, here = site.client(core), site.client(follower)
     table = there.table("table")
     table.update({f"{number:04}": str(number) * 2000 for number in range(PAIRS)})
     table.put("renewed", "1", ttl_s=1000)
     revision = table.put("deleted meanwhile", "1").revision
+    follower.start()
     wait_until_equal(there, here, "table")
+    follower.wait_for_line("which sent")
     follower.kill_9()
     table.delete("deleted meanwhile")
     table.put("0300", "changed")
