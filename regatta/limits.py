@@ -294,6 +294,7 @@ follower_pending_bytes_max = 8 * MIB  # of changes, or of one copy, that a follo
 follower_slice_tables = 200  # that are looked at in one iteration of the event loop
 follower_pause_s = 0.025  # between two responses, while many writes come
 follower_beat_s = 0.5  # between two lists of the tables that have changed
+follower_look_s = 1.0  # between two looks for the tables that a follower's node has begun to lead
 follower_report_s = 2.0  # between two reports of a follower's node to its leader
 follower_report_kept_s = 600.0  # that the status shows a node that reports no more
 follower_report_bytes_max = 64 * KIB

@@ -239,7 +239,7 @@ class Follower:
     async def _wait(self) -> None:
         """Return when there is something to arrange, or may be: nobody tells of new leaders."""
         with suppress(TimeoutError):
-            async with asyncio.timeout(limits.follower_beat_s):
+            async with asyncio.timeout(limits.follower_look_s):
                 await self._wake.wait()
         self._wake.clear()
 
