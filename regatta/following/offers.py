@@ -17,6 +17,7 @@ from regatta.following.original import PATH
 from regatta.following.throttle import Throttle
 from regatta.history.epochs import epoch_of
 from regatta.history.epochs import replaces
+from regatta.history.origin import foreign_part
 from regatta.history.origin import origin_of
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
@@ -151,6 +152,12 @@ class Offers:
         if self._upstream is None:  # a promotion may not have come to all tables yet
             return not tables.is_followed(name) or self.was_promoted
         return name in tables.followed and not self._upstream.is_gone(name)
+
+    def promoted_revision(self, snapshot: ReadSnapshot, offer: Offer) -> int:
+        """Return the last revision that a table has of the cluster that this one replaces, or 0."""
+        takes_writes = self._upstream is None and self.was_promoted
+        part = foreign_part(snapshot, offer.table) if takes_writes else None
+        return part.revision if part else 0
 
     def find(self, snapshot: ReadSnapshot, name: bytes) -> Offer | None:
         """Return a table that is listed, unless this node has no complete and sound copy of it."""

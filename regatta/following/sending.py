@@ -21,7 +21,6 @@ from regatta.history.batches import BatchCursor
 from regatta.history.batches import Parted
 from regatta.history.batches import check_not_parted
 from regatta.history.batches import checksum_of
-from regatta.history.origin import promotion_of
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
@@ -130,8 +129,8 @@ class ChangeStream:
                 for name in filter(self._listed.__contains__, some):
                     offer = self._offers.find(snapshot, name)
                     told = response.tables.add(name=name, revision=offer.revision if offer else 0)
-                    if response.path and offer and (part := promotion_of(snapshot, offer.table)):
-                        told.promoted_revision = part.revision
+                    if response.path and offer:
+                        told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
         response.as_of_ms = int((as_of_s - self._begun_s) * 1000)
