@@ -328,9 +328,10 @@ class Tables:
     async def make_cluster_id(self) -> None:
         """Give the cluster an id, unless another node does."""
         while not self.cluster_id:
-            with suppress(Aborted):
+            try:
                 await self.change_cluster_id(bytes(incarnation_bytes), first_id())
-            await self.refresh()
+            except Aborted:
+                await self.refresh()
 
     async def change_cluster_id(self, old: bytes, new: bytes) -> None:
         """Give the cluster a new id. Raises Aborted unless it has the old one."""

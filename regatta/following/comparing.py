@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable
 from regatta import limits
 from regatta.engine import Engine
 from regatta.errors import Aborted
-from regatta.errors import Unavailable
 from regatta.following.known_values import pairs_between
 from regatta.following.offers import Offers
 from regatta.history.origin import revision_of
+from regatta.history.watching import WAS_REPLACED
 from regatta.pb.following_pb2 import DigestsRequest
 from regatta.pb.following_pb2 import DigestsResponse
 from regatta.pb.following_pb2 import TablePosition
@@ -26,7 +26,6 @@ from regatta.store import TableState
 
 HEAD = struct.Struct("<QQI")  # of a pair: its revisions, and the size of its key
 NO_END = b"\0"
-WAS_REPLACED = "the table was restored or reset"
 Ask = Callable[[DigestsRequest], Awaitable[DigestsResponse]]
 
 
@@ -45,9 +44,7 @@ async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> Di
     await engine.wait_for_revision(position.table, position.revision)
     with offers.copy_slot():
         snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
-        offer = offers.find(snapshot, position.table)
-        if offer is None:
-            raise Unavailable("it has no copy of the table that can be followed")
+        offer = offers.require(snapshot, position.table)
         if offer.table.incarnation != position.incarnation:
             raise Aborted(WAS_REPLACED)
         response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)

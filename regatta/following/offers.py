@@ -24,7 +24,7 @@ from regatta.store import TableState
 
 log = logging.getLogger("regatta.following")
 
-WAS_REPLACED = (
+HAS_SUCCESSOR = (
     "a follower was promoted in the place of this cluster, and what is written here doesn't reach "
     "it: start all nodes here with its address as --replication.leader-address"
 )
@@ -84,7 +84,7 @@ class Offers:
     def notice(self) -> str:
         """That this cluster takes writes though another one was promoted; for any thread."""
         is_replaced = replaces(self._successor, self._engine.tables.cluster_id)
-        return WAS_REPLACED if is_replaced and self._upstream is None else ""
+        return HAS_SUCCESSOR if is_replaced and self._upstream is None else ""
 
     def is_origin(self, name: bytes) -> bool:
         """Return whether a table takes writes here, or has them straight from the original."""
@@ -158,6 +158,13 @@ class Offers:
         takes_writes = self._upstream is None and self.was_promoted
         part = foreign_part(snapshot, offer.table) if takes_writes else None
         return part.revision if part else 0
+
+    def require(self, snapshot: ReadSnapshot, name: bytes) -> Offer:
+        """Return what `find` returns. Raises Unavailable if that is nothing."""
+        offer = self.find(snapshot, name)
+        if offer is None:
+            raise Unavailable("it has no copy of the table that can be followed")
+        return offer
 
     def find(self, snapshot: ReadSnapshot, name: bytes) -> Offer | None:
         """Return a table that is listed, unless this node has no complete and sound copy of it."""

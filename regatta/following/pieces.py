@@ -20,6 +20,7 @@ from regatta.history import pairs_from
 from regatta.history.batches import BatchCursor
 from regatta.history.batches import check_not_parted
 from regatta.history.batches import checksum_of
+from regatta.history.watching import WAS_REPLACED
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import TablePosition
@@ -57,9 +58,7 @@ class TableSender:
             yield piece
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
-        offer = self._offers.find(snapshot, self._position.table)
-        if offer is None:
-            raise Unavailable("it has no copy of the table that can be followed")
+        offer = self._offers.require(snapshot, self._position.table)
         table, cursor = offer.table, self._cursor_of(snapshot, offer)
         entries = bytearray()
         while cursor.index < table.applied_index and len(entries) < limits.follower_piece_bytes:
@@ -83,7 +82,7 @@ class TableSender:
         if not position.revision:
             position.revision, position.incarnation = offer.revision, offer.table.incarnation
         if position.incarnation != offer.table.incarnation or position.revision > offer.revision:
-            raise OutOfRange("the table was restored or reset")
+            raise OutOfRange(WAS_REPLACED)
         if self._cursor is None:
             check_not_parted(snapshot, offer.replica, offer.table, position.revision)
             self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)

@@ -8,10 +8,10 @@ from contextlib import suppress
 from regatta import limits
 from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
-from regatta.engine import Replica
 from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
-from regatta.following.holding import hold_command
+from regatta.following.holding import set_hold
+from regatta.following.proposals import set_position
 from regatta.history.epochs import block_of
 from regatta.history.epochs import epoch_of
 from regatta.history.epochs import next_id
@@ -98,7 +98,7 @@ async def end_following(engine: Engine, name: bytes) -> int:
             return 0
         noted = promotion_of(snapshot, table)
     if origin.is_held:
-        await engine.propose(replica, hold_command(releases=True), adds_data=False)
+        await set_hold(engine, replica, releases=True)
     await engine.propose(replica, CANCEL_RESTORE, adds_data=False)
     if not origin.was_own:
         part = ForeignPart(origin.revision, table.applied_index)
@@ -124,9 +124,3 @@ async def step_down(
                     "table %s takes no more writes: another cluster was promoted", table_name(name)
                 )
             tables.note_origin(name)
-
-
-async def set_position(engine: Engine, replica: Replica, source: Command.Source) -> None:
-    """Store a position of a table. Raises Aborted if it has another one than expected."""
-    command = Command(type=Command.DUMMY, source=source)
-    await engine.propose(replica, command.SerializeToString(), adds_data=False)

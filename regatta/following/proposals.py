@@ -46,3 +46,9 @@ class Proposals:
         while self._bytes > bytes_max:
             self._ended.clear()
             await self._ended.wait()
+
+
+async def set_position(engine: Engine, replica: Replica, source: Command.Source) -> None:
+    """Store a position of a table. Raises Aborted if it has another one than expected."""
+    command = Command(type=Command.DUMMY, source=source)
+    await engine.propose(replica, command.SerializeToString(), adds_data=False)

@@ -15,8 +15,8 @@ from regatta.errors import Internal
 from regatta.errors import RegattaError
 from regatta.following.copying import OtherHistory
 from regatta.following.lag import Lag
-from regatta.following.promotion import set_position
 from regatta.following.proposals import Proposals
+from regatta.following.proposals import set_position
 from regatta.history.origin import Origin
 from regatta.history.origin import origin_of
 from regatta.pb.following_pb2 import FollowResponse

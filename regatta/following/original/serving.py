@@ -17,7 +17,6 @@ from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import Aborted
 from regatta.errors import NotFound
 from regatta.errors import OutOfRange
-from regatta.errors import Unavailable
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
 from regatta.following.pieces import add_pairs
@@ -58,9 +57,7 @@ class TableServer:
 
     def _find(self, snapshot: ReadSnapshot) -> Offer:
         """Return the table, which is the same as at the first time."""
-        offer = self._offers.find(snapshot, self._name)
-        if offer is None:
-            raise Unavailable("it has no copy of the table that can be followed")
+        offer = self._offers.require(snapshot, self._name)
         if self._incarnation not in (b"", offer.table.incarnation):
             raise Aborted("the table was restored or reset meanwhile")
         self._incarnation = offer.table.incarnation
