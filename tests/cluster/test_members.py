@@ -157,7 +157,9 @@ def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) ->
         for node in nodes[:2]:
             node.wait_until_serving()
         put(nodes[0], b"key")
-        reason = re.compile("node 3 can't lead now: nodes? [12, ]+ can't call it")
+        for number in (1, 2):  # a new connection counts as a sign of life for a moment
+            nodes[2].wait_for_line(f"connected to node {number}")
+        reason = re.compile("node 3 can't lead now: nodes 1, 2 can't call it")
         wait_until(
             lambda: reason.search(command(nodes[0], "transfer", 3).stderr),
             "node 3 to say whom it hears",
