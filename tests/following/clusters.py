@@ -121,10 +121,18 @@ def content(client: Client, name: str) -> list[Pair] | None:
 
 
 def wait_until_equal(leader: Client, follower: Client, name: str) -> list[Pair]:
-    """Return the pairs of a table once a follower has them, too."""
-    expected = content(leader, name)
-    assert expected is not None
-    wait_until(lambda: content(follower, name) == expected, f"table {name} at the follower")
+    """Return the pairs of a table once a follower has them, too.
+
+    The leader is asked each time, as its pairs may expire meanwhile.
+    """
+    expected = None
+
+    def is_equal() -> bool:
+        nonlocal expected
+        expected = content(leader, name)
+        return expected is not None and content(follower, name) == expected
+
+    wait_until(is_equal, f"table {name} at the follower")
     return expected
 
 
