@@ -48,8 +48,10 @@ PY_LMDB_PATCHES = [
     "validate-freedb-record",
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/store/lmdb-{name}.patch"
-                for name in ("damage", "leaves", "seals", "freelist", "spares")]  # fmt: skip
-NGHTTP2_PATCH = ROOT / "ext/regatta/http2/nghttp2-latest.patch"
+                for name in ("damage", "leaves", "seals", "freelist", "spares")
+                ]  # fmt: skip
+NGHTTP2_PATCHES = [ROOT / f"ext/regatta/http2/nghttp2-{name}.patch"
+                   for name in ("latest", "repeated")]  # fmt: skip
 NGHTTP2_VERSION = {"@PACKAGE_VERSION@": "1.70.0", "@PACKAGE_VERSION_NUM@": "0x014600"}
 COMMENT = re.compile(r"^/\*.*?\*/", re.MULTILINE | re.DOTALL)
 
@@ -74,7 +76,7 @@ def are_there() -> bool:
 
 def state() -> str:
     """Return a hash of all that decides on what third_party should have."""
-    files = [ARCHIVES, Path(__file__), *LMDB_PATCHES, NGHTTP2_PATCH]
+    files = [ARCHIVES, Path(__file__), *LMDB_PATCHES, *NGHTTP2_PATCHES]
     return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
 
 
@@ -120,7 +122,7 @@ def patch() -> None:
     """Apply all patches; one that is missing or doesn't fit ends the build."""
     theirs = [LMDB / f"lib/py-lmdb/{name}.patch" for name in PY_LMDB_PATCHES]
     apply([*theirs, *LMDB_PATCHES], LMDB / "lib", "-p3")
-    apply([NGHTTP2_PATCH], NGHTTP2 / "lib", "-p2")
+    apply(NGHTTP2_PATCHES, NGHTTP2 / "lib", "-p2")
 
 
 def apply(patches: Iterable[Path], folder: Path, strip: str) -> None:

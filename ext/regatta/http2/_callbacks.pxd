@@ -7,6 +7,7 @@ from libc.stdint cimport int32_t, uint8_t, uint32_t
 from regatta.http2._headers cimport ANSWER_HEADERS_MAX, ok_trailers, set_headers
 from regatta.http2._link cimport link_append
 from regatta.http2._nghttp2_h cimport *
+from regatta.http2._request_cache cimport cache_recall
 from regatta.http2._stream cimport Stream
 from regatta.http2._streams cimport Streams
 
@@ -16,6 +17,13 @@ cdef inline int on_begin_headers(nghttp2_session *h2, const nghttp2_frame *frame
     if frame.headers.cat != NGHTTP2_HCAT_REQUEST:
         return 0
     return (<Streams>streams).headers_begun(frame.hd.stream_id)
+
+
+cdef inline uint32_t on_block(const uint8_t *block, size_t size, void *streams) noexcept nogil:
+    cdef Stream *stream = (<Streams>streams).incoming
+    if stream == NULL:
+        return 0
+    return cache_recall(&(<Streams>streams).request_cache, (<Streams>streams).h2, stream, block, size)
 
 
 cdef inline int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
@@ -111,7 +119,7 @@ cdef inline Py_ssize_t on_read(nghttp2_session *h2, int32_t stream_id, uint8_t *
 
 
 cdef inline void set_callbacks(nghttp2_session_callbacks *callbacks) noexcept nogil:
-    """Register all of these but on_read, which is passed with each response."""
+    """Register all of these but on_block and on_read, which belong to a session and a response."""
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers)
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header)
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data_chunk)

@@ -6,11 +6,11 @@ find out what to send next. Here a frame is written at once behind the connectio
 All functions are inline, to be compiled into the module that links libnghttp2.
 """
 from libc.stddef cimport size_t
-from libc.stdint cimport int32_t, uint8_t, uint32_t
-from libc.string cimport memcpy
+from libc.stdint cimport int32_t, uint32_t
 
-from regatta.http2._nghttp2_h cimport nghttp2_session
+from regatta.http2._nghttp2_h cimport NGHTTP2_DATA, nghttp2_session
 from regatta.http2._output_limit cimport output_is_full
+from regatta.http2._short_answers cimport write_frame
 from regatta.http2._streams cimport Streams
 from regatta.wire._buffer cimport buffer_reserve
 
@@ -69,17 +69,12 @@ cdef extern from * nogil:
 cdef inline bint send_direct(Streams streams, uint32_t id, const void *message,
                              size_t size) noexcept nogil:
     """Send a message with its prefix on an idle stream. Returns False if it must take the ordinary way."""
-    cdef uint8_t *at
     if (output_is_full(&streams.output_limit) or streams.ready.size > READY_BYTES_MAX
             or buffer_reserve(&streams.ready, max(
                 FRAME_HEADER_BYTES + size, 0 if streams.ready.size else streams.ready_bytes)) < 0
             or not take_window(streams.h2, id, size)):
         return False
-    at = streams.ready.data + streams.ready.size
-    at[0], at[1], at[2], at[3], at[4] = size >> 16 & 0xFF, size >> 8 & 0xFF, size & 0xFF, 0, 0
-    at[5], at[6], at[7], at[8] = id >> 24, id >> 16 & 0xFF, id >> 8 & 0xFF, id & 0xFF
-    memcpy(at + FRAME_HEADER_BYTES, message, size)
-    streams.ready.size += FRAME_HEADER_BYTES + size
+    write_frame(&streams.ready, NGHTTP2_DATA, 0, id, message, size)
     streams.output_limit.unsent_bytes += FRAME_HEADER_BYTES + size
     streams.held_bytes += FRAME_HEADER_BYTES + size
     streams.output_due = True

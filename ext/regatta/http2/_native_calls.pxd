@@ -12,7 +12,6 @@ from regatta.http2._grpc cimport INTERNAL, RESOURCE_EXHAUSTED
 from regatta.http2._handler cimport (
     BATCHED, ERROR, FALLBACK, PENDING, Reply, reply_begin, reply_end,
 )
-from regatta.http2._headers cimport begin_count, begin_headers
 from regatta.http2._link cimport link_alone, link_append, link_remove
 from regatta.http2._output_limit cimport output_is_full
 from regatta.http2._stream cimport (
@@ -95,12 +94,12 @@ cdef inline int finish_native(Streams streams, Stream *stream, Reply *reply,
 cdef inline int send_native(Streams streams, Stream *stream, Reply *reply) noexcept nogil:
     """Send the response in the reply."""
     cdef Message message = [reply.data, reply.size, False]
-    cdef int coding = 0, is_compressed = work_compress(&streams.work_limit, stream, &message)
+    cdef int is_compressed = work_compress(&streams.work_limit, stream, &message)
     if is_compressed < 0:
         return -1
     if is_compressed:
         memcpy(reply.data, message.data, message.size)      # the compressed message is shorter
-        coding = stream.answer_coding
+        stream.is_compressed = True
     stream_prefix(stream.answer.data, is_compressed, message.size)
     stream.answer.size = PREFIX_BYTES + message.size
     stream.finished = True
@@ -113,7 +112,8 @@ cdef inline int send_native(Streams streams, Stream *stream, Reply *reply) noexc
         if flow_reserve(&streams.flow_control, streams.h2, stream, 0):
             streams.output_due = True
     count_memory(streams, stream)
-    return streams.submit(stream, begin_headers(coding), begin_count(stream, coding), True)
+    streams.submit_native(stream)
+    return 0
 
 
 cdef inline int decline(Streams streams, Stream *stream) noexcept nogil:

@@ -54,6 +54,7 @@ cdef struct Stream:
     # In Streams.postponed, if the call waits for the output limit or for a later iteration of the
     # event loop, or in Streams.batched until the input batch ends.
     Link postponed
+    Link answered               # in Streams.answered, if libnghttp2 has not been given the response
     Link window_wait            # in FlowControl.waiting, if it waits for memory for a large request
     Link decompress_wait            # in Streams.decompress_wait, if a message waits to be decompressed
     bint may_decompress             # may decompress in this iteration, whatever the limit
@@ -90,6 +91,7 @@ cdef struct Stream:
     size_t reserved_bytes       # reserved of the connection's memory for large requests
 
     bint response_begun
+    bint is_compressed          # the message of a native handler
     bint data_forgotten         # libnghttp2 must be told anew where the response's data comes from
     bint broken                 # the response can't be completed, so the stream must be reset
     Buffer trailers             # as pairs; empty for grpc-status 0

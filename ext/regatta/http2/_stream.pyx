@@ -46,6 +46,7 @@ cdef Stream *stream_new(int32_t stream_id) noexcept nogil:
     link_init(&stream.live, stream)
     link_init(&stream.changed, stream)
     link_init(&stream.postponed, stream)
+    link_init(&stream.answered, stream)
     link_init(&stream.window_wait, stream)
     link_init(&stream.decompress_wait, stream)
     stream.id = stream_id

@@ -9,7 +9,9 @@ from regatta.http2._handler cimport Caller, NativeHandler
 from regatta.http2._link cimport Link
 from regatta.http2._nghttp2_h cimport nghttp2_frame, nghttp2_nv, nghttp2_session
 from regatta.http2._output_limit cimport OutputLimit
+from regatta.http2._request_cache cimport RequestCache
 from regatta.http2._scheduler cimport Scheduler
+from regatta.http2._short_answers cimport AnswerBlocks
 from regatta.http2._stream cimport STREAM_BYTES, Source, Stream
 from regatta.http2._timeouts cimport Progress
 from regatta.http2._work_limit cimport WorkLimit
@@ -27,6 +29,8 @@ cdef class Streams:
     cdef Buffer ready                   # frames that are sent before what libnghttp2 has
     cdef size_t ready_bytes             # how many they had the last time
     cdef int32_t overflown_id           # a stream whose window the peer has made too large, or 0
+    cdef RequestCache request_cache
+    cdef AnswerBlocks answer_blocks
 
     # Limits.
     cdef AbuseLimits abuse_limits
@@ -37,7 +41,7 @@ cdef class Streams:
     cdef WorkLimit work_limit
 
     # Its streams: the heads of lists, linked by the members of the same names, and their memory.
-    cdef Link live, changed, postponed, decompress_wait
+    cdef Link live, changed, postponed, decompress_wait, answered
     cdef Link batched                   # linked by *postponed*
     cdef Link new_calls                 # calls that wait for busy_calls_max, linked by *changed*
     cdef Link resting                   # have a source and nothing to send, linked by *postponed*
@@ -137,6 +141,10 @@ cdef class Streams:
     # Responses, see also _answers. These return -1 if there is no memory.
     cdef int submit(self, Stream *stream, const nghttp2_nv *headers, size_t count,
                     bint with_data) noexcept nogil
+    # Have the complete, successful response of a native handler sent with the next output.
+    cdef void submit_native(self, Stream *stream) noexcept nogil
+    # Add the first of these to the output, or leave it to libnghttp2.
+    cdef int send_answered(self) noexcept nogil
     # Continue sending a response that has more data.
     cdef int resume_data(self, Stream *stream) noexcept nogil
     cdef int reset(self, Stream *stream, uint32_t error_code) noexcept nogil

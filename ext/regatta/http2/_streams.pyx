@@ -15,7 +15,7 @@ from regatta import limits
 from regatta.http2._abuse_limits cimport is_header_abuse
 from regatta.http2._answers cimport send_error, send_grpc_error, send_http_error
 from regatta.http2._budget cimport Budget, budget_is_busy, budget_is_spent, process_budget
-from regatta.http2._callbacks cimport on_read, set_callbacks
+from regatta.http2._callbacks cimport on_block, on_read, set_callbacks
 from regatta.http2._direct cimport forget_data, is_amid_headers, send_direct
 from regatta.http2._flow_control cimport flow_grant, flow_init, flow_reserve, flow_update
 from regatta.http2._frame_checks cimport frame_checks_init, frame_checks_pass
@@ -31,7 +31,11 @@ from regatta.http2._nghttp2_h cimport *
 from regatta.http2._output_limit cimport (
     output_is_full, output_limit_credit, output_limit_init, output_limit_update,
 )
+from regatta.http2._request_cache cimport cache_free, cache_keep, set_recall
 from regatta.http2._request_checks cimport Fault, check_grpc, check_plain
+from regatta.http2._short_answers cimport (
+    close_stream, encode_blocks, is_between_frames, take_answer, write_answer,
+)
 from regatta.http2._stream cimport (
     FAULT_TEXT_BYTES, SCAN_FINE, Source, Stream, stream_answer, stream_fault, stream_free, stream_header,
     stream_new, stream_receive, stream_scan, stream_slim, stream_text,
@@ -86,6 +90,7 @@ cdef class Streams:
         link_init(&self.changed, NULL)
         link_init(&self.postponed, NULL)
         link_init(&self.decompress_wait, NULL)
+        link_init(&self.answered, NULL)
         link_init(&self.batched, NULL)
         link_init(&self.resting, NULL)
         link_init(&self.idle, NULL)
@@ -100,6 +105,7 @@ cdef class Streams:
             self.work_limit.shared = &scheduler.work
         if nghttp2_session_server_new3(&self.h2, CALLBACKS, <void *>self, OPTIONS, block_memory()):
             raise MemoryError
+        set_recall(self.h2, on_block)
         settings[0] = [NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, streams_max]
         settings[1] = [NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, WINDOW_BYTES]
         settings[2] = [NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, header_list_bytes_max]
@@ -125,6 +131,7 @@ cdef class Streams:
             self.forget_idle(<Source *>self.idle.after.owner)
         self.held_bytes -= self.ready.size
         buffer_free(&self.ready)
+        cache_free(&self.request_cache)
         update_budget(self, budget)
 
     cdef int wake(self) except -1:
@@ -204,7 +211,7 @@ cdef class Streams:
         self.progress.moved_bytes += self.ready.size
         self.ready_bytes = self.ready.size
         buffer_free(&self.ready)
-        self.output_due = nghttp2_session_want_write(self.h2)
+        self.output_due = nghttp2_session_want_write(self.h2) or not link_alone(&self.answered)
         return taken
 
     cdef int collect_output(self, size_t bytes_max) noexcept nogil:
@@ -215,7 +222,12 @@ cdef class Streams:
         collected.size = 0
         collected_bytes_max, collected_enough = bytes_max, False
         while collected.size < bytes_max and not collected_enough:
-            size = nghttp2_session_mem_send2(self.h2, &data)
+            if not link_alone(&self.answered) and is_between_frames(self.h2):
+                if self.send_answered() == 0:
+                    continue
+                size = -1
+            else:
+                size = nghttp2_session_mem_send2(self.h2, &data)
             if size < 0 or buffer_append(&collected, data, size) < 0:
                 self.broken = True
                 self.output_due = False
@@ -307,6 +319,7 @@ cdef class Streams:
                 return 0
             if frame.hd.type == NGHTTP2_HEADERS and frame.headers.cat == NGHTTP2_HCAT_REQUEST:
                 self.incoming = NULL
+                cache_keep(&self.request_cache, self.h2, stream)
                 failed = self.request_begun(stream)
             if frame.hd.flags & NGHTTP2_FLAG_END_STREAM and failed >= 0:
                 failed = self.request_ended(stream)
@@ -347,6 +360,7 @@ cdef class Streams:
     cdef int stream_closed(self, Stream *stream, bint failed) noexcept nogil:
         link_remove(&stream.live)
         link_remove(&stream.postponed)
+        link_remove(&stream.answered)
         link_remove(&stream.window_wait)
         link_remove(&stream.decompress_wait)
         if self.incoming == stream:
@@ -511,7 +525,7 @@ cdef class Streams:
             self.output_limit.unsent_bytes += stream.answer.size
             count_memory(self, stream)
             if failed == 0:
-                failed = self.submit(stream, begin_headers(0), begin_count(stream, 0), True)
+                self.submit_native(stream)
         if failed < 0:
             self.broken = self.output_due = True
         self.wake()
@@ -619,6 +633,26 @@ cdef class Streams:
         return nghttp2_submit_response2(self.h2, stream.id, headers, count,
                                         &provider if with_data else NULL)
 
+    cdef void submit_native(self, Stream *stream) noexcept nogil:
+        stream.response_begun = self.output_due = True
+        link_append(&self.answered, &stream.answered)
+
+    cdef int send_answered(self) noexcept nogil:
+        cdef Stream *stream = <Stream *>self.answered.after.owner
+        cdef int coding = stream.answer_coding if stream.is_compressed else 0
+        cdef const nghttp2_nv *headers = begin_headers(coding)
+        cdef size_t count = begin_count(stream, coding)
+        link_remove(&stream.answered)
+        if not take_answer(self.h2, stream.id, stream.answer.size):
+            return self.submit(stream, headers, count, True)
+        if (encode_blocks(&self.answer_blocks, self.h2, headers, count) < 0
+                or write_answer(&collected, &self.answer_blocks, stream) < 0):
+            return -1
+        stream.sent = stream.answer.size
+        self.progress.moved_bytes += stream.sent
+        self.output_limit.unsent_bytes -= stream.sent
+        return close_stream(self.h2, stream.id)
+
     cdef int resume_data(self, Stream *stream) noexcept nogil:
         cdef nghttp2_data_provider2 provider
         if not stream.data_deferred:
@@ -649,7 +683,8 @@ cdef class Streams:
         if self.h2 == NULL or self.broken:
             return True
         return ((self.input_closed or not nghttp2_session_want_read(self.h2))
-                and not nghttp2_session_want_write(self.h2))
+                and not nghttp2_session_want_write(self.h2)
+                and (link_alone(&self.answered) or not self.output_due))
 
     cdef int start_drain(self) noexcept nogil:
         # The first GOAWAY asks the peer to use another connection. The final one names the last
