@@ -48,7 +48,7 @@ PY_LMDB_PATCHES = [
     "validate-freedb-record",
 ]
 LMDB_PATCHES = [ROOT / f"ext/regatta/store/lmdb-{name}.patch"
-                for name in ("damage", "leaves", "seals", "freelist", "spares")
+                for name in ("damage", "leaves", "seals", "freelist", "spares", "ready")
                 ]  # fmt: skip
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated")]  # fmt: skip

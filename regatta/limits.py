@@ -205,14 +205,18 @@ commit_batch_fill_s_max = 0.02
 commit_batch_fill_s_light = 0.004
 journal_bytes = 64 * MIB  # a smaller part of a small disk
 # How far LMDB's copy of the log may be behind the journal. Many journal batches are written to LMDB
-# in one transaction, which costs little more than one batch.
+# in one transaction, which costs little more than one batch. The journal waits meanwhile.
 log_late_s_max = 0.05
-log_late_bytes_max = MIB
+log_late_bytes_max = 128 * KIB
 log_batch_fill_s_max = 0.001
 # An environment gets a checkpoint after this time, or after so many bytes of new pages. A start
 # replays what came after the checkpoint, and the file and the page cache grow by as much.
 checkpoint_interval_s = 0.25
 checkpoint_bytes_max = 32 * MIB
+# A checkpoint that takes so much CPU time, as under heavy writes, also delays the journal. The next
+# one then comes after so many intervals.
+checkpoint_costly_s = 0.01
+checkpoint_costly_intervals = 4
 # Space reserved behind the end of each data.mdb, or a 32nd of a small disk, so that the journal can
 # be copied to LMDB even after other programs have filled the disk.
 file_room_bytes = 8 * MIB

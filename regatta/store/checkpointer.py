@@ -16,8 +16,8 @@ transient_errnos = (errno.ENOSPC, errno.EDQUOT, READERS_FULL)
 class Checkpointer:
     """Makes the commits of a storage thread durable.
 
-    A checkpoint is made within limits.checkpoint_interval_s after a call of `ask`. When `durable`
-    has changed, the eventfd *wake_descriptor* is written.
+    A checkpoint is made within limits.checkpoint_interval_s after a call of `ask`, or later after a
+    costly one. When `durable` has changed, the eventfd *wake_descriptor* is written.
     """
 
     def __init__(self, writer: BatchWriter, wake_descriptor: int) -> None:
@@ -47,19 +47,21 @@ class Checkpointer:
 
     def run(self) -> None:
         """Run the checkpoint thread until close() or a failure."""
-        made_s = float("-inf")
+        made_s, intervals = float("-inf"), 1
         is_last = False
         while not is_last and not self.failure:
             with self._changed:
                 self._changed.wait_for(lambda: self._is_asked)
                 self._changed.wait_for(
                     lambda: self._is_hurried or self._is_closed,
-                    max(0.0, made_s + limits.checkpoint_interval_s - time.monotonic()),
+                    max(0.0, made_s + intervals * limits.checkpoint_interval_s - time.monotonic()),
                 )
                 self._is_asked = self._is_hurried = False
                 is_last = self._is_closed
-            made_s = time.monotonic()
+            made_s, before_s = time.monotonic(), time.thread_time()
             self._make()
+            is_costly = time.thread_time() - before_s > limits.checkpoint_costly_s
+            intervals = limits.checkpoint_costly_intervals if is_costly else 1
             os.eventfd_write(self._wake_descriptor, 1)
 
     def _make(self) -> None:

@@ -1,5 +1,6 @@
 """Many watches at once: those that nobody reads, and those that come through reader processes."""
 
+import os
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -10,6 +11,7 @@ from testing.daemon import CHANNEL_OPTIONS
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.nodes import wait_until
 from tests.cluster.tables import Table
 from tests.cluster.test_copies import FLAGS as SHORT_LOGS
 from tests.cluster.watches import Watch
@@ -28,10 +30,18 @@ def own_memory(node: Daemon) -> int:
     return int(line.split()[1]) * 1024
 
 
-def data_bytes(node: Daemon) -> int:
-    """Return how much of the disk the data take."""
+def data_file(node: Daemon, name: str) -> os.stat_result:
     [place] = [one for one in node.environments() if "state-machine" in str(one)]
-    return (place / "data.mdb").stat().st_blocks * 512
+    return (place / name).stat()
+
+
+def wait_for_checkpoint(node: Daemon, table: Table) -> None:
+    def made_ns() -> int:
+        table.put(b"other")  # none is made while nothing is written
+        return data_file(node, "checkpoint").st_mtime_ns
+
+    before_ns = made_ns()
+    wait_until(lambda: made_ns() != before_ns, "a checkpoint")
 
 
 def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Certificate) -> None:
@@ -49,7 +59,9 @@ def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Cer
             """Write values in each other's place; return what the node has then."""
             for number in range(count):
                 table.put(b"key", b"%d" % (number % 10) * VALUE_BYTES)
-            return own_memory(node), data_bytes(node)
+                if number % 10 == 9:  # the room of old values is free after a checkpoint
+                    wait_for_checkpoint(node, table)
+            return own_memory(node), data_file(node, "data.mdb").st_blocks * 512
 
         write(20)
         for number in range(100):

@@ -2,6 +2,7 @@
 
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -77,6 +78,23 @@ def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
         before = made_at(path)
         time.sleep(3 * limits.checkpoint_interval_s)
         assert made_at(path) == before
+
+
+def test_costly_ones_are_made_less_often() -> None:
+    begun_s = []
+
+    def checkpoint() -> int:
+        begun_s.append(time.monotonic())
+        until_s = time.thread_time() + 2 * limits.checkpoint_costly_s
+        while time.thread_time() < until_s and len(begun_s) == 1:
+            pass
+        return len(begun_s)
+
+    with checkpointing(SimpleNamespace(checkpoint=checkpoint)) as checkpointer:
+        for count in 1, 2:
+            checkpointer.ask()
+            wait_until(lambda count=count: checkpointer.durable == count)
+    assert begun_s[1] - begun_s[0] > 2 * limits.checkpoint_interval_s
 
 
 def test_one_that_fails_is_the_last(tmp_path: Path) -> None:

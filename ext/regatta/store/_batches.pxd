@@ -81,6 +81,8 @@ cdef class BatchWriter:
     cdef int write_item(self, MDB_txn *txn, const Item *item) noexcept nogil
     # *tried* is the number of items in the transaction.
     cdef int before_commit(self, MDB_txn *txn, size_t tried) noexcept nogil
+    # Called once the pages are written, and before anybody can see them. An error undoes the batch.
+    cdef int before_visible(self) noexcept nogil
     cdef int after_commit(self) noexcept nogil
     cdef void after_batch(self, int64_t took_ns) noexcept nogil     # `done` includes the batch
     # Record the duration of a batch.

@@ -14,7 +14,7 @@ from regatta.store._env cimport error_text
 from regatta.store._env cimport sync_stats
 from regatta.store._env cimport txn_abort
 from regatta.store._env cimport txn_begin
-from regatta.store._env cimport txn_commit
+from regatta.store._env cimport txn_commit_when
 from regatta.store._lanes cimport item_size
 from regatta.store._lanes cimport lanes_add
 from regatta.store._lanes cimport lanes_charge
@@ -285,7 +285,7 @@ cdef class BatchWriter:
         if code != 0:
             txn_abort(txn)
             return code
-        return txn_commit(txn)
+        return txn_commit_when(txn, is_ready, <void *>self)
 
     cdef int _write_picked(self, MDB_txn *txn, size_t limit, size_t *tried) noexcept nogil:
         cdef size_t i
@@ -364,6 +364,9 @@ cdef class BatchWriter:
     cdef int before_commit(self, MDB_txn *txn, size_t tried) noexcept nogil:
         return 0
 
+    cdef int before_visible(self) noexcept nogil:
+        return 0
+
     cdef int after_commit(self) noexcept nogil:
         return 0
 
@@ -386,3 +389,7 @@ cdef class BatchWriter:
 
     cdef bint refuse_item(self, const Item *item, int code) noexcept nogil:
         return False
+
+
+cdef int is_ready(void *writer) noexcept nogil:
+    return (<BatchWriter>writer).before_visible()

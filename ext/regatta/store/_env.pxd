@@ -85,6 +85,9 @@ cdef void syncs_count(int descriptor, Histogram times) noexcept
 cdef int env_info(MDB_env *env, MDB_envinfo *info) noexcept nogil
 cdef int txn_begin(MDB_env *env, MDB_txn *parent, unsigned int flags, MDB_txn **txn) noexcept nogil
 cdef int txn_commit(MDB_txn *txn) noexcept nogil
+ctypedef int (*Ready)(void *context) noexcept nogil
+# Write the pages, call *ready*, and commit unless that returns an error, which is the result then.
+cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogil
 cdef void txn_abort(MDB_txn *txn) noexcept nogil
 cdef void txn_reset(MDB_txn *txn) noexcept nogil
 cdef int txn_renew(MDB_txn *txn) noexcept nogil

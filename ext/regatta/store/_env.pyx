@@ -76,11 +76,13 @@ cdef extern from * nogil:
     extern int regatta_spares_end(MDB_txn *);
     extern void regatta_spares_begin(MDB_txn *, size_t);
     extern size_t regatta_fresh_bytes(MDB_env *);
+    extern int regatta_commit_when(MDB_txn *, int (*)(void *), void *);
     """
     int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *)
     int regatta_spares_end(MDB_txn *)
     void regatta_spares_begin(MDB_txn *, size_t)
     size_t regatta_fresh_bytes(MDB_env *)
+    int regatta_commit_when(MDB_txn *, Ready, void *)
 
 cdef size_t checkpoint_bytes_max = limits.checkpoint_bytes_max
 OPEN_REMEDY = "check that the directory is there, writable and not full"
@@ -741,6 +743,9 @@ cdef int txn_begin(MDB_env *env, MDB_txn *parent, unsigned int flags, MDB_txn **
 
 cdef int txn_commit(MDB_txn *txn) noexcept nogil:
     return mdb_txn_commit(txn)
+
+cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogil:
+    return regatta_commit_when(txn, ready, context)
 
 cdef void txn_abort(MDB_txn *txn) noexcept nogil:
     mdb_txn_abort(txn)

@@ -434,11 +434,9 @@ cdef class StateMachine(BatchWriter):
             code = groups_store(&self.tables.groups, txn, self.environment.meta)
         if code == 0 and self.tables.counters_dirty:
             code = counters_store(txn, self.environment.meta, &self.tables.counters)
-        if code == 0:
-            code = self._make_room_for_results()
-        return self._wait_for_log() if code == 0 else code
+        return self._make_room_for_results() if code == 0 else code
 
-    cdef int _wait_for_log(self) noexcept nogil:
+    cdef int before_visible(self) noexcept nogil:
         """Wait until the entries of the batch are durable in the log."""
         cdef int64_t begun_ns = now_ns()
         if self.log is None or self.log.wait(self.taken_after, LOG_PATIENCE_NS):
