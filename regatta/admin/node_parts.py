@@ -37,4 +37,4 @@ class NodeParts:
     @property
     def native_calls(self) -> list[dict[str, NativeCalls]]:
         """Return the counts of native calls, of the node and of each reader process."""
-        return [self.handler.calls, *(self.workers.calls if self.workers else [])]
+        return [*self.handler.calls, *(self.workers.calls if self.workers else [])]

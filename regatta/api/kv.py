@@ -92,7 +92,7 @@ class KV:
         """Return the first page of the pairs in a range."""
         check_range(request)
         check_names(request)
-        await self._recency.wait_for(request, context)
+        await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
         with self._engine.snapshot() as snapshot:
             group, scan = self._scan(snapshot, request)
             if scan.step():
@@ -108,7 +108,7 @@ class KV:
         """Return all pages of the pairs in a range, from one snapshot."""
         check_range(request)
         check_names(request)
-        await self._recency.wait_for(request, context)
+        await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
         page = self._only_page(request)
         if page is not None:
             yield page
@@ -247,7 +247,10 @@ class KV:
         return txn_answer(head.SerializeToString(), applied.result)
 
     async def _read_only_txn(self, request: TxnBytes, context: Context) -> bytes:
-        await self._engine.catch_up(request.table)
+        if request.serializable:
+            await self._recency.wait_for(request.table, context, linearizable=False)
+        else:
+            await self._engine.catch_up(request.table)
 
         def start(snapshot: ReadSnapshot) -> tuple[int, ReadTxn]:
             table = readable(snapshot.find(request.table))

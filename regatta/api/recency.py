@@ -10,7 +10,6 @@ from regatta.engine import patience_s
 from regatta.errors import Internal
 from regatta.errors import InvalidArgument
 from regatta.errors import Unavailable
-from regatta.pb.regatta_pb2 import RangeRequest
 
 min_revision_header = "regatta-min-revision"
 max_age_header = "regatta-max-age"
@@ -26,17 +25,17 @@ class Recency:
         self._engine = engine
         self._age_s_max = age_s_max or None
 
-    async def wait_for(self, request: RangeRequest, context: Context) -> None:
+    async def wait_for(self, table: bytes, context: Context, *, linearizable: bool) -> None:
         """Wait until this node has all writes that the response must include."""
         revision, age_s = min_revision(context), max_age_s(context)
-        if request.linearizable or age_s == 0:
-            await self._engine.catch_up(request.table)
+        if linearizable or age_s == 0:
+            await self._engine.catch_up(table)
         elif bounds := [bound for bound in (age_s, self._age_s_max) if bound is not None]:
-            await self._catch_up(request.table, min(bounds), context)
-        elif request.table not in self._engine.tables:
+            await self._catch_up(table, min(bounds), context)
+        elif table not in self._engine.tables:
             await self._engine.tables.refresh(limits.learn_tables_s_max)
         if revision:
-            await self._engine.wait_for_revision(request.table, revision, context.deadline_s)
+            await self._engine.wait_for_revision(table, revision, context.deadline_s)
 
     async def _catch_up(self, table: bytes, age_s: float, context: Context) -> None:
         """Wait until this node has all writes acknowledged *age_s* ago. Raises Unavailable."""

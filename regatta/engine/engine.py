@@ -195,7 +195,9 @@ class Engine:
     def read_handler(self, access: Access | None = None) -> ReadHandler:
         """Return a native handler of reads that checks *access*; for one thread."""
         reader, confirm = BatchReader(self.data), self._driver.read_soon
-        return ReadHandler(reader, self.node, self.leaders, confirm=confirm, access=access)
+        return ReadHandler(
+            reader, self.node, self.leaders, None, confirm, access, self.txn_operations_max
+        )
 
     # Writing.
 

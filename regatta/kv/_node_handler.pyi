@@ -11,5 +11,5 @@ class NodeHandler(NativeHandler):
 
     def __new__(cls, reads: ReadHandler, writes: WriteHandler) -> Self: ...
     @property
-    def calls(self) -> dict[str, NativeCalls]:
-        """The counts of the calls of both handlers, by the method's path."""
+    def calls(self) -> list[dict[str, NativeCalls]]:
+        """The counts of the calls of each handler, by the method's path."""

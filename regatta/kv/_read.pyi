@@ -11,7 +11,7 @@ from regatta.replica._leaders import Leaders
 from regatta.replica.replica import PendingRead
 from regatta.store import BatchReader
 
-PATHS: tuple[str, str]  # of the methods, in the order of their counts
+PATHS: tuple[str, str, str]  # of the methods, in the order of their counts
 
 @final
 class SessionRead(PendingRead):
@@ -30,7 +30,7 @@ class SessionRead(PendingRead):
 
 @final
 class ReadHandler(NativeHandler):
-    """Answers Range and IterateRange, with a new snapshot for each batch of calls."""
+    """Answers Range, IterateRange, and a Txn of up to *txn_keys_max* reads of single keys."""
 
     def __new__(
         cls,
@@ -40,8 +40,9 @@ class ReadHandler(NativeHandler):
         counts: Buffer | None = None,
         confirm: Callable[[int, SessionRead], None] | None = None,
         access: Access | None = None,
+        txn_keys_max: int = 0,
     ) -> Self:
-        """*counts*, if given, is the memory for counts: 2 * 35 unsigned 64-bit numbers.
+        """*counts*, if given, is the memory for counts: 3 * 35 unsigned 64-bit numbers.
 
         *confirm* is called with a group and a PendingRead, and calls its begin() once the node has
         the newest data, but not before it returns. Without *confirm*, linearizable reads that must

@@ -29,6 +29,9 @@ class TxnBytes:
     def reads_only(self) -> bool:
         """Whether all operations are ranges."""
     @property
+    def serializable(self) -> bool:
+        """Whether it may read the node's own copy, if it only reads."""
+    @property
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
     @property

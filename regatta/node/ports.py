@@ -118,6 +118,7 @@ async def start_workers(
         required_names=required_names_of(api),
         max_connection_age_s=api.max_connection_age_s,
         max_read_age_s=api.max_read_age_s,
+        txn_operations_max=engine.txn_operations_max,
         allowed_hosts=api.allowed_hosts,
         access_filename=str(api.access_filename or ""),
         token=handlers.token,

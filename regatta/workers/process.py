@@ -66,6 +66,7 @@ class WorkerConfig:
     required_names: tuple[str, str]  # allowed names in them, a RequiredNames
     max_connection_age_s: float  # 0 for no limit
     max_read_age_s: float  # for reads answered here; 0 for no limit
+    txn_operations_max: int
     connections_max: int  # of this process
     streams_max: int  # of a connection
     allowed_hosts: tuple[str, ...]  # host names that requests may have
@@ -111,6 +112,7 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
         memory.counts(config.number),
         confirmer.add,
         rights.access if rights else None,
+        config.txn_operations_max,
     )
     forwarder = Forwarder(Path(config.node_socket), {path.encode() for path in config.methods})
     listener = await open_listener(config, handler, forwarder)

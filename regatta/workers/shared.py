@@ -55,10 +55,9 @@ class SharedMemory:
     def counts(self, worker: int) -> memoryview:
         """Return the memory for the counts of a process, given its number."""
         begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
-        return self._numbers[begin : begin + 2 * METHOD_NUMBERS]
+        return self._numbers[begin : begin + len(PATHS) * METHOD_NUMBERS]
 
     def calls(self, worker: int) -> dict[str, NativeCalls]:
         """Return the counts of the calls that a process has answered, by the method's path."""
         counts = self.counts(worker)
-        by_method = counts[:METHOD_NUMBERS], counts[METHOD_NUMBERS:]
-        return {path: NativeCalls(of_it) for path, of_it in zip(PATHS, by_method, strict=True)}
+        return {path: NativeCalls(counts[at * METHOD_NUMBERS :]) for at, path in enumerate(PATHS)}

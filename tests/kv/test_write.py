@@ -64,6 +64,7 @@ class Node:
         self.runner = runner
         self.kv = KV(engine)
         self.handler = engine.handler(frozenset([READ_ONLY]))
+        self.counts = self.handler.calls[1]  # of writes
         self.driver = engine._driver
         for name in (NATIVE, HANDLED, READ_ONLY):
             runner.run(nodes.write(engine, nodes.put(b"a"), table=name))
@@ -104,7 +105,7 @@ class Node:
         return command, answer if isinstance(answer, bytes) else answer.SerializeToString()
 
     def calls(self, path: str) -> list[int]:
-        return self.handler.calls[path].handled
+        return self.counts[path].handled
 
 
 @pytest.fixture(scope="module")
@@ -237,6 +238,10 @@ def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Req
             node.runner.run(node.handle(request, NATIVE))
         return
     kind = RESPONSES[type(request)]
+    if not command:  # it only reads
+        assert answer.messages == [node.runner.run(node.handle(request, NATIVE))[1]]
+        assert not expected_command
+        return
     assert command == with_table(expected_command, NATIVE)
     assert answer.messages == [with_shard(expected, node.group().id, kind)]
     assert answer.status == 0
@@ -293,7 +298,8 @@ def test_bytes_behind_a_transaction_are_read_as_protobuf_reads_them(
     read = TxnRequest.FromString(body)
     # Parts are copied as they came, which need not be how protobuf would write them.
     expected, _ = node.runner.run(node.handle(read, HANDLED))
-    assert Command.FromString(command) == Command.FromString(with_table(expected, NATIVE))
+    expected = expected and with_table(expected, NATIVE)  # none if it only reads
+    assert Command.FromString(command) == Command.FromString(expected)
 
 
 def test_a_transaction_compares_and_sets(node: Node) -> None:
@@ -336,7 +342,7 @@ def test_native_writes_are_there(node: Node) -> None:
         second = node.send(made, PutRequest(table=NATIVE, key=b"there", value=b"2"))
         third = node.send(made, PutRequest(table=NATIVE, key=b"large", value=b"l" * 100_000))
         assert not first.messages
-        assert node.handler.calls[PUT].kept_count == 3
+        assert node.counts[PUT].kept_count == 3
         node.finish()
         made.exchange()
         revisions = [
@@ -349,7 +355,7 @@ def test_native_writes_are_there(node: Node) -> None:
     found = nodes.pairs(node.engine, NATIVE)
     assert found[b"there"] == b"2"
     assert found[b"large"] == b"l" * 100_000
-    assert node.handler.calls[PUT].kept_count == 0
+    assert node.counts[PUT].kept_count == 0
 
 
 @pytest.mark.parametrize("table", [b"not made yet", READ_ONLY])
@@ -545,14 +551,14 @@ def test_a_failure_of_storage_is_told(node: Node) -> None:
 
 def test_writes_in_flight_count_as_begun(node: Node) -> None:
     methods = methods_of([node.kv])
-    before = totals(methods[PUT], [node.handler.calls])
+    before = totals(methods[PUT], node.handler.calls)
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
-        during = totals(methods[PUT], [node.handler.calls])
+        during = totals(methods[PUT], node.handler.calls)
         assert during.started == before.started + 1
         assert during.handled == before.handled
         node.finish()
-        after = totals(methods[PUT], [node.handler.calls])
+        after = totals(methods[PUT], node.handler.calls)
     assert after.started == before.started + 1
     assert after.handled[Code.OK] == before.handled[Code.OK] + 1
     assert after.cumulated[-1] == before.cumulated[-1] + 1
@@ -568,4 +574,4 @@ def test_a_dropped_write_of_a_client_that_is_gone_counts_as_cancelled(node: Node
     for backlog in (node.engine._driver.backlog, node.group().backlog):
         backlog.add(-1, -len(dropped[0].command), -dropped[0].work_us)
     assert node.calls(PUT)[Code.CANCELLED] == before + 1
-    assert node.handler.calls[PUT].kept_count == 0
+    assert node.counts[PUT].kept_count == 0

@@ -2,6 +2,7 @@
 cimport cython
 from libc.stdint cimport uint8_t
 
+from regatta.http2._handler cimport FALLBACK
 from regatta.http2._handler cimport NativeHandler
 from regatta.http2._handler cimport Reply
 
@@ -17,15 +18,18 @@ cdef class NodeHandler(NativeHandler):
 
     @property
     def calls(self):
-        return {**self.reads.calls, **self.writes.calls}
+        return [self.reads.calls, self.writes.calls]
 
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
         return self.reads.wants(path, path_size) or self.writes.wants(path, path_size)
 
     cdef int on_call(self, const char *path, size_t path_size,
                      const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
+        cdef int outcome = FALLBACK
         if self.reads.wants(path, path_size):
-            return self.reads.on_call(path, path_size, message, message_size, reply)
+            outcome = self.reads.on_call(path, path_size, message, message_size, reply)
+        if outcome != FALLBACK or not self.writes.wants(path, path_size):   # both want a Txn
+            return outcome
         return self.writes.on_call(path, path_size, message, message_size, reply)
 
     cdef int on_batched(self, size_t batch_index, Reply *reply) except -1 nogil:

@@ -1,4 +1,4 @@
-"""The native handler for Range and IterateRange, which uses no Python objects for most calls."""
+"""The native handler for reads, which uses no Python objects for most calls."""
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t
@@ -28,7 +28,10 @@ from regatta.kv._access cimport READ
 from regatta.kv._access cimport Access
 from regatta.kv._header cimport HEADER_SIZE_MAX
 from regatta.kv._header cimport header_write
+from regatta.kv._request cimport KeysRequest
 from regatta.kv._request cimport Request
+from regatta.kv._request cimport keys_decode
+from regatta.kv._request cimport keys_next
 from regatta.kv._request cimport request_decode
 from regatta.kv._request cimport request_is_sound
 from regatta.measure._histogram cimport now_ns
@@ -64,6 +67,8 @@ from regatta.store._scan cimport scan_step
 from regatta.wire._buffer cimport Buffer
 from regatta.wire._reader cimport Slice
 from regatta.wire._sized cimport head_write
+from regatta.wire._sized cimport message_field_size
+from regatta.wire._sized cimport number_size
 from regatta.wire._sized cimport number_write
 from regatta.wire._varint cimport varint_size
 from regatta.wire._varint cimport varint_write
@@ -75,6 +80,7 @@ from regatta.errors import Code
 cdef enum:
     RANGE_PATH_SIZE = 20
     ITERATE_PATH_SIZE = 27
+    TXN_PATH_SIZE = 18
     FIXED_SIZE = 32             # of a response beside its header, keys and records
     # One in so many batches is timed, since reading the clock twice takes 3 % of the time of a
     # batch with one call. A power of two.
@@ -85,10 +91,16 @@ cdef enum:
     KVS = 3                     # fields of RangeResponse
     MORE = 4
     COUNT = 5
+    SUCCEEDED = 2               # of TxnResponse
+    RESPONSES = 3
+    OP_RANGE = 1                # of ResponseOp, and of its Range
+    OP_KVS = 1
+    OP_COUNT = 3
 
 cdef const char *RANGE_PATH = "/regatta.v1.KV/Range"
 cdef const char *ITERATE_PATH = "/regatta.v1.KV/IterateRange"
-PATHS = RANGE_PATH.decode(), ITERATE_PATH.decode()
+cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
+PATHS = RANGE_PATH.decode(), ITERATE_PATH.decode(), TXN_PATH.decode()
 cdef int OK = Code.OK
 cdef int NOT_FOUND = Code.NOT_FOUND
 cdef int INTERNAL = Code.INTERNAL
@@ -164,7 +176,9 @@ cdef class SessionRead:
 
 @cython.final
 cdef class ReadHandler(NativeHandler):
-    """Answers Range and IterateRange, with a new snapshot for each batch of calls.
+    """Answers Range, IterateRange, and a Txn of up to *txn_keys_max* reads of single keys.
+
+    Each batch of calls has a new snapshot.
 
     Invalid requests, and those that read more than a call or a batch may here, go to the router.
     *replica* and the group's leader in *leaders* are for response headers. If *leaders* limits the
@@ -191,17 +205,21 @@ cdef class ReadHandler(NativeHandler):
     cdef size_t batched_count
     cdef NativeCalls ranges
     cdef NativeCalls iterations
+    cdef NativeCalls txns
+    cdef size_t txn_keys_max
 
     def __cinit__(self, BatchReader view not None, uint64_t replica, Leaders leaders not None,
-                  uint64_t[::1] counts=None, confirm=None, Access access=None):
+                  uint64_t[::1] counts=None, confirm=None, Access access=None,
+                  size_t txn_keys_max=0):
         self.view, self.confirm, self.access = view, confirm, access
         self.replica, self.leaders, self.age_ns_max = replica, leaders, leaders.age_ns_max
-        self.renewed_ns = {}
+        self.renewed_ns, self.txn_keys_max = {}, txn_keys_max
         if counts is None:
-            self.ranges, self.iterations = NativeCalls(), NativeCalls()
+            self.ranges, self.iterations, self.txns = NativeCalls(), NativeCalls(), NativeCalls()
         else:
             self.ranges = NativeCalls(counts[:NATIVE_CALLS_NUMBERS])
-            self.iterations = NativeCalls(counts[NATIVE_CALLS_NUMBERS:])
+            self.iterations = NativeCalls(counts[NATIVE_CALLS_NUMBERS:2 * NATIVE_CALLS_NUMBERS])
+            self.txns = NativeCalls(counts[2 * NATIVE_CALLS_NUMBERS:])
         self.batched = <KeyCall *>malloc(BATCHED_MAX * sizeof(KeyCall))
         if self.batched == NULL:
             raise MemoryError
@@ -212,7 +230,7 @@ cdef class ReadHandler(NativeHandler):
 
     @property
     def calls(self):
-        return {RANGE_PATH.decode(): self.ranges, ITERATE_PATH.decode(): self.iterations}
+        return dict(zip(PATHS, (self.ranges, self.iterations, self.txns)))
 
     cdef void renew_budget(self) noexcept nogil:
         self.budget.pairs_left, self.budget.bytes_left = batch_pairs_max, batch_bytes_max
@@ -220,6 +238,8 @@ cdef class ReadHandler(NativeHandler):
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
         if path_size == RANGE_PATH_SIZE:
             return memcmp(path, RANGE_PATH, RANGE_PATH_SIZE) == 0
+        if path_size == TXN_PATH_SIZE:
+            return self.txn_keys_max > 0 and memcmp(path, TXN_PATH, TXN_PATH_SIZE) == 0
         return path_size == ITERATE_PATH_SIZE and memcmp(path, ITERATE_PATH, ITERATE_PATH_SIZE) == 0
 
     cdef int on_batch_end(self) except -1 nogil:
@@ -249,19 +269,16 @@ cdef class ReadHandler(NativeHandler):
         cdef uint8_t[STORED_KEY_MAX] key_bytes
         cdef MDB_val key
         encoded.data, encoded.size = message, message_size
-        if (message_size > request_bytes_max or request_decode(encoded, &request) < 0
-                or not request_is_sound(&request)):
+        if message_size > request_bytes_max:
+            return FALLBACK
+        if path_size == TXN_PATH_SIZE:
+            return self.on_txn(encoded, reply)
+        if request_decode(encoded, &request) < 0 or not request_is_sound(&request):
             return FALLBACK     # the router returns the error
         if self.access is not None and not self.access.allow(
                 reply, READ, request.table, request.query.key, request.query.range_end):
             return FALLBACK     # the router returns the error
-        if not self.view.live:
-            if self.batches % TIMED_EVERY == 0:
-                self.batch_begun_ns = now_ns()
-            if self.age_ns_max != 0:
-                self.current_since_ns = boot_ns() - <int64_t>self.age_ns_max
-                self.changes_seen = self.leaders.changes()
-        if self.view.renew() != 0:
+        if self.open_snapshot() != 0:
             return FALLBACK     # the router will get the same error, and return it
         code = self.view.find(request.table.data, request.table.size, &table)
         if code == MDB_NOTFOUND:
@@ -283,6 +300,78 @@ cdef class ReadHandler(NativeHandler):
             stored_key(key_bytes, table.table_id, request.query.key, &key)
             return self.answer_key(table, &request.query, &key, iterates, reply)
         return self.answer_range(table, &request.query, iterates, reply)
+
+    cdef inline int open_snapshot(self) noexcept nogil:
+        """Have the snapshot of this batch. Returns LMDB's code."""
+        if not self.view.live:
+            if self.batches % TIMED_EVERY == 0:
+                self.batch_begun_ns = now_ns()
+            if self.age_ns_max != 0:
+                self.current_since_ns = boot_ns() - <int64_t>self.age_ns_max
+                self.changes_seen = self.leaders.changes()
+        return self.view.renew()
+
+    cdef int on_txn(self, Slice message, Reply *reply) except -1 nogil:
+        """Answer a Txn that reads keys, unless it fails or must wait for the leader."""
+        cdef KeysRequest request
+        cdef const Named *table = NULL
+        cdef int64_t begun_ns
+        if (not keys_decode(message, &request)
+                or request.count > min(self.txn_keys_max, call_pairs_max, self.budget.pairs_left)
+                or self.access is not None
+                and not self.access.allow_txn(reply, request.table, message)):
+            return FALLBACK
+        begun_ns = now_ns()
+        if (self.open_snapshot() != 0
+                or self.view.find(request.table.data, request.table.size, &table) != 0
+                or request.linearizable and self.may_lag(table.id)
+                or self.age_ns_max != 0 and not self.is_current(table.id)):
+            return FALLBACK
+        self.budget.pairs_left -= request.count
+        if self.write_reads(table, message, reply) < 0:
+            reply_shrink(reply)
+            return FALLBACK
+        self.txns.begin_pending()
+        self.txns.end_pending(OK, now_ns() - begun_ns)
+        return ANSWERED
+
+    cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
+        """Write the TxnResponse. Returns -1 if it is too large, or a record can't be read."""
+        cdef uint8_t[STORED_KEY_MAX] key_bytes
+        cdef MDB_val key, value
+        cdef Query query
+        cdef Record record
+        cdef uint8_t *at
+        cdef size_t size
+        cdef int code
+        if reply_reserve(reply, HEADER_SIZE_MAX + FIXED_SIZE) < 0:
+            return -1
+        at = reply.data + self.write_header(reply.data, table.id)
+        reply.size = number_write(at, SUCCEEDED, 1) - reply.data
+        while keys_next(&rest, &query):
+            stored_key(key_bytes, table.table_id, query.key, &key)
+            code = get(self.view.txn, self.view.environment.data, &key, &value)
+            if code != MDB_NOTFOUND and (code != 0 or not self.charge(value.mv_size, reply)
+                                         or record_open(&key, &value, &record) < 0):
+                return -1
+            if code == 0 and query.keys_only:
+                record.tail.size = record.revisions_size
+            size = 0 if code != 0 else found_size(&query, &record)
+            if reply_reserve(reply, reply.size + FIXED_SIZE + size) < 0:
+                return -1
+            at = head_write(reply.data + reply.size, RESPONSES, message_field_size(size))
+            at = head_write(at, OP_RANGE, size)
+            if code == 0:
+                at = write_key(at, &query, &record, OP_KVS, OP_COUNT)
+            reply.size = at - reply.data
+        return 0
+
+    cdef bint charge(self, size_t size, const Reply *reply) noexcept nogil:
+        """Take the bytes of a record from the batch's budget. False if the call may not read it."""
+        if size > self.budget.bytes_left or reply.size + size > call_bytes_max:
+            return False
+        self.budget.bytes_left -= size
+        return True
 
     cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
         """Answer the call once the leader has confirmed that this node has the newest data."""
@@ -342,15 +431,18 @@ cdef class ReadHandler(NativeHandler):
         cdef Leader known = self.leaders.find(group)
         return known.group == 0 or known.current_ns != 0
 
-    cdef int may_be_old(self, uint64_t group, Slice message) except -1 nogil:
-        """Return whether the snapshot may lack writes that were acknowledged before age_ns_max.
+    cdef bint is_current(self, uint64_t group) noexcept nogil:
+        """Return whether the snapshot has all writes that were acknowledged before age_ns_max.
 
         If *leaders* has changed since the snapshot was opened, the change may only hold for newer
-        snapshots, since another process writes it. After half of the time, this asks the leader
-        again.
+        snapshots, since another process writes it.
         """
-        if (not self.leaders.was_current(group, self.current_since_ns)
-                or self.leaders.changes() != self.changes_seen):
+        return (self.leaders.was_current(group, self.current_since_ns)
+                and self.leaders.changes() == self.changes_seen)
+
+    cdef int may_be_old(self, uint64_t group, Slice message) except -1 nogil:
+        """Return the opposite; after half of the time, ask the leader again."""
+        if not self.is_current(group):
             return True
         if self.confirm is not None and not self.leaders.was_current(
                 group, self.current_since_ns + <int64_t>(self.age_ns_max / 2)):
@@ -439,7 +531,7 @@ cdef class ReadHandler(NativeHandler):
                      HEADER_SIZE_MAX + FIXED_SIZE + query.key.size + record.tail.size)
         reply.size = self.write_header(reply.data, table.id)
         if found:
-            reply.size = write_key(reply.data + reply.size, query, &record) - reply.data
+            reply.size = write_key(reply.data + reply.size, query, &record, KVS, COUNT) - reply.data
         return self.take(iterates, OK)
 
     cdef int answer_range(self, const Named *table, const Query *query, bint iterates,
@@ -488,15 +580,23 @@ cdef class ReadHandler(NativeHandler):
         return header_write(start, group, self.replica, 0, self.leaders.find(group)) - start
 
 
-cdef inline uint8_t *write_key(uint8_t *at, const Query *query, const Record *record) noexcept nogil:
+cdef inline size_t pair_size(const Query *query, const Record *record) noexcept nogil:
+    return 1 + varint_size(query.key.size) + query.key.size + record.tail.size
+
+
+cdef inline size_t found_size(const Query *query, const Record *record) noexcept nogil:
+    """Return how many bytes write_key writes."""
+    return number_size(1) + (0 if query.count_only else message_field_size(pair_size(query, record)))
+
+
+cdef inline uint8_t *write_key(uint8_t *at, const Query *query, const Record *record,
+                               int kvs_field, int count_field) noexcept nogil:
     """Write kvs, unless only the count is requested, and count. Returns the address behind them."""
-    cdef size_t size
     if not query.count_only:
-        size = 1 + varint_size(query.key.size) + query.key.size + record.tail.size
-        at = head_write(at, KVS, size)
+        at = head_write(at, kvs_field, pair_size(query, record))
         at[0] = 0x0A
         at = varint_write(at + 1, query.key.size)
         memcpy(at, query.key.data, query.key.size)
         memcpy(at + query.key.size, record.tail.data, record.tail.size)
         at += query.key.size + record.tail.size
-    return number_write(at, COUNT, 1)
+    return number_write(at, count_field, 1)

@@ -1,4 +1,4 @@
-"""Decodes a RangeRequest."""
+"""Decodes requests that only read."""
 from regatta.store._record cimport USER_KEY_MAX
 from regatta.store._scan cimport Query
 from regatta.wire._reader cimport Slice
@@ -8,6 +8,15 @@ cdef struct Request:            # borrows the message's bytes
     Query query
     bint linearizable           # must include all writes that any node has acknowledged
 
+cdef struct KeysRequest:        # a TxnRequest that only reads single keys; borrows its bytes
+    Slice table
+    size_t count                # of keys
+    bint linearizable
+
+# Decode a TxnRequest. Returns False unless it is valid, has no comparisons, and only reads keys.
+cdef bint keys_decode(Slice message, KeysRequest *request) noexcept nogil
+# Remove the next read from such a message. Returns False at its end.
+cdef bint keys_next(Slice *rest, Query *query) noexcept nogil
 # Decode a RangeRequest. Returns -1 if it is malformed.
 cdef int request_decode(Slice message, Request *request) noexcept nogil
 

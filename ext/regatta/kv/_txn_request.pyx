@@ -138,6 +138,10 @@ cdef class TxnBytes:
         return self.write.reads_only
 
     @property
+    def serializable(self):
+        return self.write.serializable
+
+    @property
     def adds_data(self):
         return self.write.adds_data
 

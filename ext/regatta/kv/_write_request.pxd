@@ -38,6 +38,7 @@ cdef struct Write:              # a request; borrows the message's bytes
     uint64_t pairs_max          # most pairs that one step of a DeleteRange deletes; 0 for no limit
     bint adds_data              # may increase the size of the data
     bint reads_only             # for a transaction: all operations are ranges
+    bint serializable           # for such a transaction: it may read the node's own copy
     bint changes                # for a transaction: an operation writes or deletes
     uint64_t ttl_ms
     bint keeps_ttl

@@ -56,6 +56,7 @@ cdef enum:
     TTL_FIELD = 100             # of requests
     KEEP_TTL_FIELD = 101
     CREATE_REVISION_FIELD = 101     # of a touch
+    SERIALIZABLE_FIELD = 100    # of a transaction
 
 cdef size_t value_bytes_max = limits.value_bytes_max
 cdef uint64_t ttl_ms_max = limits.ttl_ms_max
@@ -129,6 +130,8 @@ cdef int _txn_decode(Slice message, Write *write) noexcept nogil:
         code = field_next(&rest, &field)
         if code <= 0:
             return code
+        if field.kind == KIND_VARINT and field.number == SERIALIZABLE_FIELD:
+            write.serializable = field.value != 0
         if field.kind != KIND_BYTES:
             continue
         if field.number == 1:

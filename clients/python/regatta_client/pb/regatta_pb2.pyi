@@ -110,16 +110,18 @@ class DeleteRangeResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., deleted: _Optional[int] = ..., prev_kvs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ...) -> None: ...
 
 class TxnRequest(_message.Message):
-    __slots__ = ("table", "compare", "success", "failure")
+    __slots__ = ("table", "compare", "success", "failure", "serializable")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     COMPARE_FIELD_NUMBER: _ClassVar[int]
     SUCCESS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    SERIALIZABLE_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     compare: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.Compare]
     success: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
     failure: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.RequestOp]
-    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ...) -> None: ...
+    serializable: bool
+    def __init__(self, table: _Optional[bytes] = ..., compare: _Optional[_Iterable[_Union[_mvcc_pb2.Compare, _Mapping]]] = ..., success: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., failure: _Optional[_Iterable[_Union[_mvcc_pb2.RequestOp, _Mapping]]] = ..., serializable: _Optional[bool] = ...) -> None: ...
 
 class TxnResponse(_message.Message):
     __slots__ = ("header", "succeeded", "responses")
