@@ -20,6 +20,7 @@ PROTOC := .venv/bin/python -m grpc_tools.protoc -Iproto
 PROTOS := $(wildcard proto/regatta/pb/*.proto)
 # The Python client has its own copy of the messages that it needs, as it works without the server.
 CLIENT := clients/python
+CLIENT_MODULES := regatta_client._calls regatta_client._link regatta_client._messages
 CLIENT_MESSAGES := maintenance mvcc regatta replication
 H2SPEC := github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
 # Keeps the current directory, and with it the release build, off the module search path.
@@ -88,7 +89,7 @@ lint: .venv/.requirements-dev ## checks the style
 
 types: .venv/.built .venv/.requirements-dev ## checks the types
 	.venv/bin/mypy
-	MYPYPATH=.:$(CLIENT) .venv/bin/stubtest regatta --ignore-missing-stub --ignore-unused-allowlist \
+	MYPYPATH=.:$(CLIENT) .venv/bin/stubtest regatta $(CLIENT_MODULES) --ignore-missing-stub --ignore-unused-allowlist \
 	  --allowlist tests/stubtest-allowlist.txt
 
 check: lint types test ## style, types and tests
@@ -261,11 +262,12 @@ coverage: .venv/.built .venv/.requirements-dev ## shows which lines the tests re
 SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
 SANITIZED_TESTS := tests/wire tests/http2 tests/raft tests/conformance tests/store tests/kv tests/replica \
-  tests/api --ignore=tests/api/test_sockets.py
+  tests/client_python/test_calls.py tests/api --ignore=tests/api/test_sockets.py
 SANITIZED_TESTS_SHORT := tests/wire tests/http2 tests/raft tests/store/test_state_machine.py \
-  tests/store/test_journal.py tests/store/test_replay.py tests/kv/test_read.py
+  tests/store/test_journal.py tests/store/test_replay.py tests/kv/test_read.py \
+  tests/client_python/test_calls.py
 
-build/.sanitized: setup.py $(EXTENSIONS) $(shell find regatta -name '*.py') .venv/.built
+build/.sanitized: setup.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
 	$(STEP) "Compiling with sanitizers: this takes a few minutes" env REGATTA_BUILD=sanitize $(SETUP) build $(FORCE) \
 	  --build-lib build/sanitize --build-temp build/sanitize-objects
 	@touch $@
@@ -279,7 +281,8 @@ sanitize-short: build/.sanitized .venv/.requirements-dev ## the quick part of th
 
 # Inputs by the million, each made from its number, on the build with sanitizers. TARGET is http2,
 # range, write, txn, command, json, raft, snappy, kafka-batch, lookup, pages, journal, peer, piece,
-# replicated, authorization or files; all of them if it is not given. One input by itself: `make fuzz INPUTS=1 FIRST=4711`.
+# replicated, authorization, files, keys, client or answers; all of them if it is not given. One input
+# by itself: `make fuzz INPUTS=1 FIRST=4711`.
 fuzz: build/.sanitized .venv/.requirements-dev ## feeds random input to the build with sanitizers; INPUTS=20000, TARGET=name
 	$(SANITIZED) $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/sanitize:$(CURDIR) .venv/bin/python \
 	  -m tests.fuzz $(TARGET) --inputs $(or $(INPUTS),20000) --first $(or $(FIRST),0) $(ARGS)
@@ -313,9 +316,10 @@ annotate: .venv/.built ## shows where Cython calls into Python
 dist: share ## makes the source archive and the wheels in dist/
 	@rm -rf dist build/dist && mkdir dist
 	$(STEP) "Building the packages" .venv/bin/python -m build --no-isolation --sdist --wheel --outdir build/dist
-	$(STEP) "Naming the wheel" env PATH="$(CURDIR)/.venv/bin:$$PATH" \
+	$(STEP) "Building the client's packages" .venv/bin/python -m building.client_wheels build/dist
+	@mv build/dist/*-any.whl dist
+	$(STEP) "Naming the wheels" env PATH="$(CURDIR)/.venv/bin:$$PATH" \
 	  auditwheel repair --strip --wheel-dir dist build/dist/*.whl
-	$(STEP) "Building the client's package" .venv/bin/python -m build --no-isolation --wheel --outdir dist $(CLIENT)
 	@mv build/dist/*.tar.gz dist
 	@ls -sh1 dist
 
@@ -340,7 +344,7 @@ installs-short: ## installs it from this clone, as pip does
 clean: ## removes what was built
 	rm -rf build dist *.egg-info $(CLIENT)/build $(CLIENT)/*.egg-info .venv/.compiled .venv/.installed
 	rm -rf .mypy_cache .pytest_cache .ruff_cache .hypothesis .benchmarks .coverage
-	find regatta ext -name '*.so' -delete -o -name '*.c' -delete
+	find regatta ext $(CLIENT) -name '*.so' -delete -o -name '*.c' -delete
 	find ext -name '*.html' -delete
 	find . -name __pycache__ -not -path './.venv/*' -prune -exec rm -rf {} +
 

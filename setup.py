@@ -17,11 +17,13 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 LMDB, NGHTTP2 = "third_party/lmdb/lib", "third_party/nghttp2/lib"
-HTTP2 = ("regatta.http2._streams", "regatta.http2._client", "regatta.http2._load")
+HTTP2 = ("regatta.http2._streams", "regatta.http2._client", "regatta_client._calls")
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
 HEADERS = [LMDB, *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
 ANNOTATE = os.environ.get("REGATTA_ANNOTATE") == "1"
+# Coverage looks for the C files beside the .pyx.
+C_FOLDER = None if PROFILE == "coverage" else f"build/cython-{'html' if ANNOTATE else PROFILE}"
 COMMON = ["-Wno-unused-but-set-variable", "-Wno-sign-compare"]  # LMDB's comparisons are fine
 # What UBSan finds ends the process, as what ASan finds does.
 SANITIZE = ["-fsanitize=address,undefined", "-fno-sanitize-recover=undefined"]
@@ -37,7 +39,7 @@ INLINE = ["-O3", "-flto=auto", "-Wno-stringop-overflow"] if IS_GCC else ["-O3"]
 SHARED = "regatta._cyutility"
 # These compile in half of the time with -O1 -g0. Reads and Puts take as long: their hot spots are
 # in LMDB.
-LIGHT = ("kafka", "measure", "peer", "raft", "replica", "store")
+LIGHT = ("command", "kafka", "measure", "peer", "raft", "replica", "store")
 # Lines and names are enough for a profile or a trace. All of -g takes a third longer to compile, as
 # does -O3, with which a read takes as long.
 COMPILE, LINK, MACROS = {
@@ -65,7 +67,7 @@ if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
 gc.set_threshold(50_000, 20, 100)
 
 
-def forget_outdated(sources, folder):
+def forget_outdated(sources):
     """Have Cython translate .py files anew that are older than any types in ext.
 
     It looks for those of a .py file beside it only. Modules that disagree on where an attribute is
@@ -73,7 +75,7 @@ def forget_outdated(sources, folder):
     """
     newest = max(path.stat().st_mtime for path in Path("ext").glob("**/*.pxd"))
     for source in sources:
-        made = Path(folder or ".", source).with_suffix(".c")
+        made = Path(C_FOLDER or ".", source).with_suffix(".c")
         if made.exists() and made.stat().st_mtime < newest:
             made.unlink()
 
@@ -95,6 +97,19 @@ def hash_anywhere(path):
     return sha256(f"{name}\0".encode() + Path(path).read_bytes()).hexdigest()
 
 
+def translated(sources, shared):
+    """Return extensions in C for patterns of files; *shared* names the module with helpers."""
+    patterns = [Extension(name, [source], include_dirs=HEADERS, define_macros=MACROS,
+                          extra_compile_args=COMPILE, extra_link_args=LINK)
+                for name, source in sources.items()]  # fmt: skip
+    return cythonize(patterns, include_path=["ext"], build_dir=C_FOLDER,
+                     force=ANNOTATE or "--force" in sys.argv,
+                     cache=cache_folder(),
+                     annotate=ANNOTATE, compiler_directives=DIRECTIVES, nthreads=os.cpu_count(),
+                     emit_linenums=PROFILE == "sanitize",
+                     shared_utility_qualified_name=shared)  # fmt: skip
+
+
 def extensions():
     """Return one extension a .pyx file; those that bind a C library compile it in.
 
@@ -105,20 +120,9 @@ def extensions():
         typed = contract.relative_to("ext").with_suffix(".py")
         if typed.exists() and typed.stem != "__init__":
             sources[".".join(typed.with_suffix("").parts)] = str(typed)
-    patterns = [Extension(name, [source], include_dirs=HEADERS, define_macros=MACROS,
-                          extra_compile_args=COMPILE, extra_link_args=LINK)
-                for name, source in sources.items()]  # fmt: skip
-    patterns.append(Extension(SHARED, ["ext/regatta/_cyutility.c"], define_macros=MACROS,
-                              extra_compile_args=COMPILE, extra_link_args=LINK))  # fmt: skip
-    # Coverage looks for the C files beside the .pyx.
-    folder = None if PROFILE == "coverage" else f"build/cython-{'html' if ANNOTATE else PROFILE}"
-    forget_outdated([source for source in sources.values() if source.endswith(".py")], folder)
-    made = cythonize(patterns, include_path=["ext"], build_dir=folder,
-                     force=ANNOTATE or "--force" in sys.argv,
-                     cache=cache_folder(),
-                     annotate=ANNOTATE, compiler_directives=DIRECTIVES, nthreads=os.cpu_count(),
-                     emit_linenums=PROFILE == "sanitize",
-                     shared_utility_qualified_name=SHARED)  # fmt: skip
+    forget_outdated([source for source in sources.values() if source.endswith(".py")])
+    made = translated({**sources, SHARED: "ext/regatta/_cyutility.c"}, SHARED)
+    made += translated({"*": "ext/regatta_client/*.pyx"}, None)  # it works without the server
     for extension in made:
         if extension.name == "regatta.store._env":
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]

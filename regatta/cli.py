@@ -1,7 +1,6 @@
 """The command `regatta`: chooses the subcommand to run, and turns errors into exit codes."""
 
 import gc
-import logging
 import os
 import sys
 from collections.abc import Sequence
@@ -23,7 +22,8 @@ from regatta.printable import printable
 def entry() -> NoReturn:
     """Run the command that this process was started for, and end the process."""
     code = main()
-    logging.shutdown()
+    if logging := sys.modules.get("logging"):  # most commands save the time to load it
+        logging.shutdown()
     for stream in (sys.stdout, sys.stderr):
         with suppress(OSError):
             stream.flush()

@@ -3,7 +3,6 @@
 Modules raise a RegattaError; `regatta.api` turns it into a response.
 """
 
-import json
 from enum import IntEnum
 
 from regatta import limits
@@ -83,6 +82,8 @@ HTTP_FAULTS = {
 
 def as_json(code: Code, text: str) -> bytes:
     """Return the JSON body of an error response over REST."""
+    import json  # commands start sooner without it
+
     body = {"error": text, "code": int(code), "message": text}
     return json.dumps(body, separators=(",", ":")).encode()
 

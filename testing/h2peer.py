@@ -10,7 +10,7 @@ from regatta.http2 import Call
 from regatta.http2 import NativeHandler
 from regatta.http2 import Session
 from regatta.http2._client import Client
-from regatta.http2._load import BusyClient
+from regatta_client import _calls
 
 Headers = list[tuple[bytes, bytes]]
 
@@ -42,7 +42,7 @@ def http_headers(method: bytes, path: bytes, *more: tuple[bytes, bytes]) -> Head
     ]
 
 
-def exchange(client: Client | BusyClient, session: Session) -> None:
+def exchange(client: Client | _calls.Session, session: Session) -> None:
     """Carry bytes to and fro until there are none."""
     while True:
         out, back = client.output(1 << 20), session.output(1 << 20)

@@ -138,10 +138,10 @@ def is_generated(path: Path) -> bool:
 FILES = files_of_the_project()
 WRITTEN = [path for path in FILES if not is_generated(path)]
 CODE = [path for path in WRITTEN if path.suffix in {".py", ".pyx", ".pxd", ".pyi"}]
-MODULES = [path for path in CODE if path.parts[0] == "regatta" or path.parts[:1] == ("ext",)]
+MODULES = [path for path in CODE if "regatta" in path.parts[:2]]
 PYTHON = [path for path in MODULES if path.suffix == ".py"]
-CLIENT = [path for path in CODE if path.parts[0] == "clients"]
-CYTHON = [path for path in MODULES if path.suffix == ".pyx"]
+CLIENT = [path for path in CODE if "regatta_client" in path.parts or path.parts[0] == "clients"]
+CYTHON = [path for path in MODULES + CLIENT if path.suffix == ".pyx"]
 
 
 def layer_of(path: Path) -> str | None:
@@ -302,7 +302,7 @@ def test_everything_public_has_a_docstring():
             if not ast.get_docstring(node):
                 yield f":{node.lineno}: {node.name} has no docstring"
 
-    assert faults_of(undescribed, [*PYTHON, *CLIENT]) == []
+    assert faults_of(undescribed, [*PYTHON, *(one for one in CLIENT if one.suffix == ".py")]) == []
 
 
 # A definition of Cython that Python can see, up to the end of its signature. What only Cython
@@ -332,7 +332,8 @@ def test_everything_public_in_cython_has_a_docstring():
 
 def described_in_stub(path: Path) -> set[str]:
     """Return the names that have a docstring in the stub of a compiled module."""
-    stub = ROOT / Path(*path.parts[1:]).with_suffix(".pyi")
+    package = ROOT / "clients/python" if path in CLIENT else ROOT
+    stub = package / Path(*path.parts[1:]).with_suffix(".pyi")
     if not stub.exists():
         return set()
     definitions = public_definitions(ast.parse(stub.read_text()).body)

@@ -19,8 +19,8 @@ from regatta.command.formats.json_lines import to_json
 from regatta.command.output.text import print_text
 
 if TYPE_CHECKING:
+    from regatta.command.client._load import Tally
     from regatta.command.client.load_generator import Load
-    from regatta.http2._load import Tally
     from regatta_client import Client
 
 TABLE = "regatta-bench"

@@ -24,7 +24,7 @@ from regatta.printable import printable
 from regatta_client import credentials
 from regatta_client import errors as client_errors
 from regatta_client.address import parse_address
-from regatta_client.aio.nodes import open_channel
+from regatta_client.aio.channels import open_channel
 from regatta_client.credentials import CERTIFICATE
 from regatta_client.credentials import KEY
 from regatta_client.settings import Settings

@@ -6,6 +6,8 @@ import pytest
 
 from regatta_client import Client
 from regatta_client import Table
+from regatta_client import compiled
+from regatta_client import messages
 from testing import fixtures
 from testing.daemon import Certificate
 from testing.daemon import Daemon
@@ -13,8 +15,29 @@ from testing.daemon import Daemon
 certificate = fixtures.certificate
 
 
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Have each test run with the compiled modules and without, unless its module has ONE_WAY."""
+    if not hasattr(metafunc.module, "ONE_WAY"):
+        ways = ["compiled", pytest.param("grpc", marks=pytest.mark.long)]
+        metafunc.parametrize("way", ways, indirect=True, scope="module")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def way(request: pytest.FixtureRequest) -> Iterator[None]:
+    """How clients make unary calls, also those of other processes."""
+    assert compiled.is_used
+    with pytest.MonkeyPatch.context() as patch:
+        if getattr(request, "param", "") == "grpc":
+            patch.setenv(compiled.VARIABLE, "1")
+            patch.setattr(compiled, "is_used", False)
+            patch.setattr(compiled, "codec", messages)
+        yield
+
+
 @pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+def node(
+    tmp_path_factory: pytest.TempPathFactory, certificate: Certificate, way: None
+) -> Iterator[Daemon]:
     """A node that the tests of a module share."""
     with Daemon(tmp_path_factory.mktemp("node"), certificate) as daemon:
         yield daemon

@@ -82,8 +82,8 @@ def test_a_forgotten_connection_costs_one_call(node: Daemon, proxy: Proxy) -> No
 def test_a_connection_that_is_forgotten_between_calls_costs_none(
     node: Daemon, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    pings = {"grpc.keepalive_time_ms": 1000, "grpc.http2.ping_timeout_ms": 500}  # sooner than usual
-    monkeypatch.setattr(settings, "OPTIONS", list((dict(settings.OPTIONS) | pings).items()))
+    monkeypatch.setattr(settings, "keepalive_s", 1.0)  # sooner than usual
+    monkeypatch.setattr(settings, "keepalive_timeout_s", 0.5)
     with Client(f"localhost:{proxy.port}", **options(node)) as db:
         table = db.table("idle")
         table["key"] = "1"

@@ -95,6 +95,8 @@ def test_a_client_reads_on_other_nodes_what_it_has_written(nodes: list[Daemon]) 
             table.put("key", str(number))
             assert table["key"] == b"%d" % number  # of the next node
             assert [pair.value for pair in table.scan()] == [b"%d" % number]
+            table.put("key", "many")
+            assert table.get_many(["key"])[0].value == b"many"
 
 
 def test_a_client_is_told_if_a_node_may_lack_what_is_newer(nodes: list[Daemon]) -> None:
@@ -107,6 +109,7 @@ def test_a_client_is_told_if_a_node_may_lack_what_is_newer(nodes: list[Daemon]) 
         table = db.table("table")
         for read in (
             lambda: table.get("key", max_age_s=0.01),
+            lambda: table.get_many(["key"], max_age_s=0.01),
             lambda: table.count(max_age_s=0.01),
             lambda: list(table.scan(max_age_s=0.01, timeout_s=2.0)),
         ):
@@ -114,6 +117,9 @@ def test_a_client_is_told_if_a_node_may_lack_what_is_newer(nodes: list[Daemon]) 
                 read()
         for age_s in (None, 3600):
             assert [pair.value for pair in table.scan(linearizable=False, max_age_s=age_s)]
+            assert all(table.get_many(["key"], linearizable=False, max_age_s=age_s))
+        with pytest.raises((Unavailable, DeadlineExceeded)):
+            table.get_many(["key"])
     for command in ["get", "table", "key"], ["scan", "table", "--count"]:
         asked = nodes[0].asking(*command, "--max-age=10ms", "--timeout=2")
         done = subprocess.run(asked, capture_output=True, text=True, check=False)

@@ -190,7 +190,7 @@ def test_a_renewal_leaves_time_only_for_as_many_nodes_as_may_be_down(
 ) -> None:
     nodes = [Node(parse_address(f"localhost:{port + 1}")) for port in range(count)]
     tries = Tries(nodes, 3600, is_read=False, is_renewal=True)
-    assert tries.share_s() == pytest.approx(3600 * share, rel=0.01)
+    assert tries.until_s - time.monotonic() == pytest.approx(3600 * share, rel=0.01)
 
 
 def test_an_election_has_one_leader(node: Daemon) -> None:

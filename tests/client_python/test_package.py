@@ -14,6 +14,7 @@ from regatta.pb import regatta_pb2 as messages_of_the_node
 from regatta_client.pb import regatta_pb2 as messages
 from testing.daemon import Daemon
 
+ONE_WAY = True
 ROOT = Path(__file__).parents[2]
 CLIENT = ROOT / "clients/python"
 PACKAGE = CLIENT / "regatta_client"
@@ -117,7 +118,8 @@ def test_the_client_needs_no_server_and_loads_nothing_before_it_is_used() -> Non
     program = (
         "import sys; sys.modules['regatta'] = None; import importlib, regatta_client\n"
         "assert not {'grpc', 'google.protobuf', 'asyncio'} & sys.modules.keys()\n"
-        f"for name in {modules}: importlib.import_module(name)"
+        f"for name in {modules}: importlib.import_module(name)\n"
+        "assert regatta_client.compiled.is_used"
     )
     run(sys.executable, "-c", program)
 

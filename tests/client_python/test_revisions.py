@@ -21,7 +21,7 @@ READS: dict[str, Callable[[Table], object]] = {
     "get": lambda table: table["key"],
     "scan": lambda table: next(iter(table.scan())).value,
     "keys": lambda table: table[next(iter(table))],
-    "count": lambda table: b"new" * table.count(),
+    "count": lambda table: b"new" * table.count(prefix="key"),
     "after a write": lambda table: table.put("other", "") and table["key"],
 }
 
@@ -38,7 +38,7 @@ def client(node: Daemon) -> Client:
 
 @pytest.fixture(scope="module")
 def tables(
-    tmp_path_factory: pytest.TempPathFactory, certificate: Certificate
+    tmp_path_factory: pytest.TempPathFactory, certificate: Certificate, way: None
 ) -> Iterator[dict[str, Table]]:
     """A table that was made anew, as clients know it that have written to the one before."""
     with Daemon(tmp_path_factory.mktemp("node"), certificate) as node, ExitStack() as clients:

@@ -5,6 +5,8 @@ import random
 from regatta_client.sorted_pairs import SortedPairs
 from regatta_client.values import includes
 
+ONE_WAY = True
+
 
 def test_ranges_are_deleted_from_a_dict() -> None:
     chance = random.Random(5)

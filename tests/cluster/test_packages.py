@@ -32,7 +32,7 @@ import sys
 from regatta_client import Client
 with Client(sys.argv[1], ca=sys.argv[2]) as db:
     db.table("table").put("key", "value")
-    print(db.table("table")["key"])
+    print(db.table("table")["key"], "grpc" in sys.modules)
 """
 
 pytestmark = [
@@ -144,12 +144,17 @@ def test_the_client_alone_calls_a_node_and_leaves_nothing_beside_its_sources(
     with Daemon(tmp_path, certificate) as node:
         address = f"https://localhost:{node.port}"
         command = [*ELSEWHERE, python, "-c", CALLS, address, certificate.certificate_path]
-        assert subprocess.check_output(command, text=True) == "b'value'\n"
+        assert subprocess.check_output(command, text=True).startswith("b'value'")
+        for system, has_grpc in ("any", True), ("manylinux*", False):
+            (wheel,) = (ROOT / "dist").glob(f"regatta_client-*-{system}.whl")
+            pip(python.parents[1], "install", "-q", "--force-reinstall", "--no-deps", wheel)
+            assert subprocess.check_output(command, text=True) == f"b'value' {has_grpc}\n"
+        assert any(name.endswith("/nghttp2/COPYING") for name in zipfile.ZipFile(wheel).namelist())
 
 
 def test_packages_that_share_files_are_told_of(tmp_path: Path, certificate: Certificate) -> None:
     programs = pip_install(
-        tmp_path, "--no-index", *WHEELS, *(ROOT / "dist").glob("regatta_client-*")
+        tmp_path, "--no-index", *WHEELS, *(ROOT / "dist").glob("regatta_client-*-any.whl")
     )
     daemon = Installed(tmp_path, certificate)
     daemon.program = programs / "regatta"

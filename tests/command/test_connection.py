@@ -116,6 +116,6 @@ def interrupted(*arguments):
     print("built")
 builder.BuildTopDescriptorsAndMessages = interrupted
 from regatta.cli import main
-print(main(["get", "{table}", "a"]))
+print(main(["scan", "{table}"]))
 """)
     assert user.shell("python script.py") == (SUCCESS, f"built\n{INTERRUPTED}\n".encode(), "")

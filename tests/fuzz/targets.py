@@ -46,6 +46,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import TxnRequest
+from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.raft import Entry
 from regatta.replica._leaders import Leaders
 from regatta.store import BatchReader
@@ -59,6 +60,7 @@ from regatta.store.opening import open_stores
 from regatta.wire._snappy import unframe
 from testing import dataset
 from tests.fuzz import changes
+from tests.fuzz import client
 from tests.fuzz import documents
 from tests.fuzz import heads
 from tests.fuzz import hostile
@@ -106,7 +108,7 @@ def read_handler(directory: Path) -> Iterator[ReadHandler]:
     leaders = Leaders()
     leaders.set(META_GROUP, 1, 1)
     leaders.set(GROUP, 1, 1)
-    yield ReadHandler(BatchReader(environment), 1, leaders)
+    yield ReadHandler(BatchReader(environment), 1, leaders, txn_keys_max=10)
     environment.close()
 
 
@@ -211,6 +213,31 @@ def call(method: bytes, body: bytes) -> bytes:
             Frame(DATA, END_STREAM, 1, pieces[-1]),
         ]
     )
+
+
+@contextmanager
+def reads_of_keys(directory: Path) -> Iterator[Run]:
+    """Transactions that read keys: what the read path answers of them is right."""
+    with read_handler(directory) as handler:
+
+        def run(chance: Random) -> None:
+            request = TxnRequest(table=messages.TABLE, serializable=chance.random() < 0.5)
+            for _ in range(below(chance, 12)):
+                request.success.add().request_range.key = pick(chance, messages.KEYS)
+            body = messages.changed(chance, request.SerializeToString())
+            session = Session(handler, lambda call: None, nothing)
+            session.receive(call(b"Txn", body))
+            found = [one for one in parse_frames(drain(session, 1 << 20))[0] if one.kind == DATA]
+            session.close()
+            if found:
+                asked = TxnRequest.FromString(body)
+                answers = TxnResponse.FromString(found[0].payload[5:]).responses
+                assert not asked.compare
+                assert [one.response_range.count for one in answers] == [
+                    one.request_range.key in messages.KEYS[:-1] for one in asked.success
+                ]
+
+        yield run
 
 
 def is_native(body: bytes) -> bool:
@@ -716,4 +743,7 @@ TARGETS = {
     "replicated": replicated.commands,
     "authorization": rights.headers,
     "files": saved.files,
+    "keys": reads_of_keys,
+    "client": client.conversations,
+    "answers": client.answers,
 }

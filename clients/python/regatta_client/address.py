@@ -15,6 +15,11 @@ class Address(NamedTuple):
     encrypted: bool
     is_socket: bool
 
+    @property
+    def host(self) -> str:
+        """The name or IP address that the node's certificate must be for."""
+        return "localhost" if self.is_socket else self.target.rpartition(":")[0].strip("[]")
+
 
 def parse_address(text: str) -> Address:
     """Return the address that a URL names, or host:port, which stands for https.

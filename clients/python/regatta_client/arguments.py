@@ -10,11 +10,22 @@ def to_bytes(text: Text, name: str) -> bytes:
 
     Raises TypeError for anything else, which says what the argument called *name* takes.
     """
+    if type(text) is bytes:
+        return text
     if isinstance(text, str):
         return text.encode()
     if not isinstance(text, bytes | bytearray | memoryview):  # bytes(5) would be five zeros
         raise wrong_type(name, "bytes or text", text, remedy_of(name, text))
     return bytes(text)
+
+
+def to_keys(keys: Iterable[Text]) -> list[bytes]:
+    """Return several keys as bytes. Raises TypeError."""
+    if isinstance(keys, Text):  # it would be taken for its letters
+        raise wrong_type("keys", "a list of keys", keys, ": write [key]")
+    if not isinstance(keys, Iterable):
+        raise wrong_type("keys", "a list of keys", keys)
+    return [key.encode() if type(key) is str else to_bytes(key, "key") for key in keys]
 
 
 def wrong_type(name: str, taken: str, given: object, remedy: str = "") -> TypeError:

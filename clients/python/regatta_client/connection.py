@@ -8,8 +8,8 @@ from typing import Any
 
 from google.protobuf.message import Message
 
-silent_s_max = 1.0  # without any answer, when a call has run out of time
-OUT_OF_TIME = "Deadline Exceeded"  # as gRPC says it; a node says more
+from regatta_client.errors import OUT_OF_TIME
+from regatta_client.settings import silent_s_max
 
 
 class Connection:
@@ -26,16 +26,16 @@ class Connection:
         self._methods: dict[str, Any] = {}
         self._asked_s = math.inf  # when the first call began since the last answer
 
-    def method(self, kind: str, path: str, answer: type[Message]) -> Any:
-        """Return what calls a method of the node; *kind* is what gRPC calls such methods."""
+    def method(self, kind: str, path: str, answer: type[Message] | None) -> Any:
+        """Return what calls a method of the node; *kind* is what gRPC calls such methods.
+
+        Without the type of an *answer*, it takes and returns encoded messages.
+        """
         self._asked_s = min(self._asked_s, time.monotonic())
         method = self._methods.get(path)
         if method is None:
-            method = self._methods[path] = getattr(self.channel, kind)(
-                path,
-                request_serializer=lambda message: message.SerializeToString(),
-                response_deserializer=answer.FromString,
-            )
+            codec = (lambda one: one.SerializeToString(), answer.FromString) if answer else ()
+            method = self._methods[path] = getattr(self.channel, kind)(path, *codec)
         return method
 
     def note_answer(self) -> None:

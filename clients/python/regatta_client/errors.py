@@ -3,7 +3,10 @@
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from regatta_client._calls import Call
 
 OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # as a node writes it
 
@@ -141,6 +144,18 @@ BY_CODE = {
     )
 }
 
+# The names of gRPC's codes, in the order of their numbers.
+CODES = (
+    *("OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND"),
+    *("ALREADY_EXISTS", "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION"),
+    *("ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS"),
+    "UNAUTHENTICATED",
+)
+
+UNREADABLE = "the answer can't be decoded: is it a node of Regatta that has sent it?"
+OUT_OF_TIME = "Deadline Exceeded"  # as gRPC says it; a node says more
+CLOSED = "the client was closed"
+
 # The beginning of a node's text if it lacks a revision.
 HAS_REVISION = "this node has revision "
 
@@ -211,7 +226,26 @@ def error_of(failure: Any, address: str, proxy: str = "") -> RegattaError:
 
     *proxy* is the variable that names a proxy on the way to the node.
     """
-    code, text = failure.code().name, failure.details() or "no reason was given"
+    return error_for(failure.code().name, failure.details(), address, proxy)
+
+
+def error_of_call(call: "Call", address: str) -> RegattaError:
+    """Return the same for a call on a link."""
+    if call.is_refused:  # so that a write may go to another node
+        text = f"no connection to {address}: it has not taken the call"
+        return NoConnection(text, address, "Is the node stopping?")
+    reason = call.reason
+    if b"%" in reason:
+        from urllib.parse import unquote_to_bytes  # rarely needed, and slow to load
+
+        reason = unquote_to_bytes(reason)
+    code = CODES[call.code] if call.code < len(CODES) else RegattaError.code
+    return error_for(code, reason.decode(errors="replace"), address)
+
+
+def error_for(code: str, text: str | None, address: str, proxy: str = "") -> RegattaError:
+    """Return the same for the name of a code, and the text that came with it."""
+    text = text or "no reason was given"
     if code != "UNAVAILABLE":
         return BY_CODE.get(code, RegattaError)(text, address)
     if text.startswith(BROKEN):

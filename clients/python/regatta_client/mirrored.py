@@ -1,6 +1,5 @@
 """The pairs that a mirror holds, and how the responses of its watch change them."""
 
-import logging
 import math
 import sys
 import time
@@ -24,8 +23,6 @@ Listener = Callable[[bytes, bytes | None], object]
 
 KEY_AND_VALUE = attrgetter("key", "value")
 steps_at_once = 1000  # until others get their turn
-
-log = logging.getLogger("regatta_client")
 
 
 class Mirrored(Mapping[bytes, bytes]):
@@ -163,6 +160,9 @@ class Mirrored(Mapping[bytes, bytes]):
         try:
             self._on_change(key, value)
         except Exception:
+            import logging  # rarely needed, and slow to load
+
+            log = logging.getLogger("regatta_client")
             log.exception("a mirror's on_change has failed for %r", key)
 
     def _tell_differences(self, old: dict[bytes, bytes], new: dict[bytes, bytes]) -> Iterator[None]:

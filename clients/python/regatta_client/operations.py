@@ -1,15 +1,16 @@
 """What a transaction compares and does."""
 
+from __future__ import annotations
+
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn
 
+from regatta_client import pb
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_count
 from regatta_client.arguments import to_bytes
 from regatta_client.arguments import to_ttl_ms
 from regatta_client.arguments import wrong_type
-from regatta_client.pb.mvcc_pb2 import Compare
-from regatta_client.pb.mvcc_pb2 import RequestOp
 from regatta_client.values import Pair
 from regatta_client.values import Range
 from regatta_client.values import chosen_range
@@ -32,9 +33,9 @@ class Condition(NamedTuple):
     how: str
     value: bytes | None
 
-    def to_message(self) -> Compare:
+    def to_message(self) -> pb.Compare:
         """Return what is sent."""
-        return Compare(result=self.how, key=self.key, value=self.value)
+        return pb.Compare(result=self.how, key=self.key, value=self.value)
 
     def __bool__(self) -> NoReturn:
         """Python would take one of several conditions, and drop the others without a word."""
@@ -56,13 +57,13 @@ class RevisionCondition(Condition):
 
     target, revision = "MOD_REVISION", 0
 
-    def to_message(self) -> Compare:
+    def to_message(self) -> pb.Compare:
         """Return what is sent."""
         if self.target == "MOD_REVISION":
-            return Compare(
+            return pb.Compare(
                 result=self.how, key=self.key, target=self.target, mod_revision=self.revision
             )
-        return Compare(
+        return pb.Compare(
             result=self.how, key=self.key, target=self.target, create_revision=self.revision
         )
 
@@ -166,9 +167,9 @@ class Get:
     def __init__(self, key: Text) -> None:
         self._key = to_bytes(key, "key")
 
-    def to_message(self) -> RequestOp:
+    def to_message(self) -> pb.RequestOp:
         """Return what is sent."""
-        return RequestOp(request_range=RequestOp.Range(key=self._key))
+        return pb.RequestOp(request_range=pb.RequestOp.Range(key=self._key))
 
 
 class Scan:
@@ -187,11 +188,11 @@ class Scan:
         self._range = key_range(prefix, start, end)
         self._limit, self._keys_only = limit, keys_only
 
-    def to_message(self) -> RequestOp:
+    def to_message(self) -> pb.RequestOp:
         """Return what is sent."""
         key, end = self._range
-        return RequestOp(
-            request_range=RequestOp.Range(
+        return pb.RequestOp(
+            request_range=pb.RequestOp.Range(
                 key=key, range_end=end, limit=self._limit, keys_only=self._keys_only
             )
         )
@@ -216,10 +217,10 @@ class Put:
         self._key, self._value = to_bytes(key, "key"), to_bytes(value, "value")
         self._previous, self._ttl_ms, self._keep_ttl = previous, to_ttl_ms(ttl_s), keep_ttl
 
-    def to_message(self) -> RequestOp:
+    def to_message(self) -> pb.RequestOp:
         """Return what is sent."""
-        return RequestOp(
-            request_put=RequestOp.Put(
+        return pb.RequestOp(
+            request_put=pb.RequestOp.Put(
                 key=self._key,
                 value=self._value,
                 prev_kv=self._previous,
@@ -235,11 +236,11 @@ class Delete:
     def __init__(self, key: Text, *, previous: bool = False) -> None:
         self._range, self._previous = (to_bytes(key, "key"), b""), previous
 
-    def to_message(self) -> RequestOp:
+    def to_message(self) -> pb.RequestOp:
         """Return what is sent."""
         key, end = self._range
-        return RequestOp(
-            request_delete_range=RequestOp.DeleteRange(
+        return pb.RequestOp(
+            request_delete_range=pb.RequestOp.DeleteRange(
                 key=key, range_end=end, prev_kv=self._previous, count=True
             )
         )
@@ -297,13 +298,13 @@ def to_result(response: Any) -> Result:
     return Result(tuple(map(to_pair, answer.prev_kvs)), answer.deleted, more=False)
 
 
-def to_messages(operations: Operation | Iterable[Operation], name: str) -> list[RequestOp]:
+def to_messages(operations: Operation | Iterable[Operation], name: str) -> list[pb.RequestOp]:
     """Return what is sent of the operations that the argument called *name* has."""
     taken = "a list of Get, Scan, Put, Delete and DeleteRange"
     return [one.to_message() for one in listed(operations, (Get, Scan, Put, Delete), name, taken)]
 
 
-def to_compares(conditions: Condition | Iterable[Condition]) -> list[Compare]:
+def to_compares(conditions: Condition | Iterable[Condition]) -> list[pb.Compare]:
     """Return what is sent of the conditions of a transaction."""
     taken = 'a list of conditions such as Key("ada") == "1"'
     return [one.to_message() for one in listed(conditions, (Condition,), "when", taken)]

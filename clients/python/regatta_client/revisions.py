@@ -3,6 +3,8 @@
 import threading
 from typing import Any
 
+from regatta_client import forks
+
 
 class Revisions:
     """The newest revision of each table that the client has written."""
@@ -11,6 +13,11 @@ class Revisions:
         self._by_table: dict[bytes, int] = {}
         self._mirrors: list[Any] = []  # which writes wait for
         self._lock = threading.Lock()  # several threads may write at once
+        forks.tell(self)
+
+    def after_fork(self) -> None:
+        """Leave the mirrors to the parent of this process, which alone keeps them up to date."""
+        self._mirrors, self._lock = [], threading.Lock()
 
     def newest(self, table: bytes) -> int:
         """Return the newest one, 0 before the first write."""

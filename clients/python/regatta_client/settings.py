@@ -12,21 +12,11 @@ Metadata = Sequence[tuple[str, str]]
 
 MIB = 1 << 20
 endless_s = 30 * 24 * 3600.0  # for calls of which nobody knows how long they take
-
-OPTIONS = (
-    ("grpc.max_receive_message_length", 32 * MIB),  # a transaction may answer 16 MiB
-    # Another node is asked rather than waited for, and one that was restarted is soon found again.
-    ("grpc.min_reconnect_backoff_ms", 3_000),  # this is the time limit for connecting
-    ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.max_reconnect_backoff_ms", 1_000),
-    # Detects a node that is gone without closing the connection. Less is too little for nodes.
-    ("grpc.keepalive_time_ms", 40_000),
-    ("grpc.keepalive_timeout_ms", 10_000),
-    ("grpc.http2.ping_timeout_ms", 10_000),  # gRPC waits for this one, too: a minute by itself
-    # Also between calls: a proxy may forget a connection that is idle, or drop it in silence.
-    ("grpc.keepalive_permit_without_calls", 1),
-    ("grpc.http2.max_pings_without_data", 0),
-)
+answer_bytes_max = 32 * MIB  # a transaction may answer 16 MiB
+connect_timeout_s = 3.0  # another node is asked rather than waited for
+silent_s_max = 1.0  # without any answer, when a call has run out of time
+# Detects a node that is gone without closing the connection. Less is too little for nodes.
+keepalive_s, keepalive_timeout_s = 40.0, 10.0
 
 
 class Settings(NamedTuple):
@@ -46,7 +36,17 @@ class Settings(NamedTuple):
     def options(self, address: Address) -> list[tuple[str, Any]]:
         """Return gRPC's options for a connection."""
         options: list[tuple[str, Any]] = [
-            *OPTIONS,
+            ("grpc.max_receive_message_length", answer_bytes_max),
+            ("grpc.min_reconnect_backoff_ms", int(connect_timeout_s * 1000)),  # limits connecting
+            # A node that was restarted is soon found again.
+            ("grpc.initial_reconnect_backoff_ms", 100),
+            ("grpc.max_reconnect_backoff_ms", 1_000),
+            ("grpc.keepalive_time_ms", int(keepalive_s * 1000)),
+            ("grpc.keepalive_timeout_ms", int(keepalive_timeout_s * 1000)),
+            ("grpc.http2.ping_timeout_ms", int(keepalive_timeout_s * 1000)),  # else a minute
+            # Also between calls: a proxy may forget a connection that is idle.
+            ("grpc.keepalive_permit_without_calls", 1),
+            ("grpc.http2.max_pings_without_data", 0),
             ("grpc.enable_http_proxy", bool(proxy_variable(address))),
         ]
         if address.is_socket:  # it has no host name that the certificate could be for

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from regatta_client.address import Address
-from regatta_client.arguments import check_seconds
 from regatta_client.connection import Connection
 from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
@@ -42,43 +41,38 @@ class Node:
 class Tries:
     """The tries of one call. Only reads and renewals may be sent twice."""
 
+    _failed = 0
+    _missing: RevisionMissing | None = None  # what a node has said
+    _reason: Unavailable | None = None  # why the last try failed that ended in time
+
     def __init__(
-        self, nodes: Sequence[Node], timeout_s: float, *, is_read: bool, is_renewal: bool = False
+        self, nodes: Sequence[Node], timeout_s: float, is_read: bool, is_renewal: bool = False
     ) -> None:
-        """*nodes* begin with the one whose turn it is."""
-        check_seconds("timeout_s", timeout_s)
-        now_s = time.monotonic()
-        self._nodes = sorted(nodes, key=lambda node: node.avoided_until_s > now_s)
+        """*nodes* are asked in their order."""
+        self._nodes = nodes
         self._may_repeat = is_read or is_renewal
         # Among so many nodes is one that can answer: any node a read, one of most a renewal.
         self._enough = len(nodes) // 2 + 1 if is_renewal else len(nodes) if is_read else 1
-        self._deadline_s = now_s + min(timeout_s, endless_s)  # gRPC knows no endless time
-        self._failed = 0
-        self._missing: RevisionMissing | None = None  # what a node has said
-        self._reason: Unavailable | None = None  # why the last try failed that ended in time
-
-    @property
-    def node(self) -> Node:
-        """The node to ask now."""
-        return self._nodes[self._failed % len(self._nodes)]
+        if not 0 <= timeout_s <= endless_s:  # gRPC knows no endless time
+            timeout_s = endless_s if timeout_s > 0 else 0.0
+        now_s = time.monotonic()
+        self._deadline_s = now_s + timeout_s
+        self.node = nodes[0]  # to ask now
+        self.until_s = now_s + timeout_s / self._enough  # some time is left to the other nodes
 
     def left_s(self) -> float:
         """Return how much time is left."""
         return max(self._deadline_s - time.monotonic(), 0.0)
 
-    def share_s(self) -> float:
-        """Return how much of it this try may take: some is left to nodes not yet asked."""
-        return self.left_s() / max(self._enough - self._failed, 1)
-
     def wait_s(self, failure: Any) -> float:
         """Return how long to wait until the next try. Raises what is wrong if there is none."""
-        address = self.node.address
-        error = error_of(failure, address.url, proxy_variable(address))
+        error = error_at(self.node, failure)
         if not isinstance(error, Unavailable | DeadlineExceeded):
             raise error from None
         self.node.avoided_until_s = time.monotonic() + avoid_s
         self._failed += 1
         rounds, others = divmod(self._failed, len(self._nodes))
+        self.node = self._nodes[others]
         if isinstance(error, Unavailable):
             self._reason = error
         if isinstance(error, RevisionMissing):
@@ -91,6 +85,8 @@ class Tries:
         if not may_go_on or rounds == rounds_max or wait_s >= self.left_s():
             # A second round may begin with hardly any time left, which says nothing.
             raise (self._reason if self._failed > len(self._nodes) else None) or error from None
+        shares = max(self._enough - self._failed, 1)
+        self.until_s = self._deadline_s - (self.left_s() - wait_s) * (shares - 1) / shares
         return wait_s
 
 
@@ -98,10 +94,9 @@ class EndlessTries:
     """The tries of a call that goes on at another node whenever one ends it."""
 
     def __init__(self, nodes: Sequence[Node], timeout_s: float) -> None:
-        """*timeout_s* limits the time until the first answer. *nodes* begin as those of Tries."""
-        now_s = time.monotonic()
-        self._nodes = sorted(nodes, key=lambda node: node.avoided_until_s > now_s)
-        self._deadline_s = now_s + timeout_s
+        """*timeout_s* limits the time until the first answer. *nodes* are asked in their order."""
+        self._nodes = nodes
+        self._deadline_s = time.monotonic() + timeout_s
         self._answered_s = math.inf  # when the first answer of the present try came
         self._tried = 0
         self._failed = 0  # since a try that has lasted
@@ -119,10 +114,7 @@ class EndlessTries:
 
     def error(self, failure: Any) -> RegattaError:
         """Return why a try has ended, and go to the next node. Raises it if no try mends that."""
-        address, error = self.node.address, failure
-        if not isinstance(error, RegattaError):
-            error = error_of(failure, address.url, proxy_variable(address))
-        now_s = time.monotonic()
+        error, now_s = error_at(self.node, failure), time.monotonic()
         passes = isinstance(error, PASSING) or (self._has_begun and isinstance(error, FULL))
         if not passes or not (self._has_begun or now_s < self._deadline_s):
             raise error from None
@@ -137,6 +129,13 @@ class EndlessTries:
         """Return how long to wait until the next try."""
         rounds = self._failed // len(self._nodes)
         return jitter(min(first_wait_s * 2**rounds, longest_wait_s))
+
+
+def error_at(node: Node, failure: Any) -> RegattaError:
+    """Return the error for a failed try, which gRPC may have raised."""
+    if isinstance(failure, RegattaError):
+        return failure
+    return error_of(failure, node.address.url, proxy_variable(node.address))
 
 
 def jitter(most_s: float) -> float:

@@ -7,6 +7,7 @@ from regatta_client.arguments import Text
 from regatta_client.arguments import to_bytes
 
 Pairs = Mapping[str, Text] | Mapping[bytes, Text] | Iterable[tuple[Text, Text]]
+Write = tuple[bytes, bytes | None]  # a key with its new value, or with None to delete it
 Range = tuple[bytes, bytes]  # `key` and `range_end`, as requests have them
 key_bytes_max = 1024
 ZERO = b"\0"  # the least key, and as the end of a range: no end

@@ -1,9 +1,11 @@
 """The parser of a command's arguments; its errors have two lines."""
 
 import argparse
+import os
 import re
 from collections import deque
 from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import Any, NoReturn
 
 from regatta.command.arguments.examples import EXAMPLES
@@ -14,6 +16,17 @@ PLAIN = "\0"  # stands before a word that is no flag; none has it by itself
 DASHES = "-\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"  # editors make them of --
 NUMBER = re.compile(r"-\d*\.?\d+")
 SWITCHED = {"true": True, "1": True, "false": False, "0": False}  # as in --insecure=true
+
+
+class Formatter(argparse.RawDescriptionHelpFormatter):
+    """Finds the terminal's width without shutil, which takes long to load."""
+
+    def __init__(self, prog: str, **settings: Any) -> None:
+        columns = os.environ.get("COLUMNS", "")
+        width = int(columns) if columns.isdecimal() else 0
+        with suppress(OSError):
+            width = width or os.get_terminal_size(1).columns
+        super().__init__(prog, **{"width": (width or 80) - 2, **settings})
 
 
 class Parser(argparse.ArgumentParser):
@@ -43,7 +56,7 @@ class Parser(argparse.ArgumentParser):
             prog,
             f"{prog} {usage}" if usage else None,
             epilog=epilog,
-            formatter_class=argparse.RawDescriptionHelpFormatter,
+            formatter_class=Formatter,
             allow_abbrev=False,
             **settings,
         )

@@ -1,6 +1,7 @@
 """A connection to the node that the flags name; an error of the node ends the command."""
 
 import argparse
+import importlib
 import re
 import signal
 from collections.abc import Callable, Iterator
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from regatta_client import Table
 
 Made = TypeVar("Made")
-UNUSED = ("asyncio", "google.protobuf.internal.python_message", "grpc.aio", "inspect", "socket")
+UNUSED = ("asyncio", "google.protobuf.internal.python_message", "grpc.aio", "inspect")
 EXIT_CODES = {
     "UNAVAILABLE": NO_ANSWER,
     "DEADLINE_EXCEEDED": NO_ANSWER,
@@ -44,15 +45,20 @@ REMEDIES = {
 
 
 @contextmanager
-def connected(options: argparse.Namespace, found: Target | None = None) -> Iterator["Client"]:
+def connected(
+    options: argparse.Namespace, found: Target | None = None, *, only_gets: bool = False
+) -> Iterator["Client"]:
     """Connect to the node that the flags name. Its errors are raised as CommandError.
 
     Pass *found* if the flags were read before: a token may come from a pipe, which is read once.
+    A command that *only_gets* keys starts without protobuf.
     """
     found = found or target.find(options)
     # gRPC and its messages import these without using them, which takes as long as all else.
     import_lazily(*UNUSED)
     table = getattr(options, "table", "")
+    if not only_gets:
+        load_messages()
     with errors_explained(found, table), checked(client_of, found) as client:
         yield client
 
@@ -60,8 +66,7 @@ def connected(options: argparse.Namespace, found: Target | None = None) -> Itera
 @contextmanager
 def errors_explained(found: Target, table: str = "") -> Iterator[None]:
     """Raise errors of the node that was *found* as CommandError. Calls are about that *table*."""
-    with interrupts_deferred():
-        from regatta_client import RegattaError
+    from regatta_client import RegattaError
 
     try:
         yield
@@ -85,17 +90,16 @@ def checked(make: "Callable[[Target], Made]", found: Target) -> "Made":
 
 def client_of(found: Target) -> "Client":
     """Return a client of the node that was *found*. Raises OSError or ValueError."""
-    with interrupts_deferred():
-        from regatta_client import Client
+    from regatta_client import Client
 
     return Client(found.address, **settings_of(found))
 
 
 def async_client_of(found: Target) -> "AsyncClient":
     """Return a client for an event loop. Raises OSError or ValueError."""
-    with interrupts_deferred():
-        from regatta_client import AsyncClient
+    from regatta_client import AsyncClient
 
+    load_messages()
     return AsyncClient(found.address, **settings_of(found))
 
 
@@ -112,12 +116,11 @@ def settings_of(found: Target) -> dict[str, Any]:
     }
 
 
-@contextmanager
-def interrupts_deferred() -> Iterator[None]:
-    """Defer Ctrl-C until the block ends: protobuf crashes if its import is interrupted."""
+def load_messages() -> None:
+    """Import the client's messages, and defer Ctrl-C: protobuf crashes if that is interrupted."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     try:
-        yield
+        importlib.import_module("regatta_client.pb.regatta_pb2")
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 

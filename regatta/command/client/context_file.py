@@ -1,6 +1,5 @@
 """Named sets of connection flags, in a file that only its owner can read: it may hold tokens."""
 
-import json
 import os
 from pathlib import Path
 from typing import Any
@@ -48,6 +47,8 @@ def read() -> Contexts:
     if not path.exists():
         return Contexts()
     # Only those who have contexts wait for these.
+    import json
+
     from regatta.files import open_own
     from regatta.saved_text import decode
 
@@ -74,6 +75,8 @@ def checked(found: Context) -> Context:
 
 def write(contexts: Contexts) -> None:
     """Put the file in place of the old one. Raises StartError."""
+    import json
+
     path = file_path()
     if not path.is_absolute():
         raise StartError("there is no home directory to keep it in", "Set XDG_CONFIG_HOME.")

@@ -71,10 +71,12 @@ def fault_where_one_listens(found: Target, host: str, port: str) -> "RegattaErro
 def fault_at(found: Target) -> "RegattaError | None":
     """Return why there is no connection to a node, None if there is one."""
     from regatta.command.client.connection import client_of
+    from regatta.command.client.connection import load_messages
     from regatta_client import NoConnection
     from regatta_client import RegattaError
     from regatta_client import Unauthenticated
 
+    load_messages()
     try:
         with client_of(found) as client:
             client.status()

@@ -1,4 +1,4 @@
-"""Many calls at once over HTTP/2, on a compiled client that asks as fast as a node answers."""
+"""Many calls at once, on sessions of the Python client that ask as fast as a node answers."""
 
 import asyncio
 import random
@@ -7,13 +7,16 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
+from regatta.command.client._load import BusyClient
+from regatta.command.client._load import Tally
+from regatta.command.client._load import Template
 from regatta.command.client.target import Target
 from regatta.command.exits import NO_ANSWER
 from regatta.command.exits import CommandError
 from regatta.config.endpoint import parse_endpoint
-from regatta.http2._load import BusyClient
-from regatta.http2._load import Tally
 from regatta.net.carrier import Carrier
+from regatta_client.address import parse_address
+from regatta_client.dialer import headers_for
 
 NUMBER = b"0" * 12  # in a message, in whose place each call has a random one
 
@@ -45,9 +48,9 @@ class Connection(Carrier):
         self.client = client
         self.ended = self._loop.create_future()
 
-    def begin(self) -> None:
+    def begin(self, streams: int) -> None:
         """Make the first calls."""
-        self.client.begin()
+        self.client.start(streams)
         self.flush()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -59,14 +62,15 @@ class Connection(Carrier):
 async def run(target: Target, load: Load) -> tuple[Tally, float]:
     """Return what has come of all calls, and how many seconds they took. Raises CommandError."""
     tally, context = Tally(), context_for(target)
-    templates, made = templates_for(target, load), []
+    headers = headers_for(parse_address(target.address), target.token)
+    templates, made = templates_for(load), []
     try:
         for _ in range(load.connections):
             client = BusyClient(
+                headers,
                 tally,
                 templates,
                 key_count=load.key_count,
-                streams=load.streams,
                 seed=random.getrandbits(64),
                 clock_ns=time.perf_counter_ns,
             )
@@ -76,7 +80,7 @@ async def run(target: Target, load: Load) -> tuple[Tally, float]:
         raise CommandError(problem, exit_code=NO_ANSWER) from None
     begun_s = time.perf_counter()
     for connection in made:
-        connection.begin()
+        connection.begin(load.streams)
     await asyncio.wait([connection.ended for connection in made], timeout=load.duration_s)
     took_s = time.perf_counter() - begun_s
     for connection in made:
@@ -85,32 +89,13 @@ async def run(target: Target, load: Load) -> tuple[Tally, float]:
     return tally, took_s
 
 
-def templates_for(
-    target: Target, load: Load
-) -> list[tuple[float, list[tuple[bytes, bytes]], bytes, int]]:
+def templates_for(load: Load) -> list[Template]:
     """Return the calls as the client takes them."""
     found, share_below = [], 0.0
     for share, call in load.calls:
         share_below += share
-        message = b"\0" + len(call.message).to_bytes(4, "big") + call.message
-        headers = headers_for(target, call.path)
-        found.append((share_below, headers, message, message.index(NUMBER)))
+        found.append(Template(share_below, call.path, call.message, call.message.index(NUMBER)))
     return found
-
-
-def headers_for(target: Target, path: str) -> list[tuple[bytes, bytes]]:
-    """Return the headers of a call."""
-    headers = {
-        ":method": "POST",
-        ":scheme": "https",
-        ":path": path,
-        ":authority": "localhost",
-        "te": "trailers",
-        "content-type": "application/grpc",
-    }
-    if target.token:
-        headers["authorization"] = f"Bearer {target.token}"
-    return [(name.encode(), value.encode()) for name, value in headers.items()]
 
 
 async def connect(

@@ -6,9 +6,7 @@ from typing import TYPE_CHECKING, Self
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_count
 from regatta_client.arguments import to_bytes
-from regatta_client.operations import Delete
-from regatta_client.operations import Operation
-from regatta_client.operations import Put
+from regatta_client.values import Write
 
 if TYPE_CHECKING:
     from regatta_client.aio.table import AsyncTable
@@ -29,28 +27,28 @@ class AsyncBatch:
             raise ValueError("max_pending must be at least 1")
         self._table = table
         self._max_pending = max_pending
-        self._pending: list[Operation] = []
+        self._pending: list[Write] = []
         self._pending_bytes = 0
         self.count = 0  # of writes that are done
 
     async def put(self, key: Text, value: Text) -> None:
         """Store a pair. Raises RegattaError for this write or one before it."""
         key, value = to_bytes(key, "key"), to_bytes(value, "value")
-        await self._add(Put(key, value), len(key) + len(value))
+        await self._add((key, value), len(key) + len(value))
 
     async def delete(self, key: Text) -> None:
         """Delete a key. Raises RegattaError for this write or one before it."""
         key = to_bytes(key, "key")
-        await self._add(Delete(key), len(key))
+        await self._add((key, None), len(key))
 
     async def flush(self) -> None:
         """Send what is pending, and return once it is written."""
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
-            await self._table.txn(then=pending)
+            await self._table._write_many(pending)
             self.count += len(pending)
 
-    async def _add(self, write: Operation, size_bytes: int) -> None:
+    async def _add(self, write: Write, size_bytes: int) -> None:
         self._pending.append(write)
         self._pending_bytes += size_bytes
         if len(self._pending) >= self._max_pending or self._pending_bytes >= pending_bytes_max:

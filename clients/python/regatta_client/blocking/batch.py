@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING, Self
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_count
 from regatta_client.arguments import to_bytes
-from regatta_client.operations import Delete
-from regatta_client.operations import Operation
-from regatta_client.operations import Put
+from regatta_client.values import Write
 
 if TYPE_CHECKING:
     from regatta_client.blocking.table import Table
@@ -30,28 +28,28 @@ class Batch:
             raise ValueError("max_pending must be at least 1")
         self._table = table
         self._max_pending = max_pending
-        self._pending: list[Operation] = []
+        self._pending: list[Write] = []
         self._pending_bytes = 0
         self.count = 0  # of writes that are done
 
     def put(self, key: Text, value: Text) -> None:
         """Store a pair. Raises RegattaError for this write or one before it."""
         key, value = to_bytes(key, "key"), to_bytes(value, "value")
-        self._add(Put(key, value), len(key) + len(value))
+        self._add((key, value), len(key) + len(value))
 
     def delete(self, key: Text) -> None:
         """Delete a key. Raises RegattaError for this write or one before it."""
         key = to_bytes(key, "key")
-        self._add(Delete(key), len(key))
+        self._add((key, None), len(key))
 
     def flush(self) -> None:
         """Send what is pending, and return once it is written."""
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
-            self._table.txn(then=pending)
+            self._table._write_many(pending)
             self.count += len(pending)
 
-    def _add(self, write: Operation, size_bytes: int) -> None:
+    def _add(self, write: Write, size_bytes: int) -> None:
         self._pending.append(write)
         self._pending_bytes += size_bytes
         if len(self._pending) >= self._max_pending or self._pending_bytes >= pending_bytes_max:

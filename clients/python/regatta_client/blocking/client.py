@@ -1,12 +1,15 @@
 # Made from aio/client.py by `make python-client`: change that.
 """The client: where the nodes are, and everything that is not about one table."""
 
+from __future__ import annotations
+
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self
 
 from regatta_client import credentials
+from regatta_client import pb
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
@@ -25,18 +28,6 @@ from regatta_client.cluster import Status
 from regatta_client.cluster import to_member
 from regatta_client.cluster import to_replication
 from regatta_client.cluster import to_status
-from regatta_client.pb.regatta_pb2 import HashRequest
-from regatta_client.pb.regatta_pb2 import HashResponse
-from regatta_client.pb.regatta_pb2 import HoldRequest
-from regatta_client.pb.regatta_pb2 import HoldResponse
-from regatta_client.pb.regatta_pb2 import MemberListRequest
-from regatta_client.pb.regatta_pb2 import MemberListResponse
-from regatta_client.pb.regatta_pb2 import PromoteRequest
-from regatta_client.pb.regatta_pb2 import PromoteResponse
-from regatta_client.pb.regatta_pb2 import ReplicationStatusRequest
-from regatta_client.pb.regatta_pb2 import ReplicationStatusResponse
-from regatta_client.pb.regatta_pb2 import StatusRequest
-from regatta_client.pb.regatta_pb2 import StatusResponse
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Settings
 from regatta_client.settings import parse_addresses
@@ -130,14 +121,17 @@ class Client:
     def status(self) -> Status:
         """Return how a node is, and every table there."""
         answer = self._nodes.call(
-            "/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True
+            "/regatta.v1.Cluster/Status", pb.StatusRequest(), pb.StatusResponse, is_read=True
         )
         return to_status(answer)
 
     def members(self) -> list[Member]:
         """Return all nodes of the cluster."""
         answer = self._nodes.call(
-            "/regatta.v1.Cluster/MemberList", MemberListRequest(), MemberListResponse, is_read=True
+            "/regatta.v1.Cluster/MemberList",
+            pb.MemberListRequest(),
+            pb.MemberListResponse,
+            is_read=True,
         )
         return [to_member(member) for member in answer.members]
 
@@ -145,8 +139,8 @@ class Client:
         """Return whom a node follows, how far behind it is, and who follows it."""
         answer = self._nodes.call(
             "/regatta.v1.Replication/Status",
-            ReplicationStatusRequest(),
-            ReplicationStatusResponse,
+            pb.ReplicationStatusRequest(),
+            pb.ReplicationStatusResponse,
             is_read=True,
         )
         return to_replication(answer)
@@ -166,18 +160,18 @@ class Client:
         """
         answer = self._nodes.call(
             "/regatta.v1.Maintenance/Promote",
-            PromoteRequest(force=force),
-            PromoteResponse,
+            pb.PromoteRequest(force=force),
+            pb.PromoteResponse,
             timeout_s=hash_timeout_s,
         )
         return {table.name: table.revision for table in answer.tables}
 
     def _hold(self, tables: tuple[Text, ...], *, release: bool) -> int:
-        request = HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)
+        request = pb.HoldRequest(tables=[to_bytes(one, "table") for one in tables], release=release)
         answer = self._nodes.call(
             "/regatta.v1.Maintenance/Hold",
             request,
-            HoldResponse,
+            pb.HoldResponse,
             is_read=True,  # it can be repeated
             timeout_s=hash_timeout_s,
         )
@@ -187,8 +181,8 @@ class Client:
         """Return a hash of a table, or of all; nodes with the same pairs have the same."""
         answer = self._nodes.call(
             "/regatta.v1.Maintenance/Hash",
-            HashRequest(table=to_bytes(table, "table")),
-            HashResponse,
+            pb.HashRequest(table=to_bytes(table, "table")),
+            pb.HashResponse,
             is_read=True,
             timeout_s=timeout_s,
         )
@@ -201,9 +195,9 @@ class Client:
         tables: Iterable[str] | None = None,
         incremental: bool = False,
         rewrite: Callable[[Path], None] | None = None,
-        listener: "BackupListener | None" = None,
-        watcher: "BackupListener | None" = None,
-    ) -> "list[CopiedTable]":
+        listener: BackupListener | None = None,
+        watcher: BackupListener | None = None,
+    ) -> list[CopiedTable]:
         """Write tables to a directory, or all of them, each as it is at one moment.
 
         They take the place of the backup that is there once all are written; if some are named, it
@@ -225,9 +219,9 @@ class Client:
         directory: str | Path,
         *,
         tables: Iterable[str] | None = None,
-        listener: "BackupListener | None" = None,
-        watcher: "BackupListener | None" = None,
-    ) -> "list[CopiedTable]":
+        listener: BackupListener | None = None,
+        watcher: BackupListener | None = None,
+    ) -> list[CopiedTable]:
         """Put tables back as a backup has them, or all of them; each changes in one moment.
 
         Where no node can be reached, it is tried again for a minute. After an interruption the same

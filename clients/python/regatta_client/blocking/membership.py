@@ -1,20 +1,14 @@
 # Made from aio/membership.py by `make python-client`: change that.
 """Nodes are taken into a cluster and out of it here."""
 
+from __future__ import annotations
+
 from google.protobuf.message import Message
 
+from regatta_client import pb
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.cluster import MemberStatus
 from regatta_client.cluster import to_member_status
-from regatta_client.pb.regatta_pb2 import AddMemberRequest
-from regatta_client.pb.regatta_pb2 import DrainMemberRequest
-from regatta_client.pb.regatta_pb2 import ListMembersRequest
-from regatta_client.pb.regatta_pb2 import MembersResponse
-from regatta_client.pb.regatta_pb2 import PromoteMemberRequest
-from regatta_client.pb.regatta_pb2 import RemoveMemberRequest
-from regatta_client.pb.regatta_pb2 import ReplaceMemberRequest
-from regatta_client.pb.regatta_pb2 import TransferRequest
-from regatta_client.pb.regatta_pb2 import TransferResponse
 
 Members = list[MemberStatus]
 
@@ -31,37 +25,39 @@ class Membership:
 
     def add(self, id: int, address: str, *, learner: bool = False) -> Members:
         """Take a node in, which others call at host:port. A learner never votes."""
-        return self._change("Add", AddMemberRequest(id=id, address=address, learner=learner))
+        return self._change("Add", pb.AddMemberRequest(id=id, address=address, learner=learner))
 
     def remove(self, id: int) -> Members:
         """Take a node out for ever, or give up adding it."""
-        return self._change("Remove", RemoveMemberRequest(id=id))
+        return self._change("Remove", pb.RemoveMemberRequest(id=id))
 
     def replace(self, id: int, new_id: int, new_address: str) -> Members:
         """Have a new node, which others call at host:port, take the place of another one."""
-        request = ReplaceMemberRequest(id=id, new_id=new_id, new_address=new_address)
+        request = pb.ReplaceMemberRequest(id=id, new_id=new_id, new_address=new_address)
         return self._change("Replace", request)
 
     def promote(self, id: int) -> Members:
         """Have a node vote that learns, or that was about to leave."""
-        return self._change("Promote", PromoteMemberRequest(id=id))
+        return self._change("Promote", pb.PromoteMemberRequest(id=id))
 
     def drain(self, id: int, *, undo: bool = False) -> Members:
         """Have others lead all tables until the node is taken back, which *undo* does."""
-        return self._change("Drain", DrainMemberRequest(id=id, undo=undo))
+        return self._change("Drain", pb.DrainMemberRequest(id=id, undo=undo))
 
     def transfer(self, id: int, table: str = "") -> int:
         """Have a node lead a table, or all; return how many are handed over."""
         answer = self._nodes.call(
-            "/regatta.v1.Members/Transfer", TransferRequest(id=id, table=table), TransferResponse
+            "/regatta.v1.Members/Transfer",
+            pb.TransferRequest(id=id, table=table),
+            pb.TransferResponse,
         )
         return answer.table_count
 
     def list(self) -> Members:
         """Return all members, and how far the tables have followed."""
-        return self._change("List", ListMembersRequest(), is_read=True)
+        return self._change("List", pb.ListMembersRequest(), is_read=True)
 
     def _change(self, method: str, request: Message, *, is_read: bool = False) -> Members:
         path = f"/regatta.v1.Members/{method}"
-        answer = self._nodes.call(path, request, MembersResponse, is_read=is_read)
+        answer = self._nodes.call(path, request, pb.MembersResponse, is_read=is_read)
         return [to_member_status(member) for member in answer.members]

@@ -2,34 +2,31 @@
 """Calls to the nodes that a client knows: by turns, and again where that does no harm."""
 
 import itertools
-import os
-import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
 
 from google.protobuf.message import Message
 
+from regatta_client import compiled
+from regatta_client import forks
 from regatta_client.address import Address
-from regatta_client.connection import Connection
+from regatta_client.arguments import check_seconds
 from regatta_client.endless import EndlessCall
 from regatta_client.endless import EndlessCalls
-from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import RegattaError
-from regatta_client.errors import Unavailable
-from regatta_client.errors import error_of
+from regatta_client.messages import Answer
+from regatta_client.messages import decode
+from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
 from regatta_client.tries import EndlessTries
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
-from regatta_client.trust import system_roots
 
-os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
-
-import grpc
-
-Answer = TypeVar("Answer", bound=Message)
+if TYPE_CHECKING:
+    from regatta_client.blocking.channels import Channels
+    from regatta_client.direct import Direct
 
 
 class Nodes:
@@ -37,15 +34,24 @@ class Nodes:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self._nodes = [Node(address) for address in settings.addresses]
+        self._turns = itertools.count()
+        self._begin()
+        forks.tell(self)
+
+    def _begin(self) -> None:
+        addresses = self._settings.addresses
+        self._nodes = [Node(address) for address in addresses]
+        self._directs = {node: direct_to(self._settings, node.address) for node in self._nodes}
         # Endless calls have connections of their own: their many tries while a node is down would
         # have gRPC wait before other calls connect again.
-        self._listening = [Node(address, is_apart=True) for address in settings.addresses]
-        self._turns = itertools.count()
-        self._opening = threading.Lock()
+        self._listening = [Node(address, is_apart=True) for address in addresses]
+        self._channels: Channels | None = None
         self.endless = EndlessCalls()
-        token = settings.token
-        self._metadata = [("authorization", f"Bearer {token}")] if token else []
+
+    def after_fork(self) -> None:
+        """Leave all connections to the parent of this process."""
+        forks.inherited.extend(node.connection for node in self._nodes + self._listening)
+        self._begin()
 
     def call(
         self,
@@ -59,16 +65,41 @@ class Nodes:
         timeout_s: float | None = None,
     ) -> Answer:
         """Return what a node answers; *needs* say how new that must be. Raises RegattaError."""
-        tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal)
-        metadata = [*self._metadata, *needs]
+        found = self.exchange(
+            path,
+            request.SerializeToString(),
+            is_read=is_read,
+            is_renewal=is_renewal,
+            needs=needs,
+            timeout_s=timeout_s,
+        )
+        return decode(found, answer)
+
+    def exchange(
+        self,
+        path: str,
+        request: bytes,
+        *,
+        is_read: bool = False,
+        is_renewal: bool = False,
+        needs: Metadata = (),
+        timeout_s: float | None = None,
+    ) -> bytes:
+        """Do the same with encoded messages."""
+        if timeout_s is None and len(self._nodes) == 1:  # the same, with two calls less
+            tries = Tries(self._nodes, self._settings.timeout_s, is_read, is_renewal)
+        else:
+            tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal)
         while True:
-            connection = self._connection(tries.node)
-            method = connection.method("unary_unary", path, answer)
+            node = tries.node
             try:
-                with connection.waiting():
-                    found: Answer = method(request, timeout=tries.share_s(), metadata=metadata)
+                direct, found = self._directs[node], None
+                if direct is not None:
+                    found = direct.call(path, request, tries.until_s, needs)
+                if found is None:
+                    found = self._grpc().call(node, path, request, tries.until_s, needs)
                 return found
-            except grpc.RpcError as error:
+            except RegattaError as error:
                 wait_s = tries.wait_s(error)
             time.sleep(wait_s)
 
@@ -82,27 +113,8 @@ class Nodes:
         timeout_s: float,
     ) -> Iterator[Answer]:
         """Yield what a node answers to a read. It is tried again only before the first answer."""
-        tries = self._tries(timeout_s, is_read=True)
-        metadata = [*self._metadata, *needs]
-        has_begun = False
-        while True:
-            connection = self._connection(tries.node)
-            method = connection.method("unary_stream", path, answer)
-            call = method(request, timeout=tries.left_s(), metadata=metadata)
-            try:
-                with connection.waiting():
-                    for found in call:
-                        connection.note_answer()
-                        has_begun = True
-                        yield found
-                return
-            except grpc.RpcError as error:
-                if has_begun:
-                    raise error_of(error, tries.node.address.url) from None
-                wait_s = tries.wait_s(error)
-            finally:
-                call.cancel()  # the caller may not want the rest
-            time.sleep(wait_s)
+        channels = self._grpc()
+        return channels.stream(self._tries(timeout_s, is_read=True), path, request, answer, needs)
 
     def follow(
         self, path: str, request: Message, answer: type[Answer], endless: EndlessCall
@@ -112,51 +124,9 @@ class Nodes:
         In between comes the reason, and the caller may change *request*. *endless* must be known to
         `endless`. Raises RegattaError if no other node can mend it.
         """
+        channels = self._grpc()
         tries = EndlessTries(self._in_turn(self._listening), self._settings.timeout_s)
-        while not endless.is_over:
-            try:
-                for found in self._listen(path, request, answer, endless, tries.node):
-                    tries.note_answer()
-                    yield found
-                failure: object = Unavailable("the node has ended the call")
-            except (grpc.RpcError, DeadlineExceeded) as error:
-                failure = error
-            if not endless.is_over:
-                yield tries.error(failure)
-                time.sleep(tries.wait_s())
-
-    def _listen(
-        self,
-        path: str,
-        request: Message,
-        answer: type[Answer],
-        endless: EndlessCall,
-        node: Node,
-    ) -> Iterator[Answer]:
-        """Yield what one node answers. Raises DeadlineExceeded if it is silent."""
-        connection = self._connection(node)
-        method = connection.method("unary_stream", path, answer)
-        call = method(request, metadata=self._metadata)
-        endless.begin(call, connection.loop)
-        try:
-            with connection.waiting():
-                endless.wait()
-                for found in call:
-                    endless.note_answer()
-                    connection.note_answer()
-                    yield found
-                    endless.wait()
-        except grpc.RpcError:
-            if endless.is_silent:
-                connection.is_lost = True
-                raise DeadlineExceeded(
-                    f"nothing new came for {endless.silent_s_max:g} s", node.address.url
-                ) from None
-            if not endless.is_over:
-                raise
-        finally:
-            endless.note_answer()
-            call.cancel()
+        return channels.follow(tries, path, request, answer, endless)
 
     def upload(
         self,
@@ -167,72 +137,41 @@ class Nodes:
         timeout_s: float,
     ) -> Answer:
         """Return what a node answers to a stream, which is sent once, as writes are."""
-        tries = self._tries(timeout_s, is_read=False)
-        while True:
-            connection = self._connection(tries.node)
-            method = connection.method("stream_unary", path, answer)
-            try:
-                with connection.waiting():
-                    found: Answer = method(
-                        requests(), timeout=tries.left_s(), metadata=self._metadata
-                    )
-                return found
-            except grpc.RpcError as error:
-                wait_s = tries.wait_s(error)
-            time.sleep(wait_s)
+        channels = self._grpc()
+        return channels.upload(self._tries(timeout_s, is_read=False), path, requests, answer)
 
     def close(self, *, is_interrupted: bool = False) -> None:
         """Close all connections; a later call opens them anew. After Ctrl-C it doesn't wait."""
         self.endless.close()
-        for node in self._nodes + self._listening:
-            connection, node.connection = node.connection, None
-            if connection is None:
-                continue
-            if is_interrupted and connection.loop is None:
-                # gRPC waits for ever for a call that it was just beginning.
-                threading.Thread(target=connection.channel.close, daemon=True).start()
-            else:
-                connection.channel.close()
+        for direct in filter(None, self._directs.values()):
+            direct.close()
+        if self._channels is not None:
+            self._channels.close(self._nodes + self._listening, is_interrupted=is_interrupted)
+
+    def _grpc(self) -> "Channels":
+        if self._channels is None:
+            from regatta_client.blocking.channels import Channels  # takes long to load
+
+            self._channels = self._channels or Channels(self._settings)
+        return self._channels
 
     def _tries(self, timeout_s: float | None, *, is_read: bool, is_renewal: bool = False) -> Tries:
         if timeout_s is None:
             timeout_s = self._settings.timeout_s
-        return Tries(self._in_turn(self._nodes), timeout_s, is_read=is_read, is_renewal=is_renewal)
+        else:
+            check_seconds("timeout_s", timeout_s)
+        return Tries(self._in_turn(self._nodes), timeout_s, is_read, is_renewal)
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
-        """Return all nodes, beginning with another one each time."""
-        first = next(self._turns) % len(nodes)
-        return nodes[first:] + nodes[:first]
-
-    def _connection(self, node: Node) -> Connection:
-        """Return the connection to a node, a new one if there is none or it is of no use."""
-        loop = None
-        with self._opening:
-            found = node.connection
-            if found is None or found.is_lost or found.loop is not loop:
-                may_share = not node.is_apart and (found is None or not found.is_lost)
-                found = node.connection = Connection(self._open(node, may_share=may_share), loop)
-            return found
-
-    def _open(self, node: Node, *, may_share: bool) -> grpc.Channel:
-        # Else gRPC would take a connection that is there.
-        options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
-        return open_channel(self._settings, node.address, options)
+        """Return all nodes: another one first each time, but last those that have just failed."""
+        first, now_s = next(self._turns) % len(nodes), time.monotonic()
+        return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
 
 
-def open_channel(
-    settings: Settings, address: Address, more: Sequence[tuple[str, Any]]
-) -> grpc.Channel:
-    """Return a channel to a node, with *more* options of gRPC."""
-    options = [*settings.options(address), *more]
-    compression = grpc.Compression.Gzip if settings.compression else None
-    if not address.encrypted:
-        return grpc.insecure_channel(address.target, options, compression)
-    ca = settings.ca or system_roots()
-    if settings.insecure:
-        from regatta_client.insecure import certificate_of  # rarely needed
+def direct_to(settings: Settings, address: Address) -> "Direct | None":
+    """Return what makes unary calls to a node, or None if that takes gRPC."""
+    if not compiled.is_used or settings.compression or proxy_variable(address):
+        return None
+    from regatta_client.direct import Direct
 
-        ca, names = certificate_of(address)
-        options += names
-    credentials = grpc.ssl_channel_credentials(ca, settings.key, settings.cert)
-    return grpc.secure_channel(address.target, credentials, options, compression)
+    return Direct(settings, address)

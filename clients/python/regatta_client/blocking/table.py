@@ -1,31 +1,32 @@
 # Made from aio/table.py by `make python-client`: change that.
 """A table: its pairs are read and written here."""
 
+from __future__ import annotations
+
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
-from typing import TypeVar, overload
+from typing import TYPE_CHECKING, TypeVar, overload
 
 from google.protobuf.message import Message
 
+from regatta_client import compiled
+from regatta_client import pb
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_count
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
+from regatta_client.arguments import to_keys
 from regatta_client.arguments import to_milliseconds
 from regatta_client.arguments import to_ttl_ms
 from regatta_client.blocking.batch import Batch
-from regatta_client.blocking.mirror import Mirror
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.blocking.watch import Watch
-from regatta_client.changes import Position
-from regatta_client.changes import to_position
 from regatta_client.errors import Aborted
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import KeyNotFound
 from regatta_client.errors import RegattaError
 from regatta_client.errors import RevisionMissing
-from regatta_client.mirrored import Listener
+from regatta_client.messages import decode
 from regatta_client.operations import Condition
 from regatta_client.operations import Delete
 from regatta_client.operations import Get
@@ -37,25 +38,13 @@ from regatta_client.operations import to_compares
 from regatta_client.operations import to_messages
 from regatta_client.operations import to_result
 from regatta_client.operations import written_ranges
-from regatta_client.pb.regatta_pb2 import DeleteRangeRequest
-from regatta_client.pb.regatta_pb2 import DeleteRangeResponse
-from regatta_client.pb.regatta_pb2 import IncrementRequest
-from regatta_client.pb.regatta_pb2 import IncrementResponse
-from regatta_client.pb.regatta_pb2 import PutRequest
-from regatta_client.pb.regatta_pb2 import PutResponse
-from regatta_client.pb.regatta_pb2 import RangeRequest
-from regatta_client.pb.regatta_pb2 import RangeResponse
-from regatta_client.pb.regatta_pb2 import TouchRequest
-from regatta_client.pb.regatta_pb2 import TouchResponse
-from regatta_client.pb.regatta_pb2 import TxnRequest
-from regatta_client.pb.regatta_pb2 import TxnResponse
-from regatta_client.pb.regatta_pb2 import WatchRequest
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
 from regatta_client.values import ZERO
 from regatta_client.values import Pair
 from regatta_client.values import Pairs
+from regatta_client.values import Write
 from regatta_client.values import Written
 from regatta_client.values import behind
 from regatta_client.values import chosen_range
@@ -65,11 +54,21 @@ from regatta_client.values import previous_of
 from regatta_client.values import to_pair
 from regatta_client.values import watched_range
 
-Answer = TypeVar("Answer", PutResponse, DeleteRangeResponse, TxnResponse, IncrementResponse)
+if TYPE_CHECKING:
+    from regatta_client.blocking.mirror import Mirror
+    from regatta_client.blocking.watch import Watch
+    from regatta_client.changes import Position
+    from regatta_client.mirrored import Listener
+
+Answer = TypeVar(
+    "Answer", "pb.PutResponse", "pb.DeleteRangeResponse", "pb.TxnResponse", "pb.IncrementResponse"
+)
 Default = TypeVar("Default")
 
-READ, SCAN = "/regatta.v1.KV/Range", "/regatta.v1.KV/IterateRange"
-MIN_REVISION = "regatta-min-revision"
+READ, SCAN, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/IterateRange", "/regatta.v1.KV/Txn"
+MIN_REVISION, MAX_AGE = "regatta-min-revision", "regatta-max-age"
+# Behind an encoded request these make it linearizable, since the last value of a field counts.
+LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
 MISSING = object()  # no default
 page_pairs = 4096
 # Of a read's time limit: to wait for a revision, and to find out whether it is gone.
@@ -125,9 +124,32 @@ class Table:
         max_age_s: float | None = None,
     ) -> object:
         """Return the pair of a key, or *default* if it is not there."""
-        request = RangeRequest(key=to_bytes(key, "key"))
-        answer = self._read(request, linearizable, max_age_s)
-        return to_pair(answer.kvs[0]) if answer.kvs else default
+        key, codec = to_bytes(key, "key"), compiled.codec
+        linearizable, needs = self._recency(linearizable, max_age_s)
+        request = codec.encode_get(self.name, key, linearizable)
+        if needs:
+            answer = self._read(READ, request, key, needs)
+        else:  # the most frequent call of all
+            answer = self._nodes.exchange(READ, request, is_read=True)
+        return codec.decode_pair(answer) or default
+
+    def get_many(
+        self,
+        keys: Iterable[Text],
+        *,
+        linearizable: bool | None = None,
+        max_age_s: float | None = None,
+    ) -> list[Pair | None]:
+        """Return the pair of each key, or None if it is not there, all as they are at one moment.
+
+        That is one call, with the limits of a transaction.
+        """
+        listed, codec = to_keys(keys), compiled.codec
+        linearizable, needs = self._recency(linearizable, max_age_s)
+        if not listed:
+            return []
+        request = codec.encode_gets(self.name, listed, linearizable)
+        return codec.decode_pairs(self._read(TXN, request, listed[0], needs))
 
     def __getitem__(self, key: Text) -> bytes:
         """Return the value of a key. Raises KeyNotFound, which is a KeyError."""
@@ -138,7 +160,7 @@ class Table:
 
     def exists(self, key: Text) -> bool:
         """Tell whether a key is there."""
-        answer = self._read(RangeRequest(key=to_bytes(key, "key"), count_only=True))
+        answer = self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True))
         return answer.count > 0
 
     def count(
@@ -152,8 +174,8 @@ class Table:
     ) -> int:
         """Return how many keys begin with *prefix*, or are from *start* up to *end*; or of all."""
         key, range_end = key_range(prefix, start, end)
-        request = RangeRequest(key=key, range_end=range_end, count_only=True)
-        return (self._read(request, linearizable, max_age_s)).count
+        request = pb.RangeRequest(key=key, range_end=range_end, count_only=True)
+        return (self._range(request, linearizable, max_age_s)).count
 
     def scan(
         self,
@@ -174,16 +196,19 @@ class Table:
         """
         check_count("limit", limit)
         key, range_end = key_range(prefix, start, end)
-        request = RangeRequest(key=key, range_end=range_end, limit=limit, keys_only=keys_only)
-        needs = self._prepare(request, linearizable, max_age_s)
-        stream = partial(self._nodes.stream, SCAN, request, RangeResponse, timeout_s=timeout_s)
+        request = pb.RangeRequest(
+            table=self.name, key=key, range_end=range_end, limit=limit, keys_only=keys_only
+        )
+        request.linearizable, needs = self._recency(linearizable, max_age_s)
+        stream = partial(self._nodes.stream, SCAN, request, pb.RangeResponse, timeout_s=timeout_s)
         try:
             for page in stream(needs=needs):
                 for pair in page.kvs:
                     yield to_pair(pair)
             return
         except RevisionMissing as error:  # before the first page
-            self._look_for_revision(request, error)
+            self._look_for_revision(key, error)
+        request.linearizable = True
         for page in stream():
             for pair in page.kvs:
                 yield to_pair(pair)
@@ -210,6 +235,9 @@ class Table:
         changes are left out that were overwritten before they could be sent. updates() has the
         progress every *progress_s* seconds if nothing else happens.
         """
+        from regatta_client.blocking.watch import Watch  # it loads protobuf
+        from regatta_client.changes import to_position
+
         position = to_position(since)
         if since is not None and not position.revision and not state:
             raise ValueError("since: changes begin after a revision above 0, or with state=True")
@@ -217,7 +245,7 @@ class Table:
         if linearizable is None:
             linearizable = settings.linearizable or settings.read_your_writes
         first, range_end = watched_range(key, prefix, start, end)
-        request = WatchRequest(
+        request = pb.WatchRequest(
             table=self.name,
             key=first,
             range_end=range_end,
@@ -245,9 +273,11 @@ class Table:
         It is a read-only mapping in memory, and complete when it is returned. *on_change* is called
         with the key and the new value for each change after that, or with None for a delete.
         """
+        from regatta_client.blocking.mirror import Mirror  # it loads protobuf
+
         check_seconds("timeout_s", timeout_s)
         first, range_end = key_range(prefix, start, end)
-        request = WatchRequest(
+        request = pb.WatchRequest(
             table=self.name,
             key=first,
             range_end=range_end,
@@ -282,44 +312,50 @@ class Table:
     def _pages(self, *, keys_only: bool = False) -> Iterator[Pair]:
         start = ZERO
         while True:
-            answer = self._read(
-                RangeRequest(key=start, range_end=ZERO, limit=page_pairs, keys_only=keys_only)
+            answer = self._range(
+                pb.RangeRequest(key=start, range_end=ZERO, limit=page_pairs, keys_only=keys_only)
             )
             for pair in answer.kvs:
                 yield to_pair(pair)
             if not answer.more or (start := behind(answer.kvs[-1].key)) == ZERO:
                 return
 
-    def _read(
+    def _range(
         self,
-        request: RangeRequest,
+        request: pb.RangeRequest,
         linearizable: bool | None = None,
         max_age_s: float | None = None,
-    ) -> RangeResponse:
-        needs = self._prepare(request, linearizable, max_age_s)
-        call = partial(self._nodes.call, READ, request, RangeResponse, is_read=True)
-        if not any(name == MIN_REVISION for name, _ in needs):
-            return call(needs=needs)
+    ) -> pb.RangeResponse:
+        request.table = self.name
+        request.linearizable, needs = self._recency(linearizable, max_age_s)
+        return decode(
+            self._read(READ, request.SerializeToString(), request.key, needs),
+            pb.RangeResponse,
+        )
+
+    def _read(self, path: str, request: bytes, key: bytes, needs: Metadata) -> bytes:
+        """Return the answer to a read that begins at *key*."""
+        if not needs or needs[0][0] != MIN_REVISION:
+            return self._nodes.exchange(path, request, is_read=True, needs=needs)
+        call = partial(self._nodes.exchange, path, is_read=True)
         timeout_s = self._settings.timeout_s
         until_s = time.monotonic() + timeout_s
         try:
-            return call(needs=needs, timeout_s=timeout_s * waiting_share)
+            return call(request, needs=needs, timeout_s=timeout_s * waiting_share)
         except (RevisionMissing, DeadlineExceeded) as error:
-            self._look_for_revision(request, error)
-        return call(timeout_s=until_s - time.monotonic())
+            self._look_for_revision(key, error)
+        return call(request + LINEARIZABLE[path], timeout_s=until_s - time.monotonic())
 
-    def _look_for_revision(self, request: RangeRequest, error: RegattaError) -> None:
-        """Make a read linearizable that has failed because nodes lack this client's last write.
+    def _look_for_revision(self, key: bytes, error: RegattaError) -> None:
+        """Find out why nodes lack this client's last write, before a read is made linearizable.
 
         Forget that write if it is gone, as after a restore. Raises *error* if nobody knows.
         """
         revision = self.revision
-        question = RangeRequest(
-            table=self.name, key=request.key, count_only=True, linearizable=True
-        )
+        question = pb.RangeRequest(table=self.name, key=key, count_only=True, linearizable=True)
         try:
             self._nodes.call(
-                *(READ, question, RangeResponse),
+                *(READ, question, pb.RangeResponse),
                 is_read=True,
                 needs=[(MIN_REVISION, str(revision))],
                 timeout_s=self._settings.timeout_s * looking_share,
@@ -328,26 +364,21 @@ class Table:
             self._revisions.forget(self.name, revision)
         except RegattaError:
             raise error from None
-        request.linearizable = True
 
-    def _prepare(
-        self, request: RangeRequest, linearizable: bool | None, max_age_s: float | None
-    ) -> Metadata:
-        """Say which table it is; return the metadata that say how new the answer must be."""
-        request.table = self.name
+    def _recency(self, linearizable: bool | None, max_age_s: float | None) -> tuple[bool, Metadata]:
+        """Return whether a read is linearizable, and the metadata that say how new it must be."""
         settings = self._settings
         if linearizable is None:
             linearizable = settings.linearizable and max_age_s is None
-        request.linearizable = linearizable
         if linearizable:
-            return ()  # it has all writes anyway
+            return True, ()  # it has all writes anyway
         needs = []
         if settings.read_your_writes and self.revision:
             needs.append((MIN_REVISION, str(self.revision)))
         if max_age_s is not None:
             check_seconds("max_age_s", max_age_s)
-            needs.append(("regatta-max-age", f"{max_age_s:f}"))
-        return needs
+            needs.append((MAX_AGE, f"{max_age_s:f}"))
+        return False, needs
 
     # Writes. None is ever sent twice, but those that renew pairs.
 
@@ -375,7 +406,7 @@ class Table:
                     f"{to_bytes(key, 'key')!r:.100} has another revision: nothing was written"
                 )
             return Written(done.revision, done.results[0].pair)
-        request = PutRequest(
+        request = pb.PutRequest(
             table=self.name,
             key=to_bytes(key, "key"),
             value=to_bytes(value, "value"),
@@ -383,8 +414,16 @@ class Table:
             ttl_ms=to_ttl_ms(ttl_s),
             keep_ttl=keep_ttl,
         )
-        answer = self._write("/regatta.v1.KV/Put", request, PutResponse)
+        answer = self._write("/regatta.v1.KV/Put", request, pb.PutResponse)
         return Written(answer.header.revision, previous_of(answer))
+
+    def put_many(self, pairs: Pairs) -> int:
+        """Store pairs in one atomic step, and return its revision, or 0 if there are none.
+
+        That is one call, with the limits of a transaction; update() takes any number.
+        """
+        writes = [(to_bytes(key, "key"), to_bytes(value, "value")) for key, value in each_of(pairs)]
+        return (self._write_many(writes)).header.revision
 
     def put_if_absent(self, key: Text, value: Text, *, ttl_s: float | None = None) -> bool:
         """Store a pair unless the key is there, and tell whether it was stored."""
@@ -427,7 +466,7 @@ class Table:
         create_revision: int = 0,
         timeout_s: float | None = None,
     ) -> int:
-        request = TouchRequest(
+        request = pb.TouchRequest(
             table=self.name,
             key=key,
             range_end=range_end,
@@ -435,7 +474,7 @@ class Table:
             create_revision=create_revision,
         )
         answer = self._nodes.call(
-            "/regatta.v1.KV/Touch", request, TouchResponse, is_renewal=True, timeout_s=timeout_s
+            "/regatta.v1.KV/Touch", request, pb.TouchResponse, is_renewal=True, timeout_s=timeout_s
         )
         return answer.touched
 
@@ -445,8 +484,8 @@ class Table:
         Raises FailedPrecondition if the value is no whole number.
         """
         check_count("by", by)
-        request = IncrementRequest(table=self.name, key=to_bytes(key, "key"), by=by)
-        answer = self._write("/regatta.v1.KV/Increment", request, IncrementResponse)
+        request = pb.IncrementRequest(table=self.name, key=to_bytes(key, "key"), by=by)
+        answer = self._write("/regatta.v1.KV/Increment", request, pb.IncrementResponse)
         return answer.value
 
     def setdefault(self, key: Text, value: Text) -> bytes:
@@ -478,6 +517,11 @@ class Table:
         """Delete a key, and tell whether it was there."""
         return self._delete(to_bytes(key, "key"), b"", self._settings.timeout_s) > 0
 
+    def delete_many(self, keys: Iterable[Text]) -> int:
+        """Delete keys in one atomic step, and return how many were there."""
+        answer = self._write_many([(key, None) for key in to_keys(keys)])
+        return sum(one.response_delete_range.deleted for one in answer.responses)
+
     def _remove(self, key: Text) -> None:
         if not self.delete(key):
             raise not_found(key)
@@ -496,9 +540,9 @@ class Table:
         return self._delete(key, range_end, timeout_s)
 
     def _delete(self, key: bytes, range_end: bytes, timeout_s: float) -> int:
-        request = DeleteRangeRequest(table=self.name, key=key, range_end=range_end, count=True)
+        request = pb.DeleteRangeRequest(table=self.name, key=key, range_end=range_end, count=True)
         answer = self._write(
-            "/regatta.v1.KV/DeleteRange", request, DeleteRangeResponse, timeout_s=timeout_s
+            "/regatta.v1.KV/DeleteRange", request, pb.DeleteRangeResponse, timeout_s=timeout_s
         )
         return answer.deleted
 
@@ -513,21 +557,23 @@ class Table:
 
         All of it is one step: others see the table before it, or after it.
         """
-        request = TxnRequest(
+        request = pb.TxnRequest(
             table=self.name,
             compare=to_compares(when),
             success=to_messages(then, "then"),
             failure=to_messages(otherwise, "otherwise"),
         )
         operations = [*request.success, *request.failure]
-        answer = self._write(
-            "/regatta.v1.KV/Txn",
-            request,
-            TxnResponse,
-            is_read=all(one.HasField("request_range") for one in operations),
-        )
+        is_read = all(one.HasField("request_range") for one in operations)
+        answer = self._write(TXN, request, pb.TxnResponse, is_read=is_read)
         results = [to_result(response) for response in answer.responses]
         return TxnResult(answer.succeeded, results, answer.header.revision)
+
+    def _write_many(self, writes: Sequence[Write]) -> pb.TxnResponse:
+        if not writes:
+            return pb.TxnResponse()
+        request = decode(compiled.codec.encode_writes(self.name, writes), pb.TxnRequest)
+        return self._write(TXN, request, pb.TxnResponse)
 
     def _write(
         self,

@@ -4,17 +4,19 @@ import random
 
 import pytest
 
+from regatta.command.client._load import BusyClient
+from regatta.command.client._load import Tally
+from regatta.command.client._load import Template
 from regatta.errors import Code
 from regatta.http2 import Call
 from regatta.http2 import Session
-from regatta.http2._load import BusyClient
-from regatta.http2._load import Tally
+from regatta_client.address import parse_address
+from regatta_client.dialer import headers_for
 from testing.h2peer import exchange
-from testing.h2peer import frame
-from testing.h2peer import request_headers
 
 NUMBER = b"0" * 12
 STREAMS = 8
+HEADERS = headers_for(parse_address("localhost:1"), None)
 
 
 class Server:
@@ -26,17 +28,17 @@ class Server:
         self.now_ns = 0
         self.session = Session(None, self.calls.append, lambda: None)
         self.client = BusyClient(
+            HEADERS,
             self.tally,
             [
-                (below, request_headers(b"/test/Call"), frame(message), 5 + message.index(NUMBER))
+                Template(below, "/test/Call", message, message.index(NUMBER))
                 for below, message in messages
             ],
             key_count=key_count,
-            streams=STREAMS,
             seed=1,
             clock_ns=lambda: self.now_ns,
         )
-        self.client.begin()
+        self.client.start(STREAMS)
         self.move()
 
     def move(self) -> None:
@@ -48,6 +50,8 @@ class Server:
         calls, self.calls[:] = self.calls[:], []
         asked = [call.take_messages() for call in calls]
         for call in calls:
+            if code == Code.OK:
+                call.send_message(b"")
             call.finish(code, text)
         self.move()
         return asked
@@ -130,12 +134,9 @@ def test_latencies_are_known_to_a_32nd() -> None:
 
 
 def test_calls_that_make_no_sense_are_refused() -> None:
-    for templates, key_count in (
-        ([], 1),
-        ([(1.0, request_headers(b"/"), NUMBER, 0)], 0),
-        ([(1.0, request_headers(b"/"), NUMBER, 1)], 1),
-        ([(1.0, [], NUMBER, 0)], 1),
-        ([(1.0, [(b"a", b"b")] * 17, NUMBER, 0)], 1),
-    ):
-        with pytest.raises(ValueError, match=r"must be|needs|at most"):
-            BusyClient(Tally(), templates, key_count=key_count, streams=1, seed=0, clock_ns=int)
+    for digits_at in 1, 13, 2**64 - 1:
+        with pytest.raises(ValueError, match="needs room"):
+            Template(1.0, "/", NUMBER, digits_at)
+    for templates, key_count in ([], 1), ([Template(1.0, "/", NUMBER, 0)], 0):
+        with pytest.raises(ValueError, match="must be"):
+            BusyClient(HEADERS, Tally(), templates, key_count=key_count, seed=0, clock_ns=int)

@@ -1,0 +1,19 @@
+from collections.abc import Iterable
+
+from regatta_client.values import Pair
+from regatta_client.values import Write
+
+def encode_get(table: bytes, key: bytes, linearizable: bool) -> bytes:
+    """Return a RangeRequest for one key."""
+
+def encode_gets(table: bytes, keys: Iterable[bytes], linearizable: bool) -> bytes:
+    """Return a TxnRequest that reads keys."""
+
+def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
+    """Return a TxnRequest that stores and deletes pairs."""
+
+def decode_pair(answer: bytes) -> Pair | None:
+    """Return the first pair of a RangeResponse. Raises Internal."""
+
+def decode_pairs(answer: bytes) -> list[Pair | None]:
+    """Return the first pair of each read of a TxnResponse. Raises Internal."""

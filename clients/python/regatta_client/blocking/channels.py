@@ -1,0 +1,199 @@
+# Made from aio/channels.py by `make python-client`: change that.
+"""Calls through gRPC's library: all streams, and unary calls for which there is no link."""
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from google.protobuf.message import Message
+
+from regatta_client.address import Address
+from regatta_client.connection import Connection
+from regatta_client.endless import EndlessCall
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import RegattaError
+from regatta_client.errors import Unavailable
+from regatta_client.errors import error_of
+from regatta_client.messages import Answer
+from regatta_client.proxies import proxy_variable
+from regatta_client.settings import Metadata
+from regatta_client.settings import Settings
+from regatta_client.tries import EndlessTries
+from regatta_client.tries import Node
+from regatta_client.tries import Tries
+from regatta_client.trust import system_roots
+
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
+
+import grpc
+
+
+class Channels:
+    """Channels to nodes, each opened when it is needed first."""
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._opening = threading.Lock()
+        token = settings.token
+        self._metadata = [("authorization", f"Bearer {token}")] if token else []
+
+    def call(self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes:
+        """Return what one node answers. Raises RegattaError."""
+        connection = self._connection(node)
+        method = connection.method("unary_unary", path, None)
+        timeout_s = max(until_s - time.monotonic(), 0.0)
+        try:
+            with connection.waiting():
+                found: bytes = method(
+                    request, timeout=timeout_s, metadata=[*self._metadata, *needs]
+                )
+            return found
+        except grpc.RpcError as error:
+            raise error_of(error, node.address.url, proxy_variable(node.address)) from None
+
+    def stream(
+        self, tries: Tries, path: str, request: Message, answer: type[Answer], needs: Metadata
+    ) -> Iterator[Answer]:
+        """Yield what a node answers to a read. It is tried again only before the first answer."""
+        metadata = [*self._metadata, *needs]
+        has_begun = False
+        while True:
+            connection = self._connection(tries.node)
+            method = connection.method("unary_stream", path, answer)
+            call = method(request, timeout=tries.left_s(), metadata=metadata)
+            try:
+                with connection.waiting():
+                    for found in call:
+                        connection.note_answer()
+                        has_begun = True
+                        yield found
+                return
+            except grpc.RpcError as error:
+                if has_begun:
+                    raise error_of(error, tries.node.address.url) from None
+                wait_s = tries.wait_s(error)
+            finally:
+                call.cancel()  # the caller may not want the rest
+            time.sleep(wait_s)
+
+    def follow(
+        self,
+        tries: EndlessTries,
+        path: str,
+        request: Message,
+        answer: type[Answer],
+        endless: EndlessCall,
+    ) -> Iterator[Answer | RegattaError]:
+        """Yield what a node answers, and in between why it goes on at the next one."""
+        while not endless.is_over:
+            try:
+                for found in self._listen(path, request, answer, endless, tries.node):
+                    tries.note_answer()
+                    yield found
+                failure: object = Unavailable("the node has ended the call")
+            except (grpc.RpcError, DeadlineExceeded) as error:
+                failure = error
+            if not endless.is_over:
+                yield tries.error(failure)
+                time.sleep(tries.wait_s())
+
+    def _listen(
+        self,
+        path: str,
+        request: Message,
+        answer: type[Answer],
+        endless: EndlessCall,
+        node: Node,
+    ) -> Iterator[Answer]:
+        """Yield what one node answers. Raises DeadlineExceeded if it is silent."""
+        connection = self._connection(node)
+        method = connection.method("unary_stream", path, answer)
+        call = method(request, metadata=self._metadata)
+        endless.begin(call, connection.loop)
+        try:
+            with connection.waiting():
+                endless.wait()
+                for found in call:
+                    endless.note_answer()
+                    connection.note_answer()
+                    yield found
+                    endless.wait()
+        except grpc.RpcError:
+            if endless.is_silent:
+                connection.is_lost = True
+                raise DeadlineExceeded(
+                    f"nothing new came for {endless.silent_s_max:g} s", node.address.url
+                ) from None
+            if not endless.is_over:
+                raise
+        finally:
+            endless.note_answer()
+            call.cancel()
+
+    def upload(
+        self,
+        tries: Tries,
+        path: str,
+        requests: Callable[[], Iterator[Message]],
+        answer: type[Answer],
+    ) -> Answer:
+        """Return what a node answers to a stream, which is sent once, as writes are."""
+        while True:
+            connection = self._connection(tries.node)
+            method = connection.method("stream_unary", path, answer)
+            try:
+                with connection.waiting():
+                    found: Answer = method(
+                        requests(), timeout=tries.left_s(), metadata=self._metadata
+                    )
+                return found
+            except grpc.RpcError as error:
+                wait_s = tries.wait_s(error)
+            time.sleep(wait_s)
+
+    def close(self, nodes: list[Node], *, is_interrupted: bool) -> None:
+        """Close the connections to nodes; a later call opens them anew. Ctrl-C doesn't wait."""
+        for node in nodes:
+            connection, node.connection = node.connection, None
+            if connection is None:
+                continue
+            if is_interrupted and connection.loop is None:
+                # gRPC waits for ever for a call that it was just beginning.
+                threading.Thread(target=connection.channel.close, daemon=True).start()
+            else:
+                connection.channel.close()
+
+    def _connection(self, node: Node) -> Connection:
+        """Return the connection to a node, a new one if there is none or it is of no use."""
+        loop = None
+        with self._opening:
+            found = node.connection
+            if found is None or found.is_lost or found.loop is not loop:
+                may_share = not node.is_apart and (found is None or not found.is_lost)
+                found = node.connection = Connection(self._open(node, may_share=may_share), loop)
+            return found
+
+    def _open(self, node: Node, *, may_share: bool) -> grpc.Channel:
+        # Else gRPC would take a connection that is there.
+        options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
+        return open_channel(self._settings, node.address, options)
+
+
+def open_channel(
+    settings: Settings, address: Address, more: Sequence[tuple[str, Any]]
+) -> grpc.Channel:
+    """Return a channel to a node, with *more* options of gRPC."""
+    options = [*settings.options(address), *more]
+    compression = grpc.Compression.Gzip if settings.compression else None
+    if not address.encrypted:
+        return grpc.insecure_channel(address.target, options, compression)
+    ca = settings.ca or system_roots()
+    if settings.insecure:
+        from regatta_client.insecure import certificate_of  # rarely needed
+
+        ca, names = certificate_of(address)
+        options += names
+    credentials = grpc.ssl_channel_credentials(ca, settings.key, settings.cert)
+    return grpc.secure_channel(address.target, credentials, options, compression)

@@ -1,0 +1,98 @@
+"""Unary calls to one node over links, for threads: each call has a link of its own."""
+
+from contextlib import suppress
+from time import monotonic
+
+from regatta_client._link import Link
+from regatta_client.address import Address
+from regatta_client.dialer import Dial
+from regatta_client.dialer import Dialer
+from regatta_client.errors import OUT_OF_TIME
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import error_of_call
+from regatta_client.settings import Metadata
+from regatta_client.settings import Settings
+
+idle_max = 64  # links that are kept for later calls
+
+
+class Direct:
+    """The links to a node. It needs no lock, since a link is in one place at a time."""
+
+    def __init__(self, settings: Settings, address: Address) -> None:
+        self._url, self._dialer = address.url, Dialer(settings, address)
+        self._links: set[Link] = set()
+        self._idle: list[Link] = []  # the last one was used last
+        self._dials: list[Dial] = []  # whose callers have given up
+
+    def call(
+        self, path: str, request: bytes, until_s: float, needs: Metadata, *, is_new: bool = True
+    ) -> bytes | None:
+        """Return the node's answer, or None if gRPC has to make the call. Raises RegattaError."""
+        link = self._take() or self._open(until_s)
+        if link is None:
+            return None
+        try:
+            call = link.exchange(path, request, until_s - monotonic(), needs)
+        except BaseException:  # such as Ctrl-C, at any point
+            self._drop(link)
+            raise
+        answer = call.answer
+        if answer is None and link.is_silent():
+            self._drop(link)
+            self._drop_idle()  # a proxy has probably forgotten them, too
+        # The rest of a request must not be sent long after its time is over.
+        elif link.has_unsent or len(self._idle) >= idle_max:
+            self._drop(link)
+        else:
+            self._idle.append(link)
+        if answer is not None:
+            return answer
+        if call.is_refused and is_new:
+            return self.call(path, request, until_s, needs, is_new=False)
+        raise error_of_call(call, self._url)
+
+    def close(self) -> None:
+        """Close all links, which cancels the calls of other threads."""
+        self._dials.clear()
+        self._drop_idle()
+        for link in list(self._links):
+            link.abort()
+
+    def _take(self) -> Link | None:
+        try:
+            while not (link := self._idle.pop()).is_usable():
+                self._drop(link)
+        except IndexError:
+            return None
+        return link
+
+    def _open(self, until_s: float) -> Link | None:
+        """Return a new link, or None if gRPC has to try. Raises RegattaError."""
+        if monotonic() < self._dialer.paused_until_s:
+            return None
+        dial = self._take_dial() or self._dialer.dial()
+        if not dial.ended.wait(until_s - monotonic()):
+            self._dials.append(dial)  # the node may be further away than a call may take
+            raise DeadlineExceeded(OUT_OF_TIME, self._url)
+        link = dial.result()
+        if link is not None:
+            self._links.add(link)
+        return link
+
+    def _take_dial(self) -> Dial | None:
+        with suppress(IndexError):
+            while (dial := self._dials.pop()).ended.is_set():
+                if dial.link is not None and dial.link.is_usable():
+                    break
+            return dial
+        return None
+
+    def _drop_idle(self) -> None:
+        with suppress(IndexError):
+            while True:
+                self._drop(self._idle.pop())
+
+    def _drop(self, link: Link) -> None:
+        self._links.discard(link)
+        link.close()

@@ -1,0 +1,60 @@
+"""Encodes and decodes messages with protobuf. `_messages` has the most frequent ones, compiled."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TypeVar
+
+from google.protobuf.message import DecodeError
+from google.protobuf.message import Message
+
+from regatta_client import pb
+from regatta_client.errors import UNREADABLE
+from regatta_client.errors import Internal
+from regatta_client.operations import Delete
+from regatta_client.operations import Get
+from regatta_client.operations import Put
+from regatta_client.values import Pair
+from regatta_client.values import Write
+from regatta_client.values import to_pair
+
+Answer = TypeVar("Answer", bound=Message)
+
+
+def decode(answer: bytes, kind: type[Answer]) -> Answer:
+    """Return the message in an answer. Raises Internal."""
+    try:
+        return kind.FromString(answer)
+    except DecodeError:
+        raise Internal(UNREADABLE) from None
+
+
+def encode_get(table: bytes, key: bytes, linearizable: bool) -> bytes:
+    """Return a RangeRequest for one key."""
+    return pb.RangeRequest(table=table, key=key, linearizable=linearizable).SerializeToString()
+
+
+def encode_gets(table: bytes, keys: Iterable[bytes], linearizable: bool) -> bytes:
+    """Return a TxnRequest that reads keys."""
+    reads = [Get(key).to_message() for key in keys]
+    request = pb.TxnRequest(table=table, success=reads, serializable=not linearizable)
+    return request.SerializeToString()
+
+
+def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
+    """Return a TxnRequest that stores and deletes pairs."""
+    operations = [Delete(key) if value is None else Put(key, value) for key, value in writes]
+    messages = [one.to_message() for one in operations]
+    return pb.TxnRequest(table=table, success=messages).SerializeToString()
+
+
+def decode_pair(answer: bytes) -> Pair | None:
+    """Return the first pair of a RangeResponse. Raises Internal."""
+    pairs = decode(answer, pb.RangeResponse).kvs
+    return to_pair(pairs[0]) if pairs else None
+
+
+def decode_pairs(answer: bytes) -> list[Pair | None]:
+    """Return the first pair of each read of a TxnResponse. Raises Internal."""
+    reads = (one.response_range.kvs for one in decode(answer, pb.TxnResponse).responses)
+    return [to_pair(pairs[0]) if pairs else None for pairs in reads]

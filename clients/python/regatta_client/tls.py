@@ -1,0 +1,81 @@
+"""TLS for a link, on bytes in memory."""
+
+import socket
+import ssl
+from collections.abc import Callable
+from functools import lru_cache
+
+from regatta_client.address import Address
+from regatta_client.pem import in_memory
+from regatta_client.settings import Settings
+from regatta_client.trust import system_roots
+
+RECORD_BYTES = 16 << 10  # of data, at most
+
+
+class Tls:
+    """The client's side of a TLS connection. Its methods raise OSError."""
+
+    def __init__(self, context: ssl.SSLContext, host: str) -> None:
+        self._received, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
+        name = host.encode("ascii")  # text would load the codec for international names
+        self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
+
+    def shake_hands(self, connected: socket.socket, left_s: Callable[[], float]) -> None:
+        """Do the handshake on a socket that blocks. The last part goes out with the first data."""
+        while True:
+            try:
+                self._tls.do_handshake()
+                break
+            except ssl.SSLWantReadError:
+                connected.settimeout(left_s())
+                connected.sendall(self._unsent.read(), socket.MSG_NOSIGNAL)
+            if not self._received.write(connected.recv(RECORD_BYTES)):
+                raise ConnectionResetError
+        if self._tls.selected_alpn_protocol() != "h2":
+            raise ConnectionError("the server doesn't offer HTTP/2")
+
+    def encrypt(self, data: bytes) -> bytes:
+        """Return what to send for *data*."""
+        self._tls.write(data)
+        return self._unsent.read()
+
+    def decrypt(self, received: bytes, take: Callable[[bytes], object]) -> None:
+        """Pass on the data of all records that are complete."""
+        self._received.write(received)
+        try:
+            while self._received.pending:
+                if not (data := self._tls.read(RECORD_BYTES)):
+                    raise ConnectionResetError  # close_notify
+                take(data)
+        except ssl.SSLWantReadError:
+            pass
+
+
+def context_for(settings: Settings, address: Address) -> ssl.SSLContext:
+    """Return a context that trusts what gRPC would be told to trust. Raises OSError."""
+    if settings.insecure:
+        from regatta_client.insecure import certificate_of  # rarely needed
+
+        ca = certificate_of(address)[0]
+    else:
+        ca = settings.ca or system_roots()
+    if ca is None:
+        raise ssl.SSLError("only gRPC knows whom to trust")
+    return make_context(ca, settings.cert, settings.key, checks_name=not settings.insecure)
+
+
+@lru_cache(maxsize=8)  # it takes up to 100 ms to load the certificates of a system
+def make_context(
+    ca: bytes, cert: bytes | None, key: bytes | None, *, checks_name: bool
+) -> ssl.SSLContext:
+    """Return a context for certificates and a key in PEM. Raises OSError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = checks_name
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    context.set_alpn_protocols(["h2"])
+    context.load_verify_locations(cadata=ca.decode("ascii"))
+    if cert and key:
+        with in_memory([cert.decode(), key.decode()]) as path:
+            context.load_cert_chain(path)
+    return context

@@ -1,0 +1,77 @@
+"""One client for many threads or tasks."""
+
+import asyncio
+import os
+import signal
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from regatta import limits
+from regatta_client import AsyncClient
+from regatta_client import DeadlineExceeded
+from regatta_client import ResourceExhausted
+from regatta_client import Table
+from testing.daemon import Daemon
+from testing.nodes import WAIT_S
+
+
+def options(node: Daemon, timeout_s: float = WAIT_S) -> dict:
+    address, ca = f"localhost:{node.port}", node.certificate.certificate_path
+    return {"address": address, "ca": ca, "timeout_s": timeout_s}
+
+
+@contextmanager
+def stopped(node: Daemon) -> Iterator[None]:
+    os.kill(node.process_id, signal.SIGSTOP)
+    os.waitpid(node.process_id, os.WUNTRACED)
+    try:
+        yield
+    finally:
+        os.kill(node.process_id, signal.SIGCONT)
+
+
+def test_each_thread_gets_its_own_answers(table: Table) -> None:
+    def use(name: int) -> None:
+        for number in range(30):
+            table[f"thread {name}"] = value = b"%d %d" % (name, number)
+            assert table[f"thread {name}"] == value
+
+    with ThreadPoolExecutor(12) as threads:
+        list(threads.map(use, range(12)))
+
+
+def test_more_tasks_than_a_connection_has_streams_get_their_own_answers(node: Daemon) -> None:
+    pairs = {b"%d" % number: b"%d!" % number for number in range(limits.streams_max + 500)}
+    pairs |= {bytes([size]): bytes([size]) * limits.value_bytes_max for size in range(1, 4)}
+
+    async def use() -> list:
+        async with AsyncClient(**options(node)) as db:
+            table = db.table("tasks")
+            await asyncio.gather(*map(table.put, pairs, pairs.values()))
+            return await asyncio.gather(*map(table.__getitem__, pairs))
+
+    assert asyncio.run(use()) == list(pairs.values())
+
+
+def test_a_request_that_is_too_large_costs_no_later_call(table: Table) -> None:
+    with pytest.raises(ResourceExhausted, match="larger than max"):
+        table.put("key", bytes(3 * limits.request_bytes_max))
+    assert table["a"] == b"value of a"
+
+
+def test_each_task_has_its_own_time_limit(node: Daemon) -> None:
+    async def use() -> None:
+        async with AsyncClient(**options(node)) as db:
+            await db.status()
+            with stopped(node):
+                patient = asyncio.create_task(db.status())
+                for timeout_s in 0.3, 0.0, 0.05:
+                    with pytest.raises(DeadlineExceeded):
+                        await db.hash(timeout_s=timeout_s)
+                assert not patient.done()
+            await patient
+
+    asyncio.run(use())
