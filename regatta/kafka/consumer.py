@@ -540,7 +540,7 @@ def next_position(problem: str, position: int, oldest: int, end: int) -> tuple[i
 
 
 def check_coordinator(statistics: Mapping[str, Any]) -> None:
-    """Raise Unavailable if the client has found no group coordinator for too long.
+    """Raise Unavailable if the client has found no group coordinator for too long, or only that.
 
     librdkafka removes brokers that are missing in a metadata response. If all are missing, for
     example because the only broker was paused, it waits for ever, since it has no broker to ask.
@@ -550,6 +550,10 @@ def check_coordinator(statistics: Mapping[str, Any]) -> None:
         raise Unavailable(
             f"the coordinator of the group was not found for {group['stateage'] / 1_000:.0f} s"
         )
+    # The connection to the coordinator outlives that, but joining takes a broker's metadata.
+    sources = {broker["source"] for broker in statistics.get("brokers", {}).values()}
+    if group.get("join_state", "steady") != "steady" and not sources & {"configured", "learned"}:
+        raise Unavailable("the client has lost all brokers")
 
 
 def partitions_of(topic: Topic) -> list[TopicPartition]:
