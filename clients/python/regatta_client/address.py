@@ -20,6 +20,11 @@ class Address(NamedTuple):
         """The name or IP address that the node's certificate must be for."""
         return "localhost" if self.is_socket else self.target.rpartition(":")[0].strip("[]")
 
+    @property
+    def port(self) -> str:
+        """The port as it is written, unless it is a socket."""
+        return self.target.rpartition(":")[2]
+
 
 def parse_address(text: str) -> Address:
     """Return the address that a URL names, or host:port, which stands for https.

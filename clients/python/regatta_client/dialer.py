@@ -120,7 +120,7 @@ def places_of(address: Address) -> list[tuple[int, Any]]:
     """Return the families and addresses of sockets at which a node may be. Raises OSError."""
     if address.is_socket:
         return [(socket.AF_UNIX, address.target.removeprefix("unix:"))]
-    port = int(address.target.rpartition(":")[2])
+    port = int(address.port)
     if port >> 16:
         raise ValueError("no port")  # getaddrinfo would take its lower bits
     if address.host.lower() == "localhost":  # both, even if the system lists only one

@@ -46,8 +46,7 @@ def handshake(address: Address, trusted: str | None) -> tuple[bytes, list[str]]:
 def connected(address: Address) -> socket.socket:
     """Return a connection to a node. Raises OSError."""
     if not address.is_socket:
-        host, _, port = address.target.rpartition(":")
-        return socket.create_connection((host.strip("[]"), int(port)), handshake_timeout_s)
+        return socket.create_connection((address.host, int(address.port)), handshake_timeout_s)
     made = socket.socket(socket.AF_UNIX)
     try:
         made.settimeout(handshake_timeout_s)

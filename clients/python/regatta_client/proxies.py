@@ -24,8 +24,7 @@ def proxy_variable(address: Address) -> str:
     named = next((name for name in PROXIES if name in os.environ), "")
     if address.is_socket or not os.environ.get(named):
         return ""
-    host, _, port = address.target.lower().rpartition(":")
-    host = host.strip("[]").rstrip(".")
+    host, port = address.host.lower().rstrip("."), address.port
     exceptions = next((os.environ[name] for name in EXCEPTIONS if name in os.environ), "")
     entries = re.split(r"[,\s]+", exceptions.lower())
     return "" if is_here(host) or any(covers(entry, host, port) for entry in entries) else named

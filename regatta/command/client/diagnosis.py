@@ -28,8 +28,7 @@ def diagnose(error: "RegattaError", found: Target) -> "RegattaError":
     address = parse_address(found.address)
     if address.is_socket:
         return error
-    host, _, port = address.target.rpartition(":")
-    host = host.strip("[]")
+    host, port = address.host, address.port
     error = fault_where_one_listens(found, host, port) or error
     if OTHER_NAMES in error.text and (names := certificate_names(found, host, port)):
         text = f"no connection to {found.address}: its certificate is for {', '.join(names)}"
