@@ -3,8 +3,10 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from playwright.sync_api import Browser
+from playwright.sync_api import ConsoleMessage
 from playwright.sync_api import Page
 
 from regatta.pb.mvcc_pb2 import RequestOp
@@ -14,6 +16,7 @@ from testing.daemon import Daemon
 
 PICTURES = Path(__file__).parents[2] / "build/console"
 WIDTHS = {"desktop": (1280, 800), "phone": (390, 844)}
+NO_KEY = "404 (Not Found) /console/api/pair"
 
 
 @contextmanager
@@ -27,6 +30,7 @@ def opened(
     """Open a page of the console; nothing may be wrong with it in the browser's eyes.
 
     It notes calls that fail; what it says of those that are meant to has one of *fails* in it.
+    A key may always be missing: a page can hear of a deletion before it has left the key.
     """
     size = WIDTHS[width]
     context = browser.new_context(
@@ -34,13 +38,19 @@ def opened(
         reduced_motion="reduce",
     )
     page, problems = context.new_page(), []
-    page.on("console", lambda message: problems.append(message.text))
+    page.on("console", lambda message: problems.append(f"{message.text} {place_of(message)}"))
     page.on("pageerror", lambda error: problems.append(str(error)))
     page.on("dialog", lambda dialog: problems.append(f"a dialog: {dialog.message}"))
     page.goto(f"http://127.0.0.1:{node.rest_port}/console#{path}")
     yield page
     context.close()
-    assert [text for text in problems if not any(one in text for one in fails)] == []
+    unexpected = [text for text in problems if not any(one in text for one in (*fails, NO_KEY))]
+    assert not unexpected, unexpected
+
+
+def place_of(message: ConsoleMessage) -> str:
+    """Return the path of the call or script that a message of the browser is about."""
+    return urlsplit(message.location["url"]).path
 
 
 def keep_picture(page: Page, name: str) -> None:

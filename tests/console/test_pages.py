@@ -380,6 +380,8 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         page.route("**/api/put", held.append)
         page.get_by_role("button", name="Store").click()
         expect(page.get_by_role("button", name="Store")).to_be_disabled()
+        while not held:  # the button is disabled before the call is on its way
+            page.wait_for_timeout(20)
         held[0].continue_()
         page.unroute("**/api/put")
         expect(page.locator("pre").first).to_have_text("first")
