@@ -27,6 +27,7 @@ from testing import java
 from testing.broker_certificates import BrokerCertificates
 from testing.compiled import BUILD_S_MAX
 from testing.compiled import locked
+from testing.daemon import START_TIMEOUT_S
 from testing.daemon import free_port
 from testing.program import Program
 from testing.program import ProgramError
@@ -35,7 +36,6 @@ POM_PATH = Path(__file__).parent / "pom.xml"
 CLASS_PATH_PATH = Path(__file__).parents[1] / "build" / "kafka" / "class-path"
 PROGRAMS = {"java": "a Java runtime, version 17 or later", "mvn": "Maven"}
 
-START_TIMEOUT_S = 60.0
 REQUEST_TIMEOUT_S = 20.0
 
 NO_COORDINATOR = {

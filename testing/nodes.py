@@ -93,10 +93,10 @@ def cluster(directory: Path, count: int = 3, *flags: str) -> Iterator[list[Daemo
         yield nodes
 
 
-def wait_until(holds: Callable[[], object], what: str) -> None:
+def wait_until(holds: Callable[[], object], what: str | Callable[[], str]) -> None:
     """Return once *holds* returns something true; raise TimeoutError, which names *what*."""
     deadline_s = time.monotonic() + WAIT_S
     while not holds():
         if time.monotonic() > deadline_s:
-            raise TimeoutError(what)
+            raise TimeoutError(what if isinstance(what, str) else what())
         time.sleep(0.02)

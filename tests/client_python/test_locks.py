@@ -162,10 +162,10 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
 
 
 def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> None:
-    with db.session(ttl_s=0.6) as session:
+    with db.session(ttl_s=3) as session:
         assert session.put(table, "mine", "1")
         assert not session.put(table, "a", "1")  # it is there
-        time.sleep(1.5)
+        time.sleep(3.5)
         assert table["mine"] == b"1"
         assert not session.is_lost
     assert "mine" not in table

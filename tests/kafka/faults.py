@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import TracebackType
@@ -23,6 +23,8 @@ from testing.broker import Broker
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.nodes import WAIT_S
+from testing.nodes import wait_until
 from tests.kafka.records import Account
 from tests.kafka.records import Pair
 from tests.kafka.records import Writer
@@ -35,7 +37,6 @@ long_form = pytest.mark.skipif(
 is_long = bool(os.environ.get("REGATTA_KAFKA_FAULTS"))
 
 CALL_TIMEOUT_S = 60.0
-CONSUME_TIMEOUT_S = 30.0
 
 # A member that was killed keeps its partitions until its session ends.
 SESSION_FLAGS = (
@@ -127,7 +128,6 @@ class TopicDaemon(Daemon):
         """Return once the daemon that was launched last has partitions to read."""
         wait_until(
             lambda: "reading partitions" in self.stderr[self._told_before :],
-            30,
             lambda: self.stderr,
         )
 
@@ -148,10 +148,10 @@ class Scene:
         self.daemon = daemon
         self.account = account
 
-    def wait_until_consumed(self, topic: str, timeout_s: float = CONSUME_TIMEOUT_S) -> None:
+    def wait_until_consumed(self, topic: str) -> None:
         """Return once the group has committed every record, which comes after it was applied."""
         ends = self.account.ends(topic)
-        deadline_s = time.monotonic() + timeout_s
+        deadline_s = time.monotonic() + WAIT_S
         while True:
             found = self.broker.committed(self.daemon.group_id, topic)
             if all(found.get(partition, -1) >= end for partition, end in ends.items()):
@@ -160,12 +160,10 @@ class Scene:
             assert time.monotonic() < deadline_s, f"{told}:\n{self.daemon.stderr[-5000:]}"
             time.sleep(0.1)
 
-    def wait_until_equal(self, topic: str, timeout_s: float = CONSUME_TIMEOUT_S) -> None:
+    def wait_until_equal(self, topic: str) -> None:
         """Return once the table holds what it must."""
         expected = self.account.table(topic)
-        wait_until(
-            lambda: self.daemon.table(topic) == expected, timeout_s, lambda: self.daemon.stderr
-        )
+        wait_until(lambda: self.daemon.table(topic) == expected, lambda: self.daemon.stderr)
 
     def judge(self, name: str, topic: str, note: str, counts: bool = True) -> Outcome:
         """Hold the table and the counts against the account, and stop the daemon.
@@ -299,18 +297,6 @@ class ForeignMember:
     ) -> None:
         self._leaves.set()
         self._thread.join(REQUEST_TIMEOUT_S)
-
-
-def wait_until(
-    is_done: Callable[[], bool], timeout_s: float, what: str | Callable[[], str]
-) -> float:
-    """Wait for something; return how long it took, in seconds."""
-    began_s = time.monotonic()
-    while not is_done():
-        if time.monotonic() - began_s > timeout_s:
-            pytest.fail(f"not in time: {what if isinstance(what, str) else what()}")
-        time.sleep(0.05)
-    return time.monotonic() - began_s
 
 
 def records(

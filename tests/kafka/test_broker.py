@@ -13,10 +13,10 @@ from testing.broker import COMPACTED
 from testing.broker import PASSWORD
 from testing.broker import USER
 from testing.broker import Broker
+from testing.nodes import wait_until
 from tests.kafka.faults import ForeignMember
 from tests.kafka.faults import long_form
 from tests.kafka.faults import records
-from tests.kafka.faults import wait_until
 from tests.kafka.records import Account
 from tests.kafka.records import Record
 from tests.kafka.records import Writer
@@ -127,7 +127,7 @@ def test_a_compacted_topic_loses_old_values(broker: Broker, topic: str, writer: 
         found = read_to(broker, topic, last_offset=999)
         return len(found) < 900
 
-    wait_until(is_compacted, 30, "the cleaner has run")
+    wait_until(is_compacted, "the cleaner has run")
 
 
 def read_to(broker: Broker, topic: str, last_offset: int) -> list[Record]:
@@ -228,9 +228,9 @@ def test_members_come_and_go_quickly(broker: Broker, topic: str, writer: Writer)
     broker.create_topic(topic, 4)
     group_id = f"group-{topic}"
     with ForeignMember(broker.address, group_id, topic) as first:
-        wait_until(lambda: first.partition_count_max == 4, 10, "one member has everything")
+        wait_until(lambda: first.partition_count_max == 4, "one member has everything")
         with ForeignMember(broker.address, group_id, topic) as second:
-            wait_until(lambda: second.partition_count_max == 2, 10, "two members share")
+            wait_until(lambda: second.partition_count_max == 2, "two members share")
             shares = list(broker.members(group_id).values())
             assert [len(share) for share in shares] == [2, 2]
         assert len(broker.members(group_id)) == 1

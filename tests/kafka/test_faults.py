@@ -19,6 +19,7 @@ from testing.broker import PASSWORD
 from testing.broker import USER
 from testing.broker import Broker
 from testing.nodes import set_members
+from testing.nodes import wait_until
 from tests.cluster.test_maintenance import Maintenance
 from tests.kafka.faults import ForeignMember
 from tests.kafka.faults import Outcome
@@ -30,7 +31,6 @@ from tests.kafka.faults import is_long
 from tests.kafka.faults import long_form
 from tests.kafka.faults import outcome_of
 from tests.kafka.faults import records
-from tests.kafka.faults import wait_until
 from tests.kafka.planted import running_from
 from tests.kafka.planted import without_position_check
 from tests.kafka.records import KEY_BYTES_MAX
@@ -76,7 +76,7 @@ def test_a_broker_is_killed_and_starts_again(
     kill_count = 4 if is_long else 1
     with Stream(writer, topic, 4, 20_000 if is_long else 4_000):
         for _ in range(kill_count):
-            wait_until(lambda: bool(daemon.table(topic)), 20, "something is consumed")
+            wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
             time.sleep(0.3)
             broker.kill_9()
             time.sleep(0.2)
@@ -96,7 +96,7 @@ def test_a_broker_stands_still(
     daemon = daemon_of([topic])
     daemon.start()
     with Stream(Writer(broker.address, account), topic, 4, 10_000):
-        wait_until(lambda: bool(daemon.table(topic)), 20, "something is consumed")
+        wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
         broker.pause()
         time.sleep(pause_s)
         assert daemon.table(topic)  # reads go on
@@ -172,7 +172,7 @@ def test_foreign_members_join_and_leave(
     with Stream(writer, topic, 12, 20_000):
         for _ in range(visit_count):
             with ForeignMember(broker.address, daemon.group_id, topic) as foreigner:
-                wait_until(lambda f=foreigner: bool(f.partition_count_max), 20, "it has a share")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: bool(f.partition_count_max), "it has a share")  # type: ignore[misc]
                 time.sleep(chance.uniform(0, 0.5))
             taken += foreigner.partition_count_max
             time.sleep(chance.uniform(0, 0.7))
@@ -244,7 +244,7 @@ def lose_partitions(scene: Scene, topic: str) -> None:
             time.sleep(0.5)
             with ForeignMember(scene.broker.address, daemon.group_id, topic) as foreigner:
                 os.kill(daemon.process_id, signal.SIGSTOP)
-                wait_until(lambda f=foreigner: f.partition_count_max == 12, 20, "it has all")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: f.partition_count_max == 12, "it has all")  # type: ignore[misc]
                 os.kill(daemon.process_id, signal.SIGCONT)
                 time.sleep(0.5)
     scene.wait_until_consumed(topic)
@@ -336,7 +336,7 @@ def test_a_topic_gets_more_partitions(
     daemon = daemon_of([topic], ASKS_OFTEN)
     fill(writer, topic, 1, 2_000, 1)
     daemon.start()
-    wait_until(lambda: bool(daemon.table(topic)), 20, "something is consumed")
+    wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
     broker.add_partitions(topic, 6)
     # A producer that has known the topic learns of them late.
     fill(Writer(broker.address, account), topic, 6, 1_000, 2)
@@ -435,7 +435,7 @@ def test_two_daemons_share_a_group(
         return sorted(len(share) for share in broker.members(group_id).values())
 
     # Each begins with what it reads first, so nothing is written before they have shared.
-    wait_until(lambda: shares() == [3, 3], 20, "both have a share")
+    wait_until(lambda: shares() == [3, 3], "both have a share")
     fill(Writer(broker.address, account), topic, 6, 1_000 * SCALE, 1)
     Scene(broker, daemons[0], account).wait_until_consumed(topic)
     tables = [daemon.table(topic) for daemon in daemons]
@@ -465,7 +465,7 @@ def test_the_nodes_of_a_cluster_share_a_group(
     kill_count = 9 if is_long else 2
     with Stream(Writer(broker.address, account), topic, 6, 4_000):
         for number in range(kill_count):
-            wait_until(lambda: bool(nodes[0].table(topic)), 20, "something is consumed")
+            wait_until(lambda: bool(nodes[0].table(topic)), "something is consumed")
             time.sleep(1)
             nodes[number % 3].kill_9()
             time.sleep(1)
@@ -507,7 +507,7 @@ def test_two_nodes_of_a_cluster_share_a_group_and_are_killed_while_they_catch_up
         kills_on_the_way += positions_of(killed, topic) != account.ends(topic)
     killed.start()
     scenes = [Scene(broker, node, account) for node in sharing]
-    scenes[0].wait_until_consumed(topic, 120)
+    scenes[0].wait_until_consumed(topic)
     for scene in scenes:
         scene.wait_until_equal(topic)
     assert kills_on_the_way
@@ -535,7 +535,7 @@ def empty_on_the_way(scene: Scene, topic: str) -> int:
     reset_count = 3
     with scene.daemon.channel() as channel:
         for _ in range(reset_count):
-            wait_until(lambda: len(scene.daemon.table(topic)) > 200, 20, "it has begun")
+            wait_until(lambda: len(scene.daemon.table(topic)) > 200, "it has begun")
             Maintenance(channel).reset()
     scene.wait_until_consumed(topic)
     return reset_count
@@ -590,7 +590,7 @@ def test_a_broker_of_another_authority_is_not_trusted(
     fill(Writer(broker.address, account), topic, 1, 10, 1)
     daemon = daemon_of([topic], *flags, address=broker.tls_address)
     daemon.start()
-    wait_until(lambda: daemon.has_logged("certificate verify failed"), 20, lambda: daemon.stderr)
+    wait_until(lambda: daemon.has_logged("certificate verify failed"), lambda: daemon.stderr)
     assert daemon.table(topic) == {}
     assert daemon.stop() == 0
 
@@ -619,19 +619,21 @@ def test_a_stop_leaves_the_group_at_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
-    daemon = daemon_of([topic])
-    fill(Writer(broker.address, account), topic, 4, 50_000, 1)
+    # The broker would keep a member that hasn't left for five minutes.
+    daemon = daemon_of([topic], "--kafka.property=session.timeout.ms=290000")
+    fill(Writer(broker.address, account, {"batch.num.messages": 100}), topic, 4, 50_000, 1)
+    flags, daemon.flags = daemon.flags, (*daemon.flags, *READS_SLOWLY)
     daemon.start()
-    wait_until(lambda: bool(daemon.table(topic)), 20, "something is consumed")
+    wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
     assert len(broker.members(daemon.group_id)) == 1
     began_s = time.monotonic()
     assert daemon.stop() == 0
     stop_s = time.monotonic() - began_s
     assert not broker.members(daemon.group_id)
-    assert stop_s < 5
     stored = positions_of(daemon, topic)
     assert stored != account.ends(topic), "it had read everything"
     assert broker.committed(daemon.group_id, topic) == stored
+    daemon.flags = flags
     daemon.start()
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
@@ -653,7 +655,7 @@ def test_a_table_is_emptied_while_members_come_and_go(
             scene.daemon.wait_until_assigned()
             with ForeignMember(broker.address, scene.daemon.group_id, topic) as foreigner:
                 Maintenance(channel).reset()
-                wait_until(lambda f=foreigner: bool(f.partition_count_max), 20, "it has a share")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: bool(f.partition_count_max), "it has a share")  # type: ignore[misc]
     scene.wait_until_consumed(topic)
     note = f"{visit_count} times, with batches in flight; every sync took a second longer"
     report(scene.judge("table emptied while members come and go", topic, note))

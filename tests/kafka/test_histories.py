@@ -17,9 +17,9 @@ from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
 from testing.broker import COMPACTED
 from testing.broker import Broker
+from testing.nodes import wait_until
 from tests.kafka.faults import Scene
 from tests.kafka.faults import TopicDaemon
-from tests.kafka.faults import wait_until
 from tests.kafka.records import Account
 from tests.kafka.records import Pair
 from tests.kafka.records import Writer
@@ -61,7 +61,7 @@ def test_a_broker_loses_its_newest_records(
     if not is_running:
         daemon.start()
     expected = dict(numbered("old", 1_000) + numbered("new", 2_000))
-    wait_until(lambda: daemon.table(topic) == expected, 30, lambda: daemon.stderr)
+    wait_until(lambda: daemon.table(topic) == expected, lambda: daemon.stderr)
     assert daemon.has_logged("partition 0: the brokers have lost records ")
     assert daemon.has_logged("to 999 after they were read")
     assert daemon.stop() == 0
@@ -121,7 +121,7 @@ def drop_markers(broker: Broker, writer: Writer, topic: str) -> None:
         found = read(broker.address, topic, 10_000, properties=oldest, timeout_s=1.0)
         return not any(record.value is None for record in found)
 
-    wait_until(have_gone, 60, "the markers are gone")
+    wait_until(have_gone, "the markers are gone")
 
 
 def test_markers_of_deleted_keys_go_while_a_node_is_down(

@@ -10,8 +10,8 @@ from confluent_kafka import Producer
 
 from regatta.kafka.refill import Refill
 from testing.broker import Broker
+from testing.nodes import wait_until
 from tests.kafka.faults import TopicDaemon
-from tests.kafka.faults import wait_until
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.test_consumer import TABLE
 from tests.kafka.test_consumer import TOPIC
@@ -68,7 +68,7 @@ def test_a_daemon_forgets_the_old_records_of_a_real_broker(
     assert producer.flush(60) == 0
     daemon = daemon_of([topic], f"--kafka.ttl={topic}=1h")
     daemon.start()
-    wait_until(lambda: daemon.table(topic) == {b"new": b"1"}, 60, "the old record is gone")
+    wait_until(lambda: daemon.table(topic) == {b"new": b"1"}, "the old record is gone")
 
 
 def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
