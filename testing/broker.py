@@ -157,6 +157,7 @@ class Broker(Program):
 
     def recover(self) -> None:
         """See to it that the broker runs, after a test that has failed half-way perhaps."""
+        self._admin = None  # it may have lost all brokers
         if self.is_running():
             self.resume()
         else:
@@ -232,10 +233,11 @@ class Broker(Program):
             "transaction.state.log.replication.factor": 1,
             "transaction.state.log.num.partitions": 1,
             "transaction.state.log.min.isr": 1,
-            # Quick to notice: members that come and go, its own restart after a kill.
+            # Quick to notice: members that come and go, its own restart after a kill. But a broker
+            # whose own session runs out on a busy machine tells clients that there is no broker.
             "group.initial.rebalance.delay.ms": 0,
             "group.min.session.timeout.ms": 100,
-            "broker.session.timeout.ms": 1000,
+            "broker.session.timeout.ms": 5000,
             "broker.heartbeat.interval.ms": 200,
             "controlled.shutdown.enable": "false",
             # Quick to clean: old values of compacted topics, deleted topics.

@@ -1,4 +1,9 @@
-"""librdkafka's properties and their check, and a search for missing topics."""
+"""librdkafka's properties and their check, and a search for missing topics.
+
+librdkafka removes brokers that are missing in a metadata response. If all are missing, for example
+because the only broker was paused, the client waits for ever, since it has no broker to ask. So
+each request has a new client, and clients that stay are checked with check_brokers().
+"""
 
 import asyncio
 import logging
@@ -6,6 +11,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
+from typing import Any
 
 from confluent_kafka import Consumer
 from confluent_kafka import KafkaError
@@ -13,6 +19,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from regatta.errors import StartError
+from regatta.errors import Unavailable
 from regatta.files import hint_on_missing
 from regatta.kafka.properties import TlsFiles
 from regatta.kafka.properties import without_secrets
@@ -172,28 +179,29 @@ class TopicSearch:
         # Short at first, to report soon why there is no response, then longer for slow brokers.
         self._timeout_s = ask_timeout_s_min
         self._problem = ""
-        self._client = Consumer({**properties, **QUIET}, logger=SILENT, error_cb=self._on_error)
+        self._properties = properties
 
     def ask(self) -> None:
         """Ask the brokers for the missing topics; blocks up to 30 s."""
         self._problem = ""
+        client = Consumer({**self._properties, **QUIET}, logger=SILENT, error_cb=self._on_error)
         try:
-            self.missing = [topic for topic in self.missing if not self._has_partition(topic)]
+            self.missing = [one for one in self.missing if not self._has_partition(client, one)]
         except KafkaException as error:
             reason = error.args[0].str()
-            self._client.poll(0)  # calls _on_error, which may get a better reason
+            client.poll(0)  # calls _on_error, which may get a better reason
             self._problem = self._problem or reason
             self._timeout_s = min(2 * self._timeout_s, ask_timeout_s_max)
-        if not self.missing:
-            self._client.close()
+        finally:
+            client.close()
 
     def describe(self) -> str:
         """Return one line about what is missing."""
         found = f"waiting for a partition of {', '.join(self.missing)}"
         return f"{found}: {self._problem}" if self._problem else found
 
-    def _has_partition(self, topic: str) -> bool:
-        return bool(self._client.list_topics(topic, self._timeout_s).topics[topic].partitions)
+    def _has_partition(self, client: Consumer, topic: str) -> bool:
+        return bool(client.list_topics(topic, self._timeout_s).topics[topic].partitions)
 
     def _on_error(self, error: KafkaError) -> None:
         self._problem = error.str()
@@ -218,3 +226,11 @@ async def in_daemon_thread(work: Callable[[], None]) -> None:
 def admin_client(properties: Mapping[str, str]) -> AdminClient:
     """Return an admin client that connects like the consumer with these *properties*."""
     return AdminClient({**properties, **QUIET}, logger=SILENT)
+
+
+def check_brokers(statistics: Mapping[str, Any]) -> None:
+    """Raise Unavailable if a client's statistics, which may be empty, name no broker to ask."""
+    # The connection to the group's coordinator is none: its source is "logical".
+    sources = {broker["source"] for broker in statistics.get("brokers", {}).values()}
+    if statistics and not sources & {"configured", "learned"}:
+        raise Unavailable("the client has lost all brokers")

@@ -28,6 +28,7 @@ from regatta.kafka._batch import encode
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
 from regatta.kafka.catch_up import unknown
+from regatta.kafka.client import check_brokers
 from regatta.kafka.client_log import RepeatFilter
 from regatta.kafka.client_log import not_connected
 from regatta.kafka.client_log import repeat_s
@@ -164,6 +165,7 @@ class Consumer:
             while not self._stopping.is_set():
                 if self._run_once(client):
                     backoff.succeed()
+                check_brokers(self._statistics)
                 check_coordinator(self._statistics)
             self._settle(client)
             self._commit(client, asynchronous=False)
@@ -540,20 +542,12 @@ def next_position(problem: str, position: int, oldest: int, end: int) -> tuple[i
 
 
 def check_coordinator(statistics: Mapping[str, Any]) -> None:
-    """Raise Unavailable if the client has found no group coordinator for too long, or only that.
-
-    librdkafka removes brokers that are missing in a metadata response. If all are missing, for
-    example because the only broker was paused, it waits for ever, since it has no broker to ask.
-    """
+    """Raise Unavailable if the client has found no group coordinator for too long."""
     group = statistics.get("cgrp", {})
     if group.get("state", "up") != "up" and group["stateage"] > coordinator_wait_s_max * 1_000:
         raise Unavailable(
             f"the coordinator of the group was not found for {group['stateage'] / 1_000:.0f} s"
         )
-    # The connection to the coordinator outlives that, but joining takes a broker's metadata.
-    sources = {broker["source"] for broker in statistics.get("brokers", {}).values()}
-    if group.get("join_state", "steady") != "steady" and not sources & {"configured", "learned"}:
-        raise Unavailable("the client has lost all brokers")
 
 
 def partitions_of(topic: Topic) -> list[TopicPartition]:

@@ -22,6 +22,8 @@ from confluent_kafka.admin._config import ConfigResource
 from confluent_kafka.admin._listoffsets import OffsetSpec
 from confluent_kafka.admin._topic import TopicDescription
 
+from regatta.kafka.client import admin_client
+
 interval_s = 30.0  # between requests
 timeout_s = 5.0
 
@@ -78,11 +80,19 @@ class Descriptions:
         return {}
 
 
-def describe(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
-    """Request the descriptions of *topics*; blocks.
+def describe(
+    properties: Mapping[str, str], topics: Sequence[str], timeout_s: float
+) -> dict[str, Description]:
+    """Request the descriptions of *topics*, with a new client that has these *properties*; blocks.
 
     The description of a missing topic is empty, and so are all if no broker answers.
     """
+    with admin_client(properties) as admin:
+        return ask_for(admin, topics, timeout_s)
+
+
+def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
+    """Request the descriptions of *topics* with one client."""
     resources = {topic: ConfigResource(ConfigResource.Type.TOPIC, topic) for topic in topics}
     configs = admin.describe_configs(list(resources.values()), request_timeout=timeout_s)
     answers = admin.describe_topics(TopicCollection(list(topics)), request_timeout=timeout_s)

@@ -5,6 +5,7 @@ keeps these keys for ever, and only the whole topic shows which ones they are.
 """
 
 import asyncio
+import json
 import logging
 import secrets
 import threading
@@ -29,6 +30,7 @@ from regatta.errors import Aborted
 from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.kafka.catch_up import duration
+from regatta.kafka.client import check_brokers
 from regatta.kafka.contents import Contents
 from regatta.kafka.descriptions import unix_ms
 from regatta.pb.maintenance_pb2 import RestoreInfo
@@ -111,13 +113,19 @@ class Refill:
             return table and snapshot.restoring(table.group)
 
     def _fill(self) -> None:
-        client = Client(dict(self._properties) | CLIENT, logger=log.getChild("client"))
+        statistics: dict[str, Any] = {}
+        client = Client(
+            dict(self._properties) | CLIENT,
+            logger=log.getChild("client"),
+            stats_cb=lambda text: statistics.update(json.loads(text)),
+        )
         places = [TopicPartition(self._topic, one, OFFSET_BEGINNING) for one in self._partitions]
         try:
             client.assign(places)
             ends = {partition: self._end(client, partition) for partition in self._partitions}
             incoming = self._run_on_loop(self._begin())
             while not self._stopping.is_set():
+                check_brokers(statistics)
                 parts = self._parts(poll(client))
                 for begin in range(0, len(parts), limits.restore_commands_max):
                     self._run_on_loop(

@@ -7,7 +7,6 @@ import sys
 from regatta.admin import NodeStatus
 from regatta.config import KafkaSettings
 from regatta.engine import Engine
-from regatta.kafka.client import admin_client
 from regatta.kafka.client import check_client
 from regatta.kafka.client import client_properties
 from regatta.kafka.client import wait_for_topics
@@ -47,7 +46,6 @@ class Topics:
 
     def consume(self, engine: Engine) -> Consumer:
         """Begin to consume, in a thread beside the event loop."""
-        admin = admin_client(self._properties)
         # The thread runs Python: the event loop waits up to this long for the GIL.
         sys.setswitchinterval(switch_interval_s)
         consumer = Consumer(
@@ -55,7 +53,7 @@ class Topics:
             self._names,
             engine,
             asyncio.get_running_loop(),
-            lambda timeout_s: describe(admin, self._names, timeout_s),
+            lambda timeout_s: describe(self._properties, self._names, timeout_s),
             self._ttls_ms,
         )
         consumer.start()

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from regatta.errors import StartError
+from regatta.errors import Unavailable
 from regatta.kafka import client
 from regatta.kafka.client import check_client
 from regatta.kafka.client import client_properties
@@ -231,6 +232,17 @@ def test_a_tls_file_given_as_a_property_is_named_as_one(files: TlsFiles) -> None
     assert str(error).startswith("--kafka.property: ssl.ca.location failed: ")
 
 
+def test_a_client_that_knows_only_its_coordinator_is_given_up() -> None:
+    def check(*sources: str) -> None:
+        client.check_brokers({"brokers": {source: {"source": source} for source in sources}})
+
+    client.check_brokers({})  # before its first statistics
+    check("logical", "learned")
+    check("logical", "configured")
+    with pytest.raises(Unavailable, match="lost all brokers"):
+        check("logical")
+
+
 # Waiting for topics.
 
 
@@ -259,6 +271,20 @@ def test_waiting_ends_when_every_topic_has_a_partition(cluster: MockCluster) -> 
         await waiting
 
     asyncio.run(asyncio.wait_for(scene(), 20))
+
+
+def test_a_search_outlives_a_client_without_brokers(
+    cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.produce("a", [(b"key", b"value")])
+    monkeypatch.setattr(client, "ask_timeout_s_min", 0.5)
+    given = {"group.id": "group"}
+    search = client.TopicSearch(given, ["a"])
+    search.ask()
+    given["bootstrap.servers"] = cluster.address
+    for _ in range(5):  # each may take twice as long
+        search.ask()
+    assert not search.missing
 
 
 def test_topics_that_are_there_are_found_at_once(cluster: MockCluster) -> None:

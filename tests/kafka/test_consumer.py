@@ -15,7 +15,6 @@ import regatta.kafka.consumer
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Position
-from regatta.errors import Unavailable
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.consumer import next_position
 from regatta.pb.mvcc_pb2 import Command
@@ -218,19 +217,6 @@ def test_a_client_that_finds_no_coordinator_is_made_anew(
             await until(lambda: position(engine).next == 10)
 
     run(scene)
-
-
-def test_a_client_that_knows_only_its_coordinator_is_given_up() -> None:
-    def check(join_state: str, *sources: str) -> None:
-        group = {"state": "up", "stateage": 60_000, "join_state": join_state}
-        brokers = {source: {"source": source} for source in sources}
-        regatta.kafka.consumer.check_coordinator({"cgrp": group, "brokers": brokers})
-
-    check("wait-join", "logical", "learned")
-    check("init", "logical", "configured")
-    check("steady", "logical")
-    with pytest.raises(Unavailable, match="lost all brokers"):
-        check("wait-metadata", "logical")
 
 
 class Rebalancing:

@@ -12,7 +12,6 @@ from confluent_kafka import Uuid
 from confluent_kafka.admin import ConfigEntry
 from confluent_kafka.admin import TopicDescription
 
-from regatta.kafka.client import admin_client
 from regatta.kafka.descriptions import Description
 from regatta.kafka.descriptions import describe
 from regatta.kafka.descriptions import id_of
@@ -24,18 +23,18 @@ from tests.kafka.test_client import properties
 
 
 def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) -> None:
-    admin = admin_client(properties(broker.address))
+    given = properties(broker.address)
     broker.create_topic(topic, 3)
-    first = describe(admin, [topic], 10.0)[topic]
+    first = describe(given, [topic], 10.0)[topic]
     assert len(first.id) == 16
     broker.add_partitions(topic, 4)
-    assert describe(admin, [topic, "no-such-topic"], 10.0) == {
+    assert describe(given, [topic, "no-such-topic"], 10.0) == {
         topic: first,
         "no-such-topic": Description(),
     }
     broker.delete_topic(topic)
     broker.create_topic(topic, 3)
-    second = describe(admin, [topic], 10.0)[topic]
+    second = describe(given, [topic], 10.0)[topic]
     assert len(second.id) == 16
     assert second.id != first.id
 
@@ -45,7 +44,7 @@ def test_a_compacted_topic_tells_where_it_ends(broker: Broker, topic: str, write
     broker.create_topic(topic, 2, settings)
     writer.send_all(topic, 1, [(b"key", b"value"), (b"key", None)])
     before_ms = 1000 * time.time()
-    found = describe(admin_client(properties(broker.address)), [topic], 10.0)[topic]
+    found = describe(properties(broker.address), [topic], 10.0)[topic]
     assert (found.markers_s, found.ends) == (7.0, {0: 0, 1: 2})
     assert before_ms - 1 <= found.asked_ms <= 1000 * time.time() + 1
 
@@ -74,7 +73,7 @@ def test_what_a_broker_refuses_is_unknown() -> None:
 
 def test_brokers_that_are_away_tell_nothing_within_the_limit() -> None:
     begin_s = time.monotonic()
-    found = describe(admin_client(properties()), ["a", "b"], 0.5)
+    found = describe(properties(), ["a", "b"], 0.5)
     assert found == {"a": Description(), "b": Description()}
     assert 0.4 < time.monotonic() - begin_s < 5
 

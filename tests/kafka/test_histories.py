@@ -11,7 +11,6 @@ import regatta.kafka.consumer
 import regatta.kafka.descriptions
 import regatta.kafka.topic
 from regatta.engine import Engine
-from regatta.kafka.client import admin_client
 from regatta.kafka.client import client_properties
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
@@ -79,11 +78,10 @@ class Node:
         asyncio.run(asyncio.wait_for(self._run_until(is_done), 90))
 
     async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
-        admin = admin_client(self._properties)
         async with engine_in(self._directory) as engine:
             consumer = Consumer(
                 *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
-                lambda timeout_s: describe(admin, [self._topic], timeout_s),
+                lambda timeout_s: describe(self._properties, [self._topic], timeout_s),
             )
             consumer.start()
             try:
