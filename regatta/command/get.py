@@ -56,6 +56,7 @@ class Reader:
     def _read(self, keys: list[bytes]) -> "list[Pair | None] | None":
         """Return the pairs, or None if fewer keys must be asked for at once."""
         from regatta_client import InvalidArgument
+        from regatta_client import PermissionDenied
         from regatta_client import ResourceExhausted
 
         if len(keys) == 1:
@@ -63,6 +64,8 @@ class Reader:
         try:
             return self._table.get_many(keys, max_age_s=self._max_age_s)
         except (InvalidArgument, ResourceExhausted):  # a transaction has limits
+            return None
+        except PermissionDenied:  # the keys before the forbidden one are still printed
             return None
 
 

@@ -9,8 +9,12 @@ from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
+from testing.daemon import Certificate
+from testing.daemon import Daemon
+from tests.access import files
 from tests.command.user import User
 from tests.command.user import failure
+from tests.command.user import variables_of
 
 ANY = bytes(range(256))
 STDIN = "--keys-from=-"
@@ -83,6 +87,19 @@ def test_values_are_read_that_are_too_large_for_one_call(user: User, users: Tabl
     users["large"] = value = bytes(limits.value_bytes_max)
     done = user.run("get", users.name.decode(), *["large"] * 9, "-o", "raw")
     assert (done.code, done.out == value * 9) == (SUCCESS, True)
+
+
+def test_keys_before_a_forbidden_one_are_printed(tmp_path: Path, certificate: Certificate) -> None:
+    rights = files.write_all(tmp_path / "access.yaml")
+    with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
+        operator, reader = (
+            User(tmp_path, variables_of(node) | {"REGATTA_CLIENT_TOKEN": token})
+            for token in ("operator", "reader")
+        )
+        assert operator.run("put", "orders", "eu/1", "one").code == SUCCESS
+        done = reader.run("get", "orders", "eu/1", "eu/1", "us/1", "eu/1")
+    assert done.out == b"eu/1\tone\n" * 2
+    assert "reader may not read" in done.err
 
 
 def test_a_get_loads_only_what_it_needs(user: User, table: str) -> None:
