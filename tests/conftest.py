@@ -9,6 +9,7 @@ import pytest
 from hypothesis import settings
 
 from regatta.http2 import _session
+from regatta.http2 import _stream
 from testing import watchdog
 from testing.fixtures import share_fixtures
 from tests.needs import summary
@@ -51,6 +52,11 @@ def pytest_collection_finish() -> None:
     """
     gc.collect()
     gc.freeze()
+
+
+def pytest_runtest_setup() -> None:
+    """Keep the memory that a connection is said to hold from depending on the tests before."""
+    _stream.empty_pool()
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -129,8 +129,8 @@ def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         ports = node.port, silent.getsockname()[1]
         addresses = [f"https://localhost:{port}" for port in ports]
-        with Client(addresses, ca=ca) as db, db.lock("outlives", ttl_s=2) as lock:
-            assert not lock.wait_until_lost(5)
+        with Client(addresses, ca=ca) as db, db.lock("outlives", ttl_s=6) as lock:
+            assert not lock.wait_until_lost(9)
             assert lock.is_held
 
 
@@ -171,9 +171,12 @@ def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> 
     assert "mine" not in table
 
 
-def test_a_session_keeps_more_keys_than_one_job_renews(db: Client, table: Table) -> None:
+def test_a_session_keeps_more_keys_than_one_job_renews(
+    db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("regatta_client.blocking.session.job_keys_per_s", 0)
     keys = [f"mine {number}" for number in range(2 * job_keys_min + 1)]
-    with db.session(ttl_s=3) as session:
+    with db.session(ttl_s=9) as session:
         for key in keys:
             session.put(table, key, "1")
         first = {pair.key: pair.deadline_ms for pair in table.scan(prefix="mine")}

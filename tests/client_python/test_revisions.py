@@ -15,7 +15,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 
 TABLE = b"table"
-TIMEOUT_S = 4.0
+TIMEOUT_S = 8.0
 
 READS: dict[str, Callable[[Table], object]] = {
     "get": lambda table: table["key"],

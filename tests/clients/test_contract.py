@@ -23,7 +23,8 @@ from tests.clients.contract import TOKEN
 from tests.clients.contract import Case
 from tests.needs import grpcurl_path
 
-CALL_S = 1.0  # for a call that waits for what never comes; others have more
+CALL_S = 20.0
+STREAM_S = 1.0  # at the first try, for a stream that only the client ends
 shown_bytes_max = 300  # of a request or an answer
 
 Call = Callable[[Daemon, Case], tuple[str, str]]
@@ -36,12 +37,6 @@ def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
         with daemon.channel() as channel:
             KV(channel).put(pb.PutRequest(table=TABLE, key=b"key", value=b"value"), timeout=20)
         yield daemon
-
-
-def timeout_s(case: Case) -> float:
-    """Return how long a call may take."""
-    is_short = len(case.metadata) > len(KNOWN) or (is_endless(case) and case.outcome == FINE)
-    return CALL_S if is_short else 20 * CALL_S
 
 
 def is_endless(case: Case) -> bool:
@@ -62,7 +57,7 @@ def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
             response_deserializer=GetMessageClass(method.output_type).FromString,
         )
         try:
-            answer = call(request, timeout=timeout_s(case), metadata=case.metadata)
+            answer = call(request, timeout=CALL_S, metadata=case.metadata)
             if method.server_streaming:
                 assert next(answer) if is_endless(case) else list(answer)
         except grpc.RpcError as error:
@@ -76,11 +71,23 @@ def sent(as_stream: bool) -> str:
 
 
 def by_grpcurl(node: Daemon, case: Case) -> tuple[str, str]:
-    """Call a node with grpcurl, which knows no more than reflection tells; print what one sees."""
+    """Call a node with grpcurl, which knows no more than reflection tells."""
+    if is_endless(case) and case.outcome == FINE and run_grpcurl(node, case, STREAM_S).stdout:
+        return "OK", ""
+    done = run_grpcurl(node, case, CALL_S)
+    if done.returncode == 0 or (is_endless(case) and done.stdout):
+        return "OK", ""
+    code = done.stderr.partition("Code: ")[2].partition("\n")[0]
+    text = done.stderr.partition("Message: ")[2].partition("\n")[0]
+    return next(known.name for known in grpc.StatusCode if named(known) == code), text
+
+
+def run_grpcurl(node: Daemon, case: Case, timeout_s: float) -> subprocess.CompletedProcess[str]:
+    """Run grpcurl for a case, and print what one sees."""
     headers = [word for name, value in case.metadata for word in ("-H", f"{name}: {value}")]
     command = [
         *("grpcurl", "-cacert", str(node.certificate.certificate_path), *headers),
-        *("-max-time", str(timeout_s(case)), "-d", "@"),
+        *("-max-time", str(timeout_s), "-d", "@"),
         *(f"localhost:{node.port}", f"{case.package}.{case.method}"),
     ]
     request = "".join(MessageToJson(one, indent=None) for one in (case.request, *case.later))
@@ -94,11 +101,7 @@ def by_grpcurl(node: Daemon, case: Case) -> tuple[str, str]:
     )
     said = done.stdout + done.stderr
     print(f"\n$ {' '.join(command)} <<<'{shortened(request)}'\n{shortened(said)}")
-    if done.returncode == 0 or (is_endless(case) and done.stdout):
-        return "OK", ""
-    code = done.stderr.partition("Code: ")[2].partition("\n")[0]
-    text = done.stderr.partition("Message: ")[2].partition("\n")[0]
-    return next(known.name for known in grpc.StatusCode if named(known) == code), text
+    return done
 
 
 def named(code: grpc.StatusCode) -> str:

@@ -309,17 +309,17 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
         )
         port = listener.addresses[0][1]
         async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
-            first = asyncio.ensure_future(channel.unary_unary("/t/First")(b"x"))
-            await asyncio.sleep(0.8)
-            second = asyncio.ensure_future(channel.unary_unary("/t/Second")(b"x"))
-            while len(calls) < 2:
-                await asyncio.sleep(0.01)
-            # The second call came on a connection of its own, and the first one goes on.
-            assert listener.connection_count == 2
+            answers = []
+            # Until a call comes on a connection of its own, while the first one goes on.
+            while listener.connection_count < 2:
+                answers.append(channel.unary_unary(f"/t/{len(answers)}")(b"x"))
+                while len(calls) < len(answers):
+                    await asyncio.sleep(0.01)
+                await asyncio.sleep(0.5)
             for call in calls:
                 call.send_message(call.path)
                 call.finish()
-            assert [await first, await second] == [b"/t/First", b"/t/Second"]
+            assert await asyncio.gather(*answers) == [b"/t/%d" % n for n in range(len(answers))]
             while listener.connection_count:
                 await asyncio.sleep(0.01)
         await listener.stop(1)

@@ -32,6 +32,11 @@ def live_streams() -> int:
     return live_count
 
 
+def empty_pool() -> None:
+    """Free all streams in the pool, so that the next ones have no buffers of earlier calls."""
+    trim_to(0)
+
+
 cdef Stream *stream_new(int32_t stream_id) noexcept nogil:
     global pool, pooled_count, live_count
     cdef Stream *stream = pool
@@ -74,9 +79,13 @@ cdef void stream_free(Stream *stream) noexcept nogil:
 
 
 cdef void streams_trim() noexcept nogil:
+    trim_to(POOL_STREAMS_QUIET)
+
+
+cdef void trim_to(Py_ssize_t count) noexcept nogil:
     global pool, pooled_count
     cdef Stream *stream
-    while pooled_count > POOL_STREAMS_QUIET:
+    while pooled_count > count:
         stream = pool
         pool = <Stream *>stream.live.owner
         pooled_count -= 1
