@@ -17,7 +17,6 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from tests.clients.contract import CASES
 from tests.clients.contract import FINE
-from tests.clients.contract import KNOWN
 from tests.clients.contract import TABLE
 from tests.clients.contract import TOKEN
 from tests.clients.contract import Case

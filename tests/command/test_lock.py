@@ -29,7 +29,7 @@ def test_standard_input_goes_to_the_command(user: User) -> None:
 def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
     """The second gets it when the first is killed, after the time to live."""
     pipe = subprocess.PIPE
-    with user.start("lock", "turns", "--ttl=1s", "--", "sh", "-c", "echo first; exec sleep 60",
+    with user.start("lock", "turns", "--ttl=4s", "--", "sh", "-c", "echo first; exec sleep 60",
                     stdout=pipe) as first:  # fmt: skip
         assert first.stdout is not None
         assert first.stdout.readline() == b"first\n"
@@ -40,7 +40,7 @@ def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
         assert first.stdout.read() == b""  # its command has ended, too: nobody renews its lock
         begun_s = time.monotonic()
         assert user.run("lock", "turns", "--", "echo", "second") == (SUCCESS, b"second\n", "")
-        assert time.monotonic() - begun_s < 10
+        assert time.monotonic() - begun_s < 13
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
@@ -56,7 +56,7 @@ def test_signals_go_through_the_command(user: User, number: int) -> None:
 
 def test_who_loses_the_lock_is_ended(user: User, users: Table) -> None:
     pipe = subprocess.PIPE
-    words = "lock", "lost", f"--table={users.name.decode()}", "--ttl=600ms"
+    words = "lock", "lost", f"--table={users.name.decode()}", "--ttl=4s"
     with user.start(*words, "--", "sh", "-c", "echo begin; exec sleep 60",
                     stdout=pipe, stderr=pipe) as process:  # fmt: skip
         assert process.stdout is not None

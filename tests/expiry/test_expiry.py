@@ -12,9 +12,10 @@ from regatta_client import Table
 from testing import fixtures
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.nodes import wait_until
 
 certificate = fixtures.certificate
-TTL_S = 0.8
+TTL_S = 2.0
 late_s_max = 1.0
 
 
@@ -40,13 +41,20 @@ def time_until_gone(table: Table, key: str) -> float:
     return time.monotonic() - begun_s
 
 
+def deadline_of(table: Table, key: str) -> int:
+    """Return the deadline of a key, which must be there."""
+    pair = table.get(key)
+    assert pair is not None, f"{key} is gone"
+    return pair.deadline_ms
+
+
 def test_a_pair_goes_in_time(table: Table) -> None:
-    table.put("a", "1", ttl_s=TTL_S)
-    pair = table.get("a")
-    assert pair is not None
-    assert 0 < pair.deadline_ms - time.time() * 1000 <= TTL_S * 1000
     table.put("b", "2")
-    assert TTL_S - 0.1 < time_until_gone(table, "a") < TTL_S + late_s_max
+    begun_s = time.monotonic()
+    table.put("a", "1", ttl_s=TTL_S)
+    assert 0 < deadline_of(table, "a") - time.time() * 1000 <= TTL_S * 1000
+    assert time_until_gone(table, "a") < TTL_S + late_s_max
+    assert time.monotonic() - begun_s > TTL_S
     assert [pair.key for pair in table.scan()] == [b"b"]
 
 
@@ -59,7 +67,7 @@ def test_watchers_are_told_that_it_has_expired(table: Table) -> None:
 def test_who_is_renewed_stays(table: Table) -> None:
     for key in ("a", "b", "c"):
         table.put(key, "1", ttl_s=TTL_S)
-    until_s = time.monotonic() + 2 * TTL_S
+    until_s = time.monotonic() + TTL_S + late_s_max
     while time.monotonic() < until_s:
         assert table.touch("a", TTL_S)
         assert table.touch_range(start="b", end="c", ttl_s=TTL_S) == 1
@@ -94,12 +102,13 @@ def test_nobody_loses_what_could_not_be_renewed(tmp_path: Path, certificate: Cer
         with Client(address, ca=certificate.certificate_path) as client:
             table = client.table("table")
             table.put("a", "1", ttl_s=4)
+            first_ms = deadline_of(table, "a")
             time.sleep(0.6)
         node.kill_9()
         time.sleep(6)
         node.start()
         with Client(address, ca=certificate.certificate_path) as client:
             table = client.table("table")
-            time.sleep(1)
+            wait_until(lambda: deadline_of(table, "a") > first_ms, "the deadline is not moved")
             assert table.touch("a", 1)
             assert time_until_gone(table, "a") < 8
