@@ -36,6 +36,13 @@ def test_a_full_disk_is_told(user: User, table: str) -> None:
     assert done == (FAILED, b"", problem)
 
 
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+def test_a_value_that_is_written_in_part_is_told(user: User, table: str, unbuffered: str) -> None:
+    assert user.run("put", table, "long", "-", typed=bytes(100_000)).code == SUCCESS
+    done = user.shell(f"ulimit -f 1; PYTHONUNBUFFERED={unbuffered} regatta get {table} long >file")
+    assert done == (FAILED, b"", "regatta: can't write to standard output: File too large\n")
+
+
 def test_what_is_done_does_not_need_anybody_who_reads_of_it(
     user: User, table: str, node: Daemon
 ) -> None:

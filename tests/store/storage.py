@@ -163,7 +163,8 @@ found = {}
 for name in (b"data", b"meta"):
     with environment.begin(environment.open_db(name, create=False)) as transaction:
         found[name] = dict(transaction.cursor())
-sys.stdout.buffer.write(pickle.dumps((found[b"data"], found[b"meta"])))
+with open(1, "wb") as out:
+    pickle.dump((found[b"data"], found[b"meta"]), out)
 """
 
 

@@ -166,7 +166,8 @@ for path in sorted(Path(sys.argv[1]).iterdir()):
     except lmdb.NotFoundError:
         found.append(None)
     environment.close()
-sys.stdout.buffer.write(pickle.dumps(found))
+with open(1, "wb") as out:
+    pickle.dump(found, out)
 """
 
 

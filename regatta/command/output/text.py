@@ -17,7 +17,9 @@ def write(pieces: Iterable[bytes]) -> None:
     """Print bytes as they come. Raises CommandError if they can't be written."""
     try:
         for piece in pieces:
-            sys.stdout.buffer.write(piece)
+            written = 0
+            while written < len(piece):  # with PYTHONUNBUFFERED a write may take only a part
+                written += sys.stdout.buffer.write(piece[written:]) or 0
         sys.stdout.buffer.flush()
     except BrokenPipeError:
         raise  # the reader has closed the pipe
