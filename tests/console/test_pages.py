@@ -390,8 +390,11 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         page.get_by_role("button", name="Edit").click()
         kv.put(PutRequest(table=b"sessions", key=b"a new one", value=b"of somebody else"))
         page.get_by_role("textbox", name="Value").fill("second")
-        page.get_by_role("button", name="Store").click()
-        expect(page.get_by_role("alert")).to_contain_text("somebody else")
+        with page.expect_response("**/api/put") as answer:
+            page.get_by_role("button", name="Store").click()
+        assert answer.value.status == 409
+        # The refusal and the news of the change come in any order, and both say so.
+        expect(page.get_by_role("alert")).to_contain_text("look at it again")
         keep_picture(page, "editor")
         page.get_by_role("button", name="Cancel").click()
         page.get_by_role("button", name="Discard it").click()
