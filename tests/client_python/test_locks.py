@@ -122,6 +122,7 @@ def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> No
     waiter.join(30)
     assert second.is_held
     assert first.wait_until_lost(30)
+    second.release()
 
 
 def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
@@ -159,6 +160,7 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
     waiter.join(30)
     assert second.is_held
     second.release()
+    first.release()  # else it would be renewed beside later tests
 
 
 def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> None:
