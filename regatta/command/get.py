@@ -63,10 +63,8 @@ class Reader:
             return [self._table.get(keys[0], max_age_s=self._max_age_s)]
         try:
             return self._table.get_many(keys, max_age_s=self._max_age_s)
-        except (InvalidArgument, ResourceExhausted):  # a transaction has limits
-            return None
-        except PermissionDenied:  # the keys before the forbidden one are still printed
-            return None
+        except (InvalidArgument, PermissionDenied, ResourceExhausted):
+            return None  # a transaction has limits, and keys before a forbidden one are printed
 
 
 def run(arguments: Sequence[str]) -> int:
