@@ -167,7 +167,7 @@ def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> 
     with db.session(ttl_s=3) as session:
         assert session.put(table, "mine", "1")
         assert not session.put(table, "a", "1")  # it is there
-        time.sleep(3.5)
+        time.sleep(7.5)  # one renewal is not enough for that
         assert table["mine"] == b"1"
         assert not session.is_lost
     assert "mine" not in table

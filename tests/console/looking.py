@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 from playwright.sync_api import Browser
 from playwright.sync_api import ConsoleMessage
 from playwright.sync_api import Page
+from playwright.sync_api import Route
 
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import TxnRequest
@@ -16,6 +17,7 @@ from testing.daemon import Daemon
 
 PICTURES = Path(__file__).parents[2] / "build/console"
 WIDTHS = {"desktop": (1280, 800), "phone": (390, 844)}
+# Where a page deletes the key that it shows, it can hear of that before it has left the key.
 NO_KEY = "404 (Not Found) /console/api/pair"
 
 
@@ -30,7 +32,6 @@ def opened(
     """Open a page of the console; nothing may be wrong with it in the browser's eyes.
 
     It notes calls that fail; what it says of those that are meant to has one of *fails* in it.
-    A key may always be missing: a page can hear of a deletion before it has left the key.
     """
     size = WIDTHS[width]
     context = browser.new_context(
@@ -44,13 +45,19 @@ def opened(
     page.goto(f"http://127.0.0.1:{node.rest_port}/console#{path}")
     yield page
     context.close()
-    unexpected = [text for text in problems if not any(one in text for one in (*fails, NO_KEY))]
+    unexpected = [text for text in problems if not any(one in text for one in fails)]
     assert not unexpected, unexpected
 
 
 def place_of(message: ConsoleMessage) -> str:
     """Return the path of the call or script that a message of the browser is about."""
     return urlsplit(message.location["url"]).path
+
+
+def wait_for(page: Page, held: list[Route], count: int) -> None:
+    """Wait until so many calls were made; the test's own time limit ends it."""
+    while len(held) < count:
+        page.wait_for_timeout(20)
 
 
 def keep_picture(page: Page, name: str) -> None:

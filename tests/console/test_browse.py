@@ -5,7 +5,6 @@ from urllib.parse import quote
 from urllib.parse import unquote
 
 from playwright.sync_api import Browser
-from playwright.sync_api import Page
 from playwright.sync_api import Route
 from playwright.sync_api import expect
 
@@ -19,6 +18,7 @@ from testing.daemon import unary
 from tests.console.looking import fill
 from tests.console.looking import keep_picture
 from tests.console.looking import opened
+from tests.console.looking import wait_for
 
 # What some keys are, and what parts them.
 NAMES = {
@@ -78,12 +78,6 @@ def test_keys_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> Non
         assert len(held) == 2
         words.fill("")
         expect(page.get_by_role("treeitem").first).to_have_text("user/100+")
-
-
-def wait_for(page: Page, held: list[Route], count: int) -> None:
-    """Wait until so many calls were made; the test's own time limit ends it."""
-    while len(held) < count:
-        page.wait_for_timeout(20)
 
 
 def test_tables_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> None:

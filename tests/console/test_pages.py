@@ -30,11 +30,13 @@ from testing.daemon import Daemon
 from testing.program import ProgramError
 from tests.access import files
 from tests.cluster.scrape import fetch
+from tests.console.looking import NO_KEY
 from tests.console.looking import WIDTHS
 from tests.console.looking import Work
 from tests.console.looking import fill
 from tests.console.looking import keep_picture
 from tests.console.looking import opened
+from tests.console.looking import wait_for
 from tests.console.requests import ask
 from tests.console.requests import b64
 from tests.needs import grpcurl_path
@@ -369,7 +371,7 @@ def test_commands_read_the_key(browser: Browser, node: Daemon, tmp_path: Path, k
 
 def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> None:
     with (
-        opened(browser, node, "browse/sessions", fails=("409",)) as page,
+        opened(browser, node, "browse/sessions", fails=("409", NO_KEY)) as page,
         node.channel() as channel,
     ):
         kv = KV(channel)
@@ -380,8 +382,7 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         page.route("**/api/put", held.append)
         page.get_by_role("button", name="Store").click()
         expect(page.get_by_role("button", name="Store")).to_be_disabled()
-        while not held:  # the button is disabled before the call is on its way
-            page.wait_for_timeout(20)
+        wait_for(page, held, 1)  # the button is disabled before the call is on its way
         held[0].continue_()
         page.unroute("**/api/put")
         expect(page.locator("pre").first).to_have_text("first")
@@ -393,6 +394,7 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         with page.expect_response("**/api/put") as answer:
             page.get_by_role("button", name="Store").click()
         assert answer.value.status == 409
+        assert "somebody else" in answer.value.json()["message"]
         # The refusal and the news of the change come in any order, and both say so.
         expect(page.get_by_role("alert")).to_contain_text("look at it again")
         keep_picture(page, "editor")

@@ -12,6 +12,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import TouchRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
+from tests.console.looking import NO_KEY
 from tests.console.looking import keep_picture
 from tests.console.looking import opened
 
@@ -102,7 +103,7 @@ def test_broken_json_is_stored_only_on_purpose(browser: Browser, node: Daemon, k
 def test_the_focus_stays_where_somebody_works(browser: Browser, node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"focus", key=b"k", value=b"old"))
     kv.put(PutRequest(table=b"focus", key=b"other", value=b"other"))
-    with opened(browser, node, "browse/focus/k") as page:
+    with opened(browser, node, "browse/focus/k", fails=(NO_KEY,)) as page:
         page.get_by_role("button", name="Edit").press("Enter")
         page.get_by_role("textbox", name="Value").fill("new")
         page.get_by_role("button", name="Store").press("Enter")
