@@ -14,6 +14,7 @@ NO_DEADLINES = (
     "increments and conditions on revisions: start or upgrade them first"
 )
 NO_FOLLOWING = "a node of the cluster has a version that knows no followers, or has never run"
+NO_TABLE_META = "some nodes run a version that lacks this command: upgrade all nodes, then retry"
 TABLE_READ_ONLY = "table is read-only"
 TOO_BUSY = "system is too busy try again later"
 DEADLINE_PASSED = "context deadline exceeded"

@@ -153,7 +153,7 @@ class KV:
         if context.hint and not self._engine.tables.has(request.table):
             raise InvalidArgument(f"table: a new table's name must be UTF-8: {context.hint}")
         group, applied = await self._write(request.table, write, context)
-        response = PutResponse(header=self._header(group.id, applied.index))
+        response = PutResponse(header=self._header(group.id, applied.revision))
         if request.prev_kv:
             result = CommandResult.FromString(applied.result).responses[0].response_put
             if result.HasField("prev_kv"):
@@ -169,7 +169,7 @@ class KV:
             if not self._is_created_by_put(request.table, context):
                 raise
             return delete_nothing(self._header(0))
-        head = DeleteRangeResponse(header=self._header(group.id, applied.index))
+        head = DeleteRangeResponse(header=self._header(group.id, applied.revision))
         if request.prev_kv:
             return delete_answer(head.SerializeToString(), applied.result)
         result = CommandResult.FromString(applied.result)
@@ -178,7 +178,7 @@ class KV:
             applied = await self._next_step(group, write, "deleted")
             result = CommandResult.FromString(applied.result)
             head.deleted += deleted_by(result)
-            head.header.CopyFrom(self._header(group.id, applied.index))
+            head.header.CopyFrom(self._header(group.id, applied.revision))
         return head.SerializeToString()
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
@@ -197,14 +197,14 @@ class KV:
             applied = await self._next_step(group, self._checked(request), "renewed")
             result = CommandResult.FromString(applied.result)
             touched += result.number
-        return TouchResponse(header=self._header(group.id, applied.index), touched=touched)
+        return TouchResponse(header=self._header(group.id, applied.revision), touched=touched)
 
     async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
         """Add to the number that a value is."""
         write = self._checked(request)
         group, applied = await self._write(request.table, write, context)
         value = CommandResult.FromString(applied.result).number
-        return IncrementResponse(header=self._header(group.id, applied.index), value=value)
+        return IncrementResponse(header=self._header(group.id, applied.revision), value=value)
 
     def _checked(self, request: SingleRequest) -> SingleWrite:
         """Return *request* as a command for the log. Raises an error if it is invalid."""
@@ -242,7 +242,7 @@ class KV:
                 raise
             return txn_on_nothing(request.txn(), self._header(0))
         head = TxnResponse(
-            header=self._header(group.id, applied.index), succeeded=not applied.failure_branch
+            header=self._header(group.id, applied.revision), succeeded=not applied.failure_branch
         )
         return txn_answer(head.SerializeToString(), applied.result)
 

@@ -86,6 +86,7 @@ ROUTES = {
     "/v1/tables/create": Route("/regatta.v1.Tables/Create"),
     "/v1/tables/delete": Route("/regatta.v1.Tables/Delete"),
     "/v1/tables/list": Route("/regatta.v1.Tables/List"),
+    "/v1/tables/raiserevision": Route("/regatta.v1.Tables/RaiseRevision"),
     "/v1/maintenance/hash": Route("/regatta.v1.Maintenance/Hash"),
     "/v1/maintenance/reset": Route("/regatta.v1.Maintenance/Reset", complete=_leave_out_header),
 }

@@ -21,6 +21,8 @@ from regatta.pb.regatta_pb2 import DeleteTableRequest
 from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import ListTablesRequest
 from regatta.pb.regatta_pb2 import ListTablesResponse
+from regatta.pb.regatta_pb2 import RaiseRevisionRequest
+from regatta.pb.regatta_pb2 import RaiseRevisionResponse
 from regatta.pb.regatta_pb2 import TableInfo
 
 if TYPE_CHECKING:  # only followers load gRPC's client
@@ -34,6 +36,9 @@ class Tables:
     policies: ClassVar[Mapping[str, Policy]] = {
         "Create": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
         "Delete": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+        "RaiseRevision": Policy(
+            limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max
+        ),
         "List": Policy(
             limits.read_timeout_s,
             answer_sizes.of_tables,
@@ -77,6 +82,17 @@ class Tables:
             raise InvalidArgument(TABLE_NOT_FOUND) from None
         return DeleteTableResponse()
 
+    async def raise_revision(
+        self, request: RaiseRevisionRequest, context: Context
+    ) -> RaiseRevisionResponse:
+        """Make the revisions of a table continue above a number."""
+        name = name_in(request)
+        if not 1 <= request.above <= limits.raised_revision_max:
+            raise InvalidArgument(f"above must be between 1 and {limits.raised_revision_max}")
+        context.proposed = True
+        revision = await self._engine.tables.raise_revision(name, request.above, context.peer)
+        return RaiseRevisionResponse(revision=revision)
+
     async def list(self, request: ListTablesRequest, context: Context) -> ListTablesResponse:
         """Return all tables that the caller may see, in the order of their names."""
         await self._engine.tables.refresh(limits.learn_tables_s_max)
@@ -86,7 +102,7 @@ class Tables:
         return await asyncio.to_thread(list_response, tables)
 
 
-def name_in(request: CreateTableRequest | DeleteTableRequest) -> bytes:
+def name_in(request: CreateTableRequest | DeleteTableRequest | RaiseRevisionRequest) -> bytes:
     """Return the table's name in a request. Raises InvalidArgument if it is missing."""
     if not request.name:
         raise InvalidArgument("name must be set")

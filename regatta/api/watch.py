@@ -67,10 +67,10 @@ class Watch:
         position = watch.position()
         if position is None:
             return False
-        table_id, revision, incarnation = position
+        state, revision = position
         common = WatchRequest()
         common.CopyFrom(request)
-        common.incarnation = incarnation
+        common.incarnation = state.incarnation
         for field in ("key", "range_end", "since_revision", "linearizable"):
             common.ClearField(field)
         authorization = (context.metadata("authorization") or "").encode("latin-1")
@@ -80,8 +80,9 @@ class Watch:
             *(request.key, request.range_end),
             keys_only=request.keys_only,
             interval_ms=request.progress_interval_ms,
-            table_id=table_id,
+            table_id=state.table_id,
             revision=revision,
+            revision_offset=state.meta.revision_offset,
             is_followed=watch.is_followed,
             begun_ns=int(context.begun_s * 1e9),
         )

@@ -14,7 +14,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from regatta import limits
 from regatta.backups.records import Part
 from regatta.backups.records import Records
-from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
 from regatta.engine import Replica
 from regatta.errors import Aborted
@@ -135,7 +134,7 @@ class TableRestore:
         replacement = Command.Restore(
             id=self.id, previous=position, next=position, incarnation=incarnation
         )
-        last = Command(type=Command.DUMMY, restore=replacement).SerializeToString()
+        last = self._engine.encode(Command(type=Command.FINISH_RESTORE, restore=replacement))
 
         async def unapplied(parts: list[Part]) -> list[Part]:
             await self.state()
@@ -148,7 +147,7 @@ class TableRestore:
 
     async def cancel(self) -> None:
         """Cancel any unfinished restore of the table, and delete its pairs."""
-        await self._engine.propose(self._group, CANCEL_RESTORE, adds_data=False)
+        await self._engine.change(self._group, Command(type=Command.CANCEL_RESTORE))
 
     async def _propose_until_applied(
         self, parts: list[Part], find_left: Callable[[list[Part]], Awaitable[list[Part]]]

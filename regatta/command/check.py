@@ -31,6 +31,8 @@ from regatta.store import offline
 from regatta.store._check import PageCheck
 from regatta.store.offline import Contents
 from regatta.store.offline import StoredLog
+from regatta.store.opening import check_format
+from regatta.store.opening import key_format
 
 SOUND, DAMAGED = 0, 1  # exit codes, beside that of wrong usage
 
@@ -102,8 +104,11 @@ def check_is_of_node(directory: Path) -> None:
 
 
 def read_pages(directory: Path) -> Contents:
-    """Read all pages of a directory, and show the progress on standard error."""
-    return offline.read(directory, lambda check: watch(check, str(directory)))
+    """Read all pages of a directory with a progress display. Refuse one of a newer format."""
+    contents = offline.read(directory, lambda check: watch(check, str(directory)))
+    if not contents.faults_in("roots", "records"):
+        check_format(directory, contents.records.get(key_format))
+    return contents
 
 
 def watch(check: PageCheck, name: str) -> None:

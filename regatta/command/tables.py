@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from regatta.command.arguments.parser import Parser
+from regatta.command.arguments.parser import number
 from regatta.command.client import target
 from regatta.command.client.connection import connected
 from regatta.command.client.connection import exists
@@ -15,19 +16,22 @@ from regatta.command.output.confirmation import is_confirmed
 from regatta.command.output.facts import add_format_flag
 from regatta.command.output.facts import print_facts
 from regatta.command.output.text import is_terminal
+from regatta.command.output.text import print_text
 from regatta.command.output.text import write
 from regatta.errors import StartError
+from regatta.printable import printable
 from regatta_client.errors import about
 
 if TYPE_CHECKING:
     from regatta_client import Client
 
 ESCAPED = re.compile(rb"\\x([89a-f][0-9a-f])")
-LIST, CREATE, DELETE = "list", "create", "delete"
+LIST, CREATE, DELETE, RAISE = "list", "create", "delete", "raise-revision"
 
-USAGE = "[list | create NAME... | delete NAME...] [flags]"
+USAGE = "[list | create NAME... | delete NAME... | raise-revision NAME... --above=N] [flags]"
 DESCRIPTION = """\
-List tables, make empty ones, or delete some with all that they hold."""
+List tables, make empty ones, or delete some with all that they hold.
+raise-revision makes the revisions of tables continue above a number."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -36,11 +40,16 @@ def run(arguments: Sequence[str]) -> int:
     if (options.action == LIST) is bool(options.names):
         remedy = "`regatta tables create NAME` makes one, and `regatta tables` lists all."
         raise StartError("names go with create and delete", remedy, usage=True)
+    if (options.action == RAISE) is (options.above is None):
+        remedy = "For example: regatta tables raise-revision locks --above=5000"
+        raise StartError("raise-revision and --above go together", remedy, usage=True)
     with connected(options) as client:
         if options.action == LIST:
             show(client, options.format)
         elif options.action == CREATE:
             change(options.names, client.tables.create)
+        elif options.action == RAISE:
+            change(options.names, lambda name: raise_revision(client, name, options.above))
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
             change(options.names, client.tables.delete)
     return SUCCESS
@@ -60,6 +69,11 @@ def show(client: "Client", form: str | None) -> None:
     print_facts(rows, form)
 
 
+def raise_revision(client: "Client", name: str, above: int) -> None:
+    """Raise the revision of a table, and print the revision that it has then."""
+    print_text(f"{printable(name)}: revision {client.tables.raise_revision(name, above)}")
+
+
 def stored_name(client: "Client", listed: str) -> bytes:
     """Return the bytes of a table's name.
 
@@ -73,7 +87,7 @@ def stored_name(client: "Client", listed: str) -> bytes:
 
 
 def change(names: Sequence[str], how: Callable[[str], object]) -> None:
-    """Make or delete tables; an error names the one at which it stopped."""
+    """Change tables one by one; an error names the one at which it stopped."""
     for name in names:
         with about(name):
             how(name)
@@ -85,13 +99,16 @@ def parser() -> Parser:
     found.add_argument(
         "action",
         nargs="?",
-        choices=(LIST, CREATE, DELETE),
+        choices=(LIST, CREATE, DELETE, RAISE),
         default=LIST,
-        metavar="list | create | delete",
-        help="what to do (default list)",
+        metavar="ACTION",
+        help="list (default), create, delete or raise-revision",
     )
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="of a table")
     found.add_argument("--yes", action="store_true", help="delete without a question")
+    found.add_argument(
+        "--above", type=number, metavar="N", help="later writes get higher revisions"
+    )
     add_format_flag(found)
     target.add_flags(found)
     return found

@@ -28,6 +28,7 @@ from regatta.printable import table_name
 from regatta.replica.driver import Driver
 from regatta.replica.opening import nodes_in
 from regatta.replica.replica import Replica
+from regatta.replica.table_commands import Encode
 from regatta.store import ReadSnapshot
 from regatta.store._digest import digest_part
 
@@ -37,9 +38,12 @@ logger = logging.getLogger("regatta.copies")
 class Comparer:
     """Compares this node's replicas of tables with those of other nodes."""
 
-    def __init__(self, driver: Driver, node: int, name_of: Callable[[int], bytes]) -> None:
+    def __init__(
+        self, driver: Driver, node: int, name_of: Callable[[int], bytes], encode: Encode
+    ) -> None:
         """*name_of* returns the name of a group's table."""
         self._driver, self._node, self._name_of = driver, node, name_of
+        self._encode = encode
         self._loop: asyncio.AbstractEventLoop | None = None  # set between `begin` and `close`
         self._progress: dict[int, ComparisonProgress] = {}  # by group
         self._parts: dict[tuple[int, int], Part] = {}  # by group and index, the oldest first
@@ -92,7 +96,7 @@ class Comparer:
 
     async def _propose(self, replica: Replica, comparison: Command.Comparison) -> None:
         """Propose an entry; drop it if there is no leader or too many writes are pending."""
-        command = Command(type=Command.DUMMY, comparison=comparison).SerializeToString()
+        command = self._encode(Command(type=Command.COMPARE, comparison=comparison))
         with suppress(RegattaError, TimeoutError):
             async with asyncio.timeout(limits.write_timeout_s):
                 await self._driver.propose(replica, command, work_us=0)

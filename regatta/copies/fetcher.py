@@ -233,12 +233,15 @@ class Fetcher:
             index=progress.index,
             last_key=progress.last,
             incarnation=progress.incarnation,
+            reads_table_meta=True,
         )
         try:
             answer = PieceAnswer.FromString(await self._ask(source, request.SerializeToString()))
             if answer.is_too_old:
                 logger.info("the copy of group %d has to begin anew", replica.id)
-                request = PieceRequest(group=request.group, table=request.table)
+                request = PieceRequest(
+                    group=request.group, table=request.table, reads_table_meta=True
+                )
                 answer = PieceAnswer.FromString(
                     await self._ask(source, request.SerializeToString())
                 )

@@ -6,7 +6,6 @@ kept between pieces, and any node with the table can make the next one.
 """
 
 import struct
-from collections.abc import Iterable
 
 from regatta import limits
 from regatta.errors import DataLoss
@@ -22,8 +21,10 @@ from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.raft import Entry
+from regatta.replica import format6
+from regatta.replica.table_commands import meta_message
+from regatta.replica.table_commands import sources_of
 from regatta.store import META_GROUP
-from regatta.store import Position
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
 from regatta.store._raftlog import RaftLog
@@ -35,12 +36,12 @@ IS_LAST = 1
 HEAD = struct.Struct("<6Q16s2I")
 ENTRY_HEAD = struct.Struct("<Q2I")  # index, size of the command, size of its outcome
 CATALOGUE_HEAD = struct.Struct("<2Q")  # next group, last index of deleted tables
-TABLE_HEAD = struct.Struct("<2Q16s2I")  # group, first index, incarnation, size of the name, unused
+TABLE_HEAD = struct.Struct(
+    "<2Q16s2I"
+)  # group, first index, incarnation, size of the name, is awaited
 MEMBERS_FOLLOW = 1  # in place of a group: the record of the members follows
 # A copy lacks the pairs of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
-# A command that cancels any unfinished restore of a table.
-CANCEL_RESTORE = Command(type=Command.DUMMY, restore=Command.Restore()).SerializeToString()
 
 
 def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> PieceAnswer:
@@ -53,6 +54,8 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
         table = snapshot.find(request.table)
         if table is None or table.group != request.group:
             return PieceAnswer(problem="there is no such table here")
+        if not request.reads_table_meta:
+            table = format6.marked(table)
         if snapshot.restoring(table.group) and not (
             request.for_backup or is_restore_cancelled(log, table)
         ):
@@ -84,7 +87,7 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
     if answer.is_last:
         answer.index, answer.term = table.applied_index, table.applied_term
         answer.membership = table.membership
-        answer.sources = encode_positions(snapshot.positions(table.group))
+        answer.sources = encode_state(snapshot, table, request)
     return answer
 
 
@@ -107,18 +110,17 @@ def entries_after(
     return (entries, term), last
 
 
-def make_catalogue(snapshot: ReadSnapshot, members: bytes) -> PieceAnswer:
-    """Return the whole catalogue: the list of tables, without their pairs.
-
-    *members* is the record of the members as it is stored, empty if there is none.
-    """
-    groups = snapshot.groups()
+def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer:
+    """Return the whole catalogue: the members and the list of tables, without their pairs."""
+    groups, members = snapshot.groups(), snapshot.members()
     if not groups:
         return PieceAnswer(problem="this node is as new")
-    catalogue, *tables = groups
+    catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
-            TABLE_HEAD.pack(one.group, one.first_index, one.incarnation, len(one.name), 0)
+            TABLE_HEAD.pack(
+                one.group, one.first_index, one.incarnation, len(one.name), one.meta.is_awaited
+            )
             + one.name
             for one in tables
         ]
@@ -165,7 +167,8 @@ def is_restore_cancelled(log: RaftLog, table: TableState) -> bool:
     first, end = table.applied_index + 1, log.last_index(table.group) + 1
     for entry in log.read(table.group, first, end, limits.commit_batch_bytes_max):
         command = Command.FromString(entry.data) if is_command(entry) else Command()
-        if command.HasField("restore") and not command.restore.id:
+        is_format6_cancel = command.HasField("restore") and not command.restore.id
+        if command.type == Command.CANCEL_RESTORE or is_format6_cancel:
             return True
         if command.restore.incarnation:
             return False
@@ -180,26 +183,8 @@ def encode_head(request: PieceRequest, table: TableState, flags: int, entries: b
     )
 
 
-def encode_positions(positions: Iterable[Position], *, in_turn: bool = False) -> bytes:
-    """Return a sequence of commands that set the positions of topics.
-
-    Commands that are *in_turn* have no effect where a table is further in a topic.
-    """
-    commands = [
-        Command(
-            type=Command.DUMMY,
-            pairs_max=one.applied,
-            source=Command.Source(
-                topic=one.topic,
-                partition=one.partition,
-                previous=one.next if in_turn else 0,
-                next=one.next,
-                skipped=one.skipped,
-                topic_id=one.topic_id,
-                leader_epoch=one.leader_epoch if one.leader_epoch >= 0 else None,
-                complete_ms=one.complete_ms,
-            ),
-        )
-        for one in positions
-    ]
-    return Command(sequence=commands).SerializeToString() if commands else b""
+def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
+    """Return the metadata and the Kafka positions of a table, in a form that the caller reads."""
+    positions = sources_of(snapshot.positions(table.group))
+    state = Command(meta=meta_message(table.meta), positions=positions)
+    return (state if request.reads_table_meta else format6.state(state)).SerializeToString()

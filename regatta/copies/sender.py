@@ -8,16 +8,17 @@ from contextlib import suppress
 from google.protobuf.message import DecodeError
 
 from regatta import limits
-from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.copies.pieces import IS_RESTORED
 from regatta.copies.pieces import make_catalogue
 from regatta.copies.pieces import make_piece
 from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
+from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.replica.driver import Driver
 from regatta.replica.replica import Replica
+from regatta.replica.table_commands import Encode
 from regatta.store import META_GROUP
 from regatta.store import ReadSnapshot
 from regatta.store._env import Environment
@@ -29,9 +30,10 @@ logger = logging.getLogger("regatta.copies")
 class Sender:
     """Answers requests for pieces, and keeps no state between them."""
 
-    def __init__(self, driver: Driver, data: Environment) -> None:
+    def __init__(self, driver: Driver, data: Environment, encode: Encode) -> None:
         self._driver = driver
         self._data = data
+        self._encode = encode
         self._free_s = 0.0  # when the next piece may be sent
         # Progress of the restores that block copies, and since when it has been the same; by group.
         self._restores: dict[int, tuple[RestoreState | None, float]] = {}
@@ -92,7 +94,8 @@ class Sender:
             logger.warning("a restore that stands still is given up: group %d", replica.id)
             self._restores.pop(replica.id)
             with suppress(RegattaError):  # too many writes may be pending
-                applied = self._driver.propose(replica, CANCEL_RESTORE, work_us=0, adds_data=False)
+                command = self._encode(Command(type=Command.CANCEL_RESTORE))
+                applied = self._driver.propose(replica, command, work_us=0, adds_data=False)
                 applied.add_done_callback(lambda future: future.cancelled() or future.exception())
 
     def _make(
@@ -109,7 +112,7 @@ class Sender:
 
     def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
         if request.group == META_GROUP:
-            return make_catalogue(snapshot, snapshot.members())
+            return make_catalogue(snapshot, request)
         # The data loses outcomes a little after the log loses their entries. The snapshot was taken
         # before this check, so it has the outcomes of all entries in the log.
         if request.index and request.index < replica.log.compacted_index:

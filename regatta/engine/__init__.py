@@ -6,7 +6,7 @@ from regatta.engine.status import TableFigures
 from regatta.engine.tables import check_table_name
 from regatta.engine.tables import is_table_name
 from regatta.history import TableWatch
-from regatta.history.origin import readable
+from regatta.history.revisions import readable
 from regatta.kv._node_handler import NodeHandler
 from regatta.kv._txn_request import TxnBytes
 from regatta.kv._txn_request import check_fields

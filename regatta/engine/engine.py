@@ -18,7 +18,7 @@ from regatta.errors import NotFound
 from regatta.errors import Unavailable
 from regatta.expiry import Expirer
 from regatta.history import TableWatch
-from regatta.history.origin import wait_for_origin
+from regatta.history.revisions import wait_for_origin
 from regatta.kv._access import Access
 from regatta.kv._node_handler import NodeHandler
 from regatta.kv._read import ReadHandler
@@ -31,12 +31,14 @@ from regatta.kv.table_limit import TableLimit
 from regatta.kv.watches import Watches
 from regatta.pb.members_pb2 import DEADLINES
 from regatta.pb.members_pb2 import FOLLOWING
+from regatta.pb.members_pb2 import TABLE_META
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.printable import client_name
 from regatta.replica.cluster_config import ClusterConfig
 from regatta.replica.driver import Driver
+from regatta.replica.format6 import downgrade
 from regatta.replica.replica import Applied
 from regatta.replica.replica import Replica
 from regatta.replica.retention import LogBounds
@@ -78,10 +80,10 @@ class Engine:
         self._driver = Driver(stores, node, on_failure, log_bounds, cluster)
         self._driver.storage.start()
         self.leaders = self._driver.leaders  # of each group, as known to this node
-        self.tables = Tables(stores, self._driver, table_limit or TableLimit())
+        self.tables = Tables(stores, self._driver, table_limit or TableLimit(), self.encode)
         self.peers = Peers(
             *(self._driver, stores.data, self.tables, node),
-            *(on_failure, on_removed or on_failure),
+            *(self.encode, on_failure, on_removed or on_failure),
         )
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
@@ -252,6 +254,19 @@ class Engine:
                 raise FailedPrecondition(NO_FOLLOWING)
             await self.tables.make_cluster_id()
         return self.tables.cluster_id
+
+    @property
+    def has_table_meta(self) -> bool:
+        """Whether all members know the commands that change a table's metadata."""
+        return self.peers.all_have(TABLE_META)
+
+    def encode(self, command: Command) -> bytes:
+        """Serialize a command so that all members can apply it, or raise FailedPrecondition."""
+        return (command if self.has_table_meta else downgrade(command)).SerializeToString()
+
+    def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:
+        """Propose a command that adds no data. Raises what `encode` and `propose` raise."""
+        return self.propose(group, self.encode(command), adds_data=False)
 
     def propose(
         self, group: Replica, command: bytes, *, adds_data: bool

@@ -25,6 +25,7 @@ from regatta.replica.cluster_config import ClusterConfig
 from regatta.replica.driver import Driver
 from regatta.replica.opening import check_members
 from regatta.replica.replica import Replica
+from regatta.replica.table_commands import Encode
 from regatta.store import META_GROUP
 from regatta.store import ReadSnapshot
 from regatta.store._env import Environment
@@ -43,14 +44,15 @@ class Peers:
         data: Environment,
         tables: Tables,
         node: int,
+        encode: Encode,
         on_failure: Callable[[str], None],
         on_removed: Callable[[str], None],
     ) -> None:
         """*on_failure* stops the node, and *on_removed* stops it for good."""
         self.reconciler: Reconciler | None = None  # of the members, in a cluster
-        self.sender = Sender(driver, data)
+        self.sender = Sender(driver, data, encode)
         self.fetcher: Fetcher | None = None  # in a cluster
-        self.comparer = Comparer(driver, node, tables.name_of)
+        self.comparer = Comparer(driver, node, tables.name_of, encode)
         self._driver, self._data, self._tables, self._node = driver, data, tables, node
         self._on_failure, self._on_removed = on_failure, on_removed
         # The driver handles the messages of groups, and requests ask for pieces of tables.

@@ -21,14 +21,13 @@ from regatta.errors import ResourceExhausted
 from regatta.errors import StartError
 from regatta.errors import Unavailable
 from regatta.history.epochs import first_id
-from regatta.history.origin import AWAITED
-from regatta.history.origin import origin_of
 from regatta.kv._work import command_work_us
 from regatta.kv.table_limit import TableLimit
 from regatta.members.record import key as members_key
 from regatta.paced_log import PacedLog
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.mvcc_pb2 import TableMeta
 from regatta.printable import client_name
 from regatta.printable import table_name
 from regatta.raft import Entry
@@ -36,6 +35,7 @@ from regatta.replica.driver import Driver
 from regatta.replica.replica import Applied
 from regatta.replica.replica import Replica
 from regatta.replica.replica import Result
+from regatta.replica.table_commands import Encode
 from regatta.store import META_GROUP
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
@@ -50,19 +50,22 @@ damaged_named_max = 20  # damaged tables that are logged at once: a line takes 0
 reopen_s = 0.02  # until another try to open a new table
 incarnation_bytes = 16
 cluster_id_key = b"\x02id"  # in the catalogue's log, in the place of a table's name
-Deletion = struct.Struct(">QQ")  # of a table, in the catalogue's log: its group and its last index
+Deletion = struct.Struct(">QQ")  # of a table, in the catalogue's log: its group and last revision
 
 
 class Tables:
     """All tables by name. Its methods belong to the event loop's thread, unless they say else."""
 
-    def __init__(self, stores: Stores, driver: Driver, table_limit: TableLimit) -> None:
+    def __init__(
+        self, stores: Stores, driver: Driver, table_limit: TableLimit, encode: Encode
+    ) -> None:
         """Open the stored tables and apply their logs; blocks until that is done.
 
         *table_limit* bounds the tables that clients may create. Raises StartError when the log or
         the catalogue is damaged.
         """
         self._stores, self._driver, self._table_limit = stores, driver, table_limit
+        self._encode = encode
         self.intact: dict[bytes, Replica] = {}
         self.damaged: dict[bytes, Replica] = {}  # those with damaged pages
         self.followed: set[bytes] = set()  # those that follow a table of another cluster
@@ -183,7 +186,7 @@ class Tables:
         """Look whether a table has begun or ended to follow that of another cluster."""
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
             table = snapshot.find(name)
-            if table is not None and origin_of(snapshot, table) is not None:
+            if table is not None and table.meta.upstream is not None:
                 self.followed.add(name)
             elif table is not None:
                 self.followed.discard(name)
@@ -292,7 +295,8 @@ class Tables:
             if not is_topic:
                 self._table_limit.take(self._expected_count)
             creator = "its topic" if is_topic else client_name(client)
-            creation = asyncio.ensure_future(self._create(name, creator))
+            command = table_creation(name, secrets.token_bytes(incarnation_bytes))
+            creation = asyncio.ensure_future(self._create(command, creator))
             self._creating[name] = creation
             creation.add_done_callback(lambda _: self._creating.pop(name))
         # Shielded, since other calls may wait for the same table.
@@ -323,7 +327,9 @@ class Tables:
 
         Its log begins after the index *base*.
         """
-        return await self._create(name, "the leader's cluster", AWAITED + base.to_bytes(8))
+        command = table_creation(name, bytes(incarnation_bytes))  # its copy brings the incarnation
+        command.meta.role, command.revision_floor = TableMeta.FOLLOWED, base
+        return await self._create(command, "the leader's cluster")
 
     async def make_cluster_id(self) -> None:
         """Give the cluster an id, unless another node does."""
@@ -339,10 +345,10 @@ class Tables:
         await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
         await self.refresh()
 
-    async def _create(self, name: bytes, creator: str, incarnation: bytes = b"") -> Replica:
-        made = KeyValue(key=name, value=incarnation or secrets.token_bytes(incarnation_bytes))
+    async def _create(self, command: Command, creator: str) -> Replica:
+        name = command.kv.key
         async with self._creations:
-            await self._propose(self.catalogue, Command(type=Command.PUT, kv=made), adds_data=True)
+            await self._propose(self.catalogue, command, adds_data=True)
         self._open_new()
         replica = self.intact.get(name)
         if replica is None:
@@ -362,18 +368,34 @@ class Tables:
         replica = self.intact.get(name) or self.damaged.get(name)
         if replica is None:
             raise NotFound(TABLE_NOT_FOUND)
-        closed = await self._propose(replica, Command(type=Command.DUMMY, closes_table=True))
-        deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.index))
+        closed = await self._propose(replica, Command(type=Command.CLOSE_TABLE))
+        deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
         await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted))
         log.info(
             "deleted table %s, which was group %d, for %s",
             *(table_name(name), replica.id, client_name(client)),
         )
 
+    async def raise_revision(self, name: bytes, floor: int, client: str = "") -> int:
+        """Make a table's revisions continue above *floor*, and return its revision.
+
+        Raises NotFound, FailedPrecondition if the table is followed or a member lacks the command,
+        and the errors of a write.
+        """
+        replica = await self.for_write(name, adds_data=False)
+        command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
+        applied = await self._propose(replica, command)
+        if applied.revision < floor:
+            log.info(
+                "raised the revision of table %s from %d to %d for %s",
+                *(table_name(name), applied.revision, floor, client_name(client)),
+            )
+        return max(applied.revision, floor)
+
     def _propose(
         self, replica: Replica, command: Command, *, adds_data: bool = False
     ) -> asyncio.Future[Applied]:
-        encoded = command.SerializeToString()
+        encoded = self._encode(command)
         return self._driver.propose(replica, encoded, command_work_us(encoded), adds_data=adds_data)
 
     # Damage.
@@ -416,6 +438,11 @@ class Tables:
         if name in self.damaged:
             with suppress(RegattaError):
                 self._check_repaired(name)
+
+
+def table_creation(name: bytes, incarnation: bytes) -> Command:
+    """Return the command of the catalogue's log that creates a table."""
+    return Command(type=Command.CREATE_TABLE, kv=KeyValue(key=name, value=incarnation))
 
 
 def is_table_name(name: bytes) -> bool:

@@ -20,7 +20,6 @@ from regatta.expiry.expiring import Due
 from regatta.expiry.expiring import expire
 from regatta.expiry.outages import Outage
 from regatta.expiry.pace import Pace
-from regatta.history.origin import is_topic
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.replica.driver import Driver
@@ -30,6 +29,7 @@ from regatta.store._deadlines import count_added
 from regatta.store._due import due_keys
 from regatta.store._due import first_deadlines
 from regatta.store._env import Environment
+from regatta.store.table_meta import Role
 
 log = logging.getLogger("regatta.expiry")
 
@@ -68,7 +68,7 @@ class TableLog:
     def steps(self, outage: Outage) -> Iterator[Due]:
         """Yield the deadlines that an outage moves, as they were before the first was moved."""
         with ReadSnapshot(self._data) as snapshot:
-            if any(is_topic(one.topic) for one in snapshot.positions(self._replica.id)):
+            if snapshot.table_meta(self._replica.id).role == Role.KAFKA:
                 return  # nobody renews the records of a topic
             after = outage.begin_ms, b""
             while due := due_keys(snapshot, self._table_id, outage.last_ms, *step_max, after=after):

@@ -14,7 +14,7 @@ from regatta.engine import Engine
 from regatta.errors import Aborted
 from regatta.following.known_values import pairs_between
 from regatta.following.offers import Offers
-from regatta.history.origin import revision_of
+from regatta.history.revisions import RevisionMap
 from regatta.history.watching import WAS_REPLACED
 from regatta.pb.following_pb2 import DigestsRequest
 from regatta.pb.following_pb2 import DigestsResponse
@@ -78,7 +78,7 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
         table = snapshot.find(name)
         if table is None or table.incarnation != incarnation:
             raise Aborted(WAS_REPLACED)
-        request.position.revision = revision_of(snapshot, table)
+        request.position.revision = RevisionMap(table).newest
         extra, missing = await asyncio.to_thread(
             differences, snapshot, table, request.last_key, theirs
         )

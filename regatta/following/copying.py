@@ -9,7 +9,6 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 
-from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
 from regatta.engine import Replica
 from regatta.errors import Aborted
@@ -18,13 +17,15 @@ from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
 from regatta.following.known_values import put_back
 from regatta.following.proposals import Proposals
+from regatta.following.proposals import check_entries
 from regatta.following.throttle import Throttle
-from regatta.history.origin import Origin
-from regatta.history.origin import copied_revision
+from regatta.history.revisions import copied_revision
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.mvcc_pb2 import Command
+from regatta.replica.table_commands import upstream_command
+from regatta.store.table_meta import Upstream
 
 # A position is the revision times this, and the number of a step: no two steps in a row are equal.
 STEPS = 1 << 10
@@ -65,7 +66,7 @@ class TableCopy:
                     self._check()
                     await throttle.wait_for_copy()
         except (OutOfRange, DataLoss):
-            await self._engine.propose(self._replica, CANCEL_RESTORE, adds_data=False)
+            await self._engine.change(self._replica, Command(type=Command.CANCEL_RESTORE))
             raise
         raise DataLoss("the leader has ended the copy before its last piece")
 
@@ -99,6 +100,7 @@ class TableCopy:
         """Propose the entries of a piece for the pairs so far, and then its pairs."""
         self._id = piece.position.incarnation
         if piece.entries and self._last_key:
+            check_entries(piece.entries)
             self._step(piece, Command(range_end=self._last_key + b"\0"), piece.entries)
         self._step(piece, Command(), piece.pairs)
         self._last_key = piece.last_key
@@ -118,15 +120,12 @@ class TableCopy:
             copied = snapshot.restoring(self._replica.id)
         if copied and copied.position == self._position and copied.key_count != last.key_count:
             raise DataLoss(f"the copy has {copied.key_count} pairs of {last.key_count}")
-        origin = Origin(self._cluster, last.position.revision, last.position.checksum)
-        at = self._position
-        end = Command(
-            type=Command.REPLICATED,
-            restore=Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id),
-            # It has no effect if the table has a later revision.
-            sequence=[Command(type=Command.DUMMY, source=origin.source(origin.revision))],
+        upstream = Upstream(self._cluster, last.position.revision, last.position.checksum)
+        end, at = upstream_command(Command.FINISH_RESTORE, upstream), self._position
+        end.restore.CopyFrom(
+            Command.Restore(id=self._id, previous=at, next=at, incarnation=self._id)
         )
-        await self._engine.propose(self._replica, end.SerializeToString(), adds_data=False)
+        await self._engine.change(self._replica, end)
 
     def _check(self) -> None:
         if self._errors:

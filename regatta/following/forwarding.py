@@ -12,9 +12,9 @@ from regatta.errors import Unavailable
 from regatta.following.original.writes import check_known
 from regatta.following.table import DIVERGED
 from regatta.following.table import stop_reason
-from regatta.history.origin import Origin
-from regatta.history.origin import wait_for_origin
+from regatta.history.revisions import wait_for_origin
 from regatta.pb.regatta_pb2 import ResetResponse
+from regatta.store.table_meta import Upstream
 
 if TYPE_CHECKING:  # only followers load gRPC's client
     from regatta.following.follower import Follower
@@ -43,9 +43,9 @@ class Forwarder:
         if reason := stop_reason(self._origin(name)):
             raise FailedPrecondition(f"nothing was written: the table {reason}")
 
-    def _origin(self, name: bytes) -> Origin:
+    def _origin(self, name: bytes) -> Upstream:
         table = self._follower.tables.get(name)
-        return (table and table.origin()[0]) or Origin(b"", 0)
+        return (table and table.origin()[0]) or Upstream(b"", 0)
 
     async def write(self, path: str, name: bytes, request: bytes, left_s: float) -> bytes:
         """Return the leader's response to a write, once this node has applied it, too."""

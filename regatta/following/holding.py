@@ -4,14 +4,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from regatta.engine import Engine
-from regatta.engine import Replica
 from regatta.errors import TABLE_NOT_FOUND
 from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
-from regatta.following.proposals import set_position
-from regatta.history.origin import HOLD_TOPIC
-from regatta.history.origin import copied_revision
+from regatta.history.revisions import copied_revision
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import table_name
 
@@ -25,17 +22,12 @@ async def hold(engine: Engine, names: Sequence[bytes], *, releases: bool) -> int
     chosen = sorted(set(names) or (one for one in engine.tables.intact if has_copy(engine, one)))
     if not chosen:
         raise FailedPrecondition("this cluster has no table of another one: call a follower")
+    command = Command(type=Command.RELEASE if releases else Command.HOLD)
     for name in chosen:
         with suppress(Aborted):  # it is so already
             if replica := engine.tables.intact.get(name):
-                await set_hold(engine, replica, releases=releases)
+                await engine.change(replica, command)
     return len(chosen)
-
-
-async def set_hold(engine: Engine, replica: Replica, *, releases: bool) -> None:
-    """Hold or release one table. Raises Aborted if it is so already."""
-    source = Command.Source(topic=HOLD_TOPIC, previous=int(releases), next=int(not releases))
-    await set_position(engine, replica, source)
 
 
 def check(engine: Engine, name: bytes) -> None:

@@ -17,8 +17,7 @@ from regatta.following.original import PATH
 from regatta.following.throttle import Throttle
 from regatta.history.epochs import epoch_of
 from regatta.history.epochs import replaces
-from regatta.history.origin import foreign_part
-from regatta.history.origin import origin_of
+from regatta.history.revisions import RevisionMap
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
 
@@ -153,11 +152,10 @@ class Offers:
             return not tables.is_followed(name) or self.was_promoted
         return name in tables.followed and not self._upstream.is_gone(name)
 
-    def promoted_revision(self, snapshot: ReadSnapshot, offer: Offer) -> int:
+    def promoted_revision(self, offer: Offer) -> int:
         """Return the last revision that a table has of the cluster that this one replaces, or 0."""
         takes_writes = self._upstream is None and self.was_promoted
-        part = foreign_part(snapshot, offer.table) if takes_writes else None
-        return part.revision if part else 0
+        return RevisionMap(offer.table).upstream_revision if takes_writes else 0
 
     def require(self, snapshot: ReadSnapshot, name: bytes) -> Offer:
         """Return what `find` returns. Raises Unavailable if that is nothing."""
@@ -173,11 +171,10 @@ class Offers:
             return None
         try:
             table = snapshot.find(name)
-            if table is None or table.group != replica.id:
-                return None
-            origin = origin_of(snapshot, table)
         except DataLoss:
             return None
-        revision = table.applied_index if origin is None else origin.revision
-        is_sound = revision and not (origin and origin.has_diverged)
+        if table is None or table.group != replica.id:
+            return None
+        revision, upstream = RevisionMap(table).newest, table.meta.upstream
+        is_sound = revision and not (upstream and upstream.has_diverged)
         return Offer(replica, table, revision) if is_sound else None

@@ -6,23 +6,19 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 
 from regatta import limits
-from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
 from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
-from regatta.following.holding import set_hold
-from regatta.following.proposals import set_position
 from regatta.history.epochs import block_of
 from regatta.history.epochs import epoch_of
+from regatta.history.epochs import log_base
 from regatta.history.epochs import next_id
 from regatta.history.epochs import replaces
-from regatta.history.origin import TOPIC
-from regatta.history.origin import ForeignPart
-from regatta.history.origin import Origin
-from regatta.history.origin import origin_of
-from regatta.history.origin import promotion_of
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import table_name
+from regatta.replica.format6 import promotion_steps
+from regatta.replica.table_commands import upstream_command
+from regatta.store.table_meta import Upstream
 
 log = logging.getLogger("regatta.following")
 
@@ -32,8 +28,8 @@ LEADER_IS_THERE = (
 )
 IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
 LOG_IS_LOW = (
-    "was copied before an earlier promotion, so that its revisions would go back: back it up and "
-    "delete it, promote again, and restore it"
+    "was copied before an earlier promotion, and some nodes here run a version in which its "
+    "revisions would go back: upgrade all nodes, and promote again"
 )
 
 
@@ -69,14 +65,13 @@ async def check(engine: Engine, name: bytes) -> bytes:
     await engine.catch_up(name)
     with engine.snapshot() as snapshot:
         table = snapshot.find(name)
-        origin = origin_of(snapshot, table) if table else None
-    if table is None or origin is None:  # since a moment ago
+    if table is None or (upstream := table.meta.upstream) is None:  # since a moment ago
         return b""
-    is_low = not origin.was_own and block_of(table.first_index) <= block_of(origin.revision)
-    if not origin.revision or is_low:
-        problem = LOG_IS_LOW if origin.revision else IS_INCOMPLETE
+    is_low = not upstream.was_own and block_of(table.first_index) <= block_of(upstream.revision)
+    if not upstream.revision or (is_low and not engine.has_table_meta):
+        problem = LOG_IS_LOW if upstream.revision else IS_INCOMPLETE
         raise FailedPrecondition(f"nothing was changed: table {table_name(name)} {problem}")
-    return origin.cluster
+    return upstream.cluster
 
 
 async def promote_table(engine: Engine, name: bytes) -> int:
@@ -89,22 +84,21 @@ async def promote_table(engine: Engine, name: bytes) -> int:
 
 
 async def end_following(engine: Engine, name: bytes) -> int:
-    """Do that, unless the table changes meanwhile: then raise Aborted."""
+    """Promote a table and return its upstream revision. Raises Aborted if that has changed."""
     replica = await engine.tables.for_write(name, adds_data=False)
     with engine.snapshot() as snapshot:
         table = snapshot.find(name)
-        origin = origin_of(snapshot, table) if table else None
-        if table is None or origin is None:
-            return 0
-        noted = promotion_of(snapshot, table)
-    if origin.is_held:
-        await set_hold(engine, replica, releases=True)
-    await engine.propose(replica, CANCEL_RESTORE, adds_data=False)
-    if not origin.was_own:
-        part = ForeignPart(origin.revision, table.applied_index)
-        await set_position(engine, replica, part.source(noted.revision if noted else 0))
-    await set_position(engine, replica, Command.Source(topic=TOPIC, previous=origin.revision))
-    return origin.revision
+    if table is None or table.meta.upstream is None:
+        return 0
+    revision = table.meta.upstream.revision
+    if not revision:
+        raise FailedPrecondition(f"table {table_name(name)} {IS_INCOMPLETE}")
+    promotion = Command(
+        type=Command.PROMOTE, previous_revision=revision, revision_floor=log_base(revision, 1)
+    )
+    for command in [promotion] if engine.has_table_meta else promotion_steps(table):
+        await engine.change(replica, command)
+    return revision
 
 
 async def step_down(
@@ -117,9 +111,9 @@ async def step_down(
     tables = engine.tables
     for name, replica in list(tables.intact.items()):
         if name not in local and name not in tables.followed and replica.has_members:
-            origin = Origin(successor, parted.get(name) or 1, has_diverged=True, was_own=True)
+            upstream = Upstream(successor, parted.get(name) or 1, has_diverged=True, was_own=True)
             with suppress(Aborted):  # another node was faster
-                await set_position(engine, replica, origin.source(0))
+                await engine.change(replica, upstream_command(Command.SET_UPSTREAM, upstream))
                 log.error(
                     "table %s takes no more writes: another cluster was promoted", table_name(name)
                 )

@@ -8,7 +8,9 @@ from regatta import limits
 from regatta.engine import Applied
 from regatta.engine import Engine
 from regatta.engine import Replica
+from regatta.errors import FailedPrecondition
 from regatta.errors import RegattaError
+from regatta.history._batches import unknown_type
 from regatta.pb.mvcc_pb2 import Command
 
 
@@ -24,7 +26,7 @@ class Proposals:
         self, replica: Replica, head: Command, rest: bytes, on_error: Callable[[RegattaError], None]
     ) -> None:
         """Propose a command with the fields of *head*, and the encoded ones in *rest*."""
-        command = rest + head.SerializeToString()  # of a field that is in both, the last one counts
+        command = rest + self._engine.encode(head)  # of a field in both, the last one counts
         try:
             applied = self._engine.propose(replica, command, adds_data=True)
         except RegattaError as error:
@@ -48,7 +50,10 @@ class Proposals:
             await self._ended.wait()
 
 
-async def set_position(engine: Engine, replica: Replica, source: Command.Source) -> None:
-    """Store a position of a table. Raises Aborted if it has another one than expected."""
-    command = Command(type=Command.DUMMY, source=source)
-    await engine.propose(replica, command.SerializeToString(), adds_data=False)
+def check_entries(entries: bytes) -> None:
+    """Raise FailedPrecondition unless this version can apply a batch of upstream entries."""
+    if (kind := unknown_type(entries)) is not None:
+        raise FailedPrecondition(
+            f"the leader has logged a command of type {kind}, which this version of Regatta does "
+            "not know: upgrade this cluster"
+        )

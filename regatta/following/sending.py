@@ -130,7 +130,7 @@ class ChangeStream:
                     offer = self._offers.find(snapshot, name)
                     told = response.tables.add(name=name, revision=offer.revision if offer else 0)
                     if response.path and offer:
-                        told.promoted_revision = self._offers.promoted_revision(snapshot, offer)
+                        told.promoted_revision = self._offers.promoted_revision(offer)
                     (self._unready.discard if offer else self._unready.add)(name)
             await asyncio.sleep(0)
         response.as_of_ms = int((as_of_s - self._begun_s) * 1000)

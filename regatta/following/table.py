@@ -11,19 +11,20 @@ from regatta.engine import Engine
 from regatta.engine import Replica
 from regatta.errors import Aborted
 from regatta.errors import DataLoss
+from regatta.errors import FailedPrecondition
 from regatta.errors import Internal
 from regatta.errors import RegattaError
 from regatta.following.copying import OtherHistory
 from regatta.following.lag import Lag
 from regatta.following.proposals import Proposals
-from regatta.following.proposals import set_position
-from regatta.history.origin import Origin
-from regatta.history.origin import origin_of
+from regatta.following.proposals import check_entries
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import printable
 from regatta.printable import table_name
+from regatta.replica.table_commands import upstream_command
+from regatta.store.table_meta import Upstream
 
 log = logging.getLogger("regatta.following")
 
@@ -42,7 +43,7 @@ HELD = "is held: `regatta replication release` lets it go on"
 IS_LOCAL = "a table of this cluster has its name: delete that, or name it in local-tables"
 
 
-def stop_reason(origin: Origin) -> str:
+def stop_reason(origin: Upstream) -> str:
     """Return why a table's stored state keeps it from being followed, empty if it doesn't."""
     if origin.was_own:
         shared = f", which has it up to revision {origin.revision}" if origin.revision > 1 else ""
@@ -70,12 +71,12 @@ class FollowedTable:
         self._problem = self._logged = ""  # of the last try; the last one in the log
         self._retry_s = 0.0
 
-    def origin(self) -> tuple[Origin | None, bytes]:
+    def origin(self) -> tuple[Upstream | None, bytes]:
         """Return how much of it is stored, None unless it is followed; and its incarnation."""
         try:
             with self._engine.snapshot() as snapshot:
                 table = snapshot.find(self.name)
-                return (origin_of(snapshot, table), table.incarnation) if table else (None, b"")
+                return (table.meta.upstream, table.incarnation) if table else (None, b"")
         except DataLoss:
             return None, b""
 
@@ -90,7 +91,7 @@ class FollowedTable:
         self.lag.have(revision, as_of_s, is_stopped=is_idle)
         return self.lag.as_of_s is not None
 
-    def needs_person(self, origin: Origin | None) -> bool:
+    def needs_person(self, origin: Upstream | None) -> bool:
         """Return whether it is not followed until somebody acts; *origin* is what is stored."""
         is_marked = origin is not None and bool(stop_reason(origin))
         return is_marked or self._is_halted or self._is_local
@@ -104,7 +105,7 @@ class FollowedTable:
     def _is_local(self) -> bool:
         return self.name in self._engine.tables and not self._engine.tables.is_followed(self.name)
 
-    def waits_for(self, origin: Origin | None, *, is_connected: bool) -> str:
+    def waits_for(self, origin: Upstream | None, *, is_connected: bool) -> str:
         """Return why it is not followed now, empty if it is; *origin* is what is stored."""
         if self._is_local:
             return IS_LOCAL
@@ -161,14 +162,15 @@ class FollowedTable:
         else:
             self._begin(self._copy, copy, replica, origin)
 
-    async def _copy(self, copy: Copy, replica: Replica, origin: Origin) -> None:
+    async def _copy(self, copy: Copy, replica: Replica, origin: Upstream) -> None:
         try:
             await copy(replica, self.name)
             self.difference = ""
         except OtherHistory as error:
             self._log_divergence(str(error))
-            marked = Origin(origin.cluster, origin.revision, has_diverged=True)
-            await set_position(self._engine, replica, marked.source(origin.revision))
+            marked = Upstream(origin.cluster, origin.revision, has_diverged=True)
+            command = upstream_command(Command.SET_UPSTREAM, marked, origin.revision)
+            await self._engine.change(replica, command)
 
     def _log_divergence(self, reason: str) -> None:
         name = table_name(self.name)
@@ -213,10 +215,17 @@ class FollowedTable:
     def apply(self, batch: FollowResponse.Batch, cluster: bytes, proposals: Proposals) -> None:
         """Propose entries of the *cluster*, if they are those that follow."""
         position = self.position
-        if position is not None and position.revision == batch.previous:
-            position.revision, position.checksum = batch.revision, batch.checksum
-            origin = Origin(cluster, batch.revision, batch.checksum)
-            self._propose(origin.source(batch.previous), batch.entries, proposals)
+        if position is None or position.revision != batch.previous:
+            return
+        try:
+            check_entries(batch.entries)
+        except FailedPrecondition as error:
+            self._is_halted = True
+            self._drop(position, error)
+            return
+        position.revision, position.checksum = batch.revision, batch.checksum
+        upstream = Upstream(cluster, batch.revision, batch.checksum)
+        self._propose(upstream, batch.previous, batch.entries, proposals)
 
     def end(self, end: FollowResponse.End, proposals: Proposals) -> None:
         """Note that no more entries follow: copy the table anew, unless that would lose changes."""
@@ -227,17 +236,21 @@ class FollowedTable:
         if end.has_diverged and not origin.has_diverged:
             self._log_divergence(reason)
             position = self.position
-            marked = Origin(origin.cluster, position.revision, position.checksum, has_diverged=True)
-            self._propose(marked.source(position.revision), b"", proposals)
+            marked = Upstream(
+                origin.cluster, position.revision, position.checksum, has_diverged=True
+            )
+            self._propose(marked, position.revision, b"", proposals)
         self._is_halted = end.has_diverged or origin.has_diverged
         self._needs_copy, self.position = not self._is_halted, None
         if self._needs_copy and self.gone_s is None and not origin.is_held:
             log.warning("table %s is copied anew, as %s", name, reason)
         self._wake()
 
-    def _propose(self, source: Command.Source, entries: bytes, proposals: Proposals) -> None:
+    def _propose(
+        self, upstream: Upstream, previous: int, entries: bytes, proposals: Proposals
+    ) -> None:
         assert self._replica is not None
-        head = Command(type=Command.REPLICATED, source=source)
+        head = upstream_command(Command.REPLICATED, upstream, previous)
         proposals.add(self._replica, head, entries, partial(self._drop, self.position))
 
     def _drop(self, position: TablePosition | None, error: RegattaError) -> None:

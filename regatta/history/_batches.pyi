@@ -8,6 +8,7 @@ def encode_batches(
     after: int,
     *,
     is_followed: bool,
+    revision_offset: int = 0,
     last: int = ...,
 ) -> list[tuple[bytes, int, int]]:
     """Return the revisions *after* one and up to *last*, as the `sequence` of commands.
@@ -22,3 +23,6 @@ def first_batch(snapshot: ReadSnapshot, group: int, entries: list[Entry]) -> tup
 
     The revision that the table had before it follows.
     """
+
+def unknown_type(entries: bytes) -> int | None:
+    """Return the first command type in a batch that this version doesn't know, or None."""

@@ -6,13 +6,10 @@ from regatta import limits
 from regatta.errors import OutOfRange
 from regatta.history._batches import encode_batches
 from regatta.history.epochs import block_of
-from regatta.history.origin import foreign_end
-from regatta.history.origin import foreign_part
-from regatta.history.origin import history_begin
-from regatta.history.origin import index_of
-from regatta.history.origin import next_batch
-from regatta.history.origin import origin_of
 from regatta.history.reading import check_known
+from regatta.history.revisions import RevisionMap
+from regatta.history.revisions import history_begin
+from regatta.history.revisions import next_batch
 from regatta.replica.replica import Replica
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
@@ -39,7 +36,7 @@ class BatchCursor:
     ) -> None:
         """Begin after a revision that the table has. Raises OutOfRange if that is too old."""
         self._replica, self._table, self.revision = replica, table, revision
-        self.index = index_of(snapshot, replica, table, revision)
+        self.index = RevisionMap(table).index_of(snapshot, replica, revision)
         self._is_foreign = True  # until it is known that the next entries are not
 
     def read(self, snapshot: ReadSnapshot, last_index: int, last: int = 2**63) -> list[Batch]:
@@ -49,8 +46,9 @@ class BatchCursor:
         """
         log = self._replica.log
         check_known(self.index, history_begin(snapshot, self._replica))
+        revisions = RevisionMap(self._table._replace(meta=snapshot.table_meta(self._replica.id)))
         if self._is_foreign:
-            foreign = foreign_end(snapshot, self._table, self.index)
+            foreign = revisions.upstream_until(self.index)
             self._is_foreign, last_index = foreign > 0, min(last_index, foreign or last_index)
         # An entry may be applied a moment before this thread knows that the log has it.
         end = min(last_index, log.last_index()) + 1
@@ -59,6 +57,7 @@ class BatchCursor:
         for encoded, revision, checksum in encode_batches(
             *(snapshot, self._replica.id, entries, self.revision),
             is_followed=self._is_foreign,
+            revision_offset=revisions.offset,
             last=last,
         ):
             batches.append(Batch(encoded, self.revision, revision, checksum))
@@ -74,12 +73,12 @@ def check_not_parted(
 
     Raises OutOfRange if the log no longer tells.
     """
-    part = foreign_part(snapshot, table)
-    if part is None or revision >= part.end:
+    revisions = RevisionMap(table)
+    if revision >= revisions.floor:
         return
-    shared = min(revision, part.revision)  # the last one that both have
-    if block_of(revision) < block_of(part.revision):  # it has followed through a promotion
-        index = index_of(snapshot, replica, table, revision)
+    shared = min(revision, revisions.upstream_revision)  # the last one that both have
+    if block_of(revision) < block_of(revisions.upstream_revision):  # it followed a promotion
+        index = revisions.index_of(snapshot, replica, revision)
         if found := next_batch(snapshot, replica, index, index + 1):
             cursor = BatchCursor(snapshot, replica, table, found[1])
             cursor.read(snapshot, found[0], revision)
@@ -93,9 +92,9 @@ def check_not_parted(
 
 def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
     """Return the checksum of the entry of a revision that the table has, 0 if it isn't known."""
-    origin = origin_of(snapshot, table)
-    if origin is not None and origin.revision == revision:
-        return origin.checksum
+    upstream = table.meta.upstream
+    if upstream is not None and upstream.revision == revision:
+        return upstream.checksum
     try:
         cursor = BatchCursor(snapshot, replica, table, revision - 1)
     except OutOfRange:

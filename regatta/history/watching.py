@@ -18,14 +18,12 @@ from regatta.history._changes import encode_changes
 from regatta.history._changes import read_changes
 from regatta.history.batches import Parted
 from regatta.history.batches import check_not_parted
-from regatta.history.origin import foreign_end
-from regatta.history.origin import history_begin
-from regatta.history.origin import index_of
-from regatta.history.origin import readable
-from regatta.history.origin import revision_of
 from regatta.history.reading import Cursor
 from regatta.history.reading import next_part
 from regatta.history.reading import pairs_from
+from regatta.history.revisions import RevisionMap
+from regatta.history.revisions import history_begin
+from regatta.history.revisions import readable
 from regatta.history.waiting import wait_for_revision
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import WatchRequest
@@ -116,13 +114,13 @@ class TableWatch:
                     raise
             if self._request.state:
                 return self._begin_state(table)
-            self._begin_at(snapshot, table)
+            self._begin_at(table)
             return self._head(table, self._revision)
 
-    def _begin_at(self, snapshot: ReadSnapshot, table: TableState) -> None:
+    def _begin_at(self, table: TableState) -> None:
         """Send the changes after the state of a snapshot."""
-        self._index, self._revision = table.applied_index, revision_of(snapshot, table)
-        self.is_followed = foreign_end(snapshot, table, self._index) > 0
+        self._index, self._revision = table.applied_index, RevisionMap(table).newest
+        self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
 
     def _head(self, table: TableState, revision: int) -> bytes:
         self._incarnation = table.incarnation
@@ -137,8 +135,8 @@ class TableWatch:
         self._incarnation = table.incarnation
         return WatchResponse(incarnation=table.incarnation, state_begin=True).SerializeToString()
 
-    def position(self) -> tuple[int, int, bytes] | None:
-        """Return the id of the table's data, and the revision and incarnation that the client has.
+    def position(self) -> tuple[TableState, int] | None:
+        """Return the table, and the revision of it that the client has.
 
         Returns None if it lacks something, if the table was just replaced, or as long as this node
         hasn't told all that the client has: that would be sent again.
@@ -147,9 +145,7 @@ class TableWatch:
             return None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-        if table.incarnation != self._incarnation:
-            return None
-        return table.table_id, self._revision, self._incarnation
+            return (table, self._revision) if self._goes_on(snapshot, table) else None
 
     def _find(self, snapshot: ReadSnapshot) -> TableState:
         """Return the table's state. Raises NotFound if it was deleted."""
@@ -172,7 +168,7 @@ class TableWatch:
             raise OutOfRange(
                 f"{WAS_REPLACED}: read it anew, with state set or without since_revision"
             )
-        if self._revision > (newest := revision_of(snapshot, table)):
+        if self._revision > (newest := RevisionMap(table).newest):
             raise OutOfRange(
                 f"since_revision: the table only has revision {newest}, so that it is "
                 "another one: read it anew, with state set"
@@ -181,13 +177,13 @@ class TableWatch:
             check_not_parted(snapshot, self.replica, table, self._revision)
         except Parted as error:
             raise OutOfRange(f"since_revision: {error}. Read it anew, with state set") from None
-        self._index = index_of(snapshot, self.replica, table, self._revision)
-        self.is_followed = foreign_end(snapshot, table, self._index) > 0
+        self._index = RevisionMap(table).index_of(snapshot, self.replica, self._revision)
+        self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
         return self._index
 
-    def _last_alike(self, snapshot: ReadSnapshot, table: TableState, index: int) -> int:
+    def _last_alike(self, table: TableState, index: int) -> int:
         """Return up to which index the entries after *index* can be read at once."""
-        end = foreign_end(snapshot, table, index) if self.is_followed else 0
+        end = RevisionMap(table).upstream_until(index) if self.is_followed else 0
         self.is_followed = end > 0
         return min(end or table.applied_index, table.applied_index)
 
@@ -218,7 +214,7 @@ class TableWatch:
         """Read changes from the entries that are in memory."""
         replica = self.replica
         # An entry may be applied a moment before this thread knows that the log has it.
-        last = min(replica.done, replica.log.last_index(), self._last_alike(snapshot, table, index))
+        last = min(replica.done, replica.log.last_index(), self._last_alike(table, index))
         entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
         if not entries:
             return []
@@ -243,7 +239,7 @@ class TableWatch:
                 lambda last_key: self._pairs_after(snapshot, table, last_key),
             )
             if part.pairs is not None:
-                self._begin_at(snapshot, table)
+                self._begin_at(table)
         found = part.changes or []
         if part.pairs is not None:
             found.append(part.pairs)
@@ -254,7 +250,7 @@ class TableWatch:
         self, snapshot: ReadSnapshot, table: TableState, index: int
     ) -> tuple[list[bytes], int]:
         """Return changes of the pairs that the client has, and the index of the last entry."""
-        table = table._replace(applied_index=self._last_alike(snapshot, table, index))
+        table = table._replace(applied_index=self._last_alike(table, index))
         found, self._index, self._revision = read_changes(
             *(snapshot, self._log, table, index, limits.watch_entries_bytes_max),
             *self._selected(),
@@ -279,7 +275,7 @@ class TableWatch:
         query = RangeRequest(key=key, range_end=request.range_end, keys_only=request.keys_only)
         pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD)
         if not more:
-            end = WatchResponse(revision=revision_of(snapshot, table), state_end=True)
+            end = WatchResponse(revision=RevisionMap(table).newest, state_end=True)
             pairs += end.SerializeToString()
         return pairs, more
 

@@ -23,7 +23,6 @@ from regatta import limits
 from regatta.backups.records import Part
 from regatta.backups.restoring import TableRestore
 from regatta.backups.restoring import id_bytes
-from regatta.copies.pieces import encode_positions
 from regatta.engine import Engine
 from regatta.engine import Position
 from regatta.errors import Aborted
@@ -35,6 +34,7 @@ from regatta.kafka.contents import Contents
 from regatta.kafka.descriptions import unix_ms
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
+from regatta.replica.table_commands import sources_of
 
 log = logging.getLogger("regatta.consumer")
 
@@ -205,14 +205,14 @@ class Refill:
         """Replace the old table, unless it is ahead of the new one by now."""
         count, incarnation, now_ms = self._part_count, secrets.token_bytes(id_bytes), unix_ms()
         restore = Command.Restore(id=self._id, previous=count, next=count, incarnation=incarnation)
-        last = Command(type=Command.DUMMY, restore=restore).SerializeToString()
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # else it would repeat for ever
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
         positions = [one._replace(complete_ms=complete_ms) for one in new]
-        last += encode_positions(positions, in_turn=not self._may_go_back)
+        sources = sources_of(positions, in_turn=not self._may_go_back)
+        last = Command(type=Command.FINISH_RESTORE, restore=restore, positions=sources)
         try:
-            await self._engine.propose(self._group, last, adds_data=False)
+            await self._engine.change(self._group, last)
         except Aborted:
             if (await incoming.state()).position != count:
                 raise  # another restore has begun

@@ -43,6 +43,7 @@ class Watchers:
         revision: int,
         is_followed: bool,
         begun_ns: int,
+        revision_offset: int = 0,
     ) -> bool:
         """Have the call of a watcher wait for the changes after *revision*; *call* has ended then.
 

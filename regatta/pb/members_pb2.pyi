@@ -15,12 +15,14 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     TOPIC_ENDS: _ClassVar[Feature]
     DEADLINES: _ClassVar[Feature]
     FOLLOWING: _ClassVar[Feature]
+    TABLE_META: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
 TOPIC_ENDS: Feature
 DEADLINES: Feature
 FOLLOWING: Feature
+TABLE_META: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained")

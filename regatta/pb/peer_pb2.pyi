@@ -84,20 +84,22 @@ class Condition(_message.Message):
     def __init__(self, trouble: _Optional[str] = ..., unheard: _Optional[_Iterable[int]] = ..., behind: _Optional[_Iterable[int]] = ..., serves: _Optional[bool] = ..., releases: _Optional[_Iterable[int]] = ..., time_ms: _Optional[int] = ..., made_up_ms: _Optional[int] = ...) -> None: ...
 
 class PieceRequest(_message.Message):
-    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup")
+    __slots__ = ("group", "table", "index", "last_key", "incarnation", "for_backup", "reads_table_meta")
     GROUP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     FOR_BACKUP_FIELD_NUMBER: _ClassVar[int]
+    READS_TABLE_META_FIELD_NUMBER: _ClassVar[int]
     group: int
     table: bytes
     index: int
     last_key: bytes
     incarnation: bytes
     for_backup: bool
-    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ...) -> None: ...
+    reads_table_meta: bool
+    def __init__(self, group: _Optional[int] = ..., table: _Optional[bytes] = ..., index: _Optional[int] = ..., last_key: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., for_backup: _Optional[bool] = ..., reads_table_meta: _Optional[bool] = ...) -> None: ...
 
 class PieceAnswer(_message.Message):
     __slots__ = ("problem", "is_too_old", "piece", "is_last", "index", "term", "membership", "sources")

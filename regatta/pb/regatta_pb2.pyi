@@ -305,6 +305,20 @@ class DeleteTableResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class RaiseRevisionRequest(_message.Message):
+    __slots__ = ("name", "above")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    ABOVE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    above: int
+    def __init__(self, name: _Optional[str] = ..., above: _Optional[int] = ...) -> None: ...
+
+class RaiseRevisionResponse(_message.Message):
+    __slots__ = ("revision",)
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    revision: int
+    def __init__(self, revision: _Optional[int] = ...) -> None: ...
+
 class ListTablesRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...

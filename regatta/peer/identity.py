@@ -15,6 +15,7 @@ from regatta.pb.members_pb2 import ANSWER_BOUNDS
 from regatta.pb.members_pb2 import DEADLINES
 from regatta.pb.members_pb2 import FOLLOWING
 from regatta.pb.members_pb2 import MEMBERS
+from regatta.pb.members_pb2 import TABLE_META
 from regatta.pb.members_pb2 import TOPIC_ENDS
 from regatta.pb.members_pb2 import Members
 from regatta.pb.peer_pb2 import HAS_FORGOTTEN
@@ -25,7 +26,8 @@ from regatta.pb.peer_pb2 import Refusal
 from regatta.printable import listed
 
 protocol_version = 1
-features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING  # of this version
+# Of this version.
+features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 id_bytes = 16  # of directories and of runs
 # Texts of refusals by version 0.6, which has no kinds.
 old_refusals = {

@@ -14,6 +14,7 @@ from itertools import islice
 from regatta import limits
 from regatta.errors import Internal
 from regatta.errors import RegattaError
+from regatta.errors import StartError
 from regatta.errors import Unavailable
 from regatta.raft import APPEND_THREAD
 from regatta.raft import APPLY_THREAD
@@ -52,6 +53,7 @@ from regatta.replica.replica import Result
 from regatta.replica.retention import LogBounds
 from regatta.replica.retention import entry_bytes
 from regatta.store._state_machine import copy_of
+from regatta.store._state_machine import stopped
 
 logger = logging.getLogger("regatta.raft")
 
@@ -502,7 +504,7 @@ class ReadyHandler:
         """Handle results of the state machine. Returns whether there are more."""
         if not self._results:
             for group, results in self._machines.take_group_results():
-                if group < copy_of:
+                if group < copy_of or group >= stopped:
                     self._results.append((group, results, 0))
                 elif self.on_piece is not None:
                     self.on_piece(group - copy_of, results[-1])
@@ -512,6 +514,9 @@ class ReadyHandler:
                 return True
             left -= 1
             group, results, begin = self._results.popleft()
+            if group >= stopped:
+                self._stop_at_unknown_command(group - stopped)
+                continue
             applying = self._applying[group]
             work = applying[0]
             room = work.count - work.taken
@@ -528,6 +533,16 @@ class ReadyHandler:
             except Exception as error:
                 self._stop_replica(work.replica, error)
         return False
+
+    def _stop_at_unknown_command(self, group: int) -> None:
+        """Stop a replica whose state machine will not apply the rest of its queued work."""
+        if applying := self._applying.pop(group, None):
+            replica = applying[0].replica
+            problem = (
+                f"entry {replica.done + 1} of group {group} has a command that this version of "
+                "Regatta does not know: upgrade this node"
+            )
+            self._stop_replica(replica, StartError(problem))
 
     def _take_results(self, work: ApplyTask, results: list[Result]) -> None:
         """Handle the *results* of a replica."""

@@ -21,6 +21,7 @@ from regatta.replica._pending import Backlog
 from regatta.replica._pending import Deadline
 from regatta.replica._pending import PendingWrite
 from regatta.replica._pending import assign_indexes
+from regatta.wire._command import revision_of_result
 
 rounds_max = 10  # of 0.1 s each, until a request counts as lost
 
@@ -34,6 +35,11 @@ class Applied:
     index: int  # of its log entry
     failure_branch: bool  # of a transaction: its comparisons did not hold
     result: bytes  # an encoded CommandResult
+
+    @property
+    def revision(self) -> int:
+        """The revision of what the entry has written."""
+        return revision_of_result(self.result, self.index)
 
 
 class FutureWrite(PendingWrite):

@@ -1,6 +1,7 @@
 from typing import NamedTuple, Protocol, Self, final
 
 from regatta.store._env import Environment
+from regatta.store.table_meta import TableMeta
 
 class TableState(NamedTuple):
     """The state of a table in one snapshot. The catalogue's own group has no name."""
@@ -17,6 +18,7 @@ class TableState(NamedTuple):
     closed_index: int = 0  # of the entry that closed the table for deletion, else 0
     # 16 random bytes, which change with a reset: indexes are only comparable if these are equal.
     incarnation: bytes = b""
+    meta: TableMeta = ...
 
 class Position(NamedTuple):
     """How far the records of a topic's partition are imported into a table."""
@@ -88,6 +90,9 @@ class ReadSnapshot:
 
         Raises DataLoss if damage was found in its pages.
         """
+    def table_meta(self, group_id: int) -> TableMeta:
+        """Return the metadata of a group's table, the default if there is no such table."""
+
     def was_created(self, group: int) -> bool:
         """Return whether a table with that group was ever created, even if it is deleted now."""
     def groups(self, count_max: int | None = None) -> list[TableState]:

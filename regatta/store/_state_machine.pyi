@@ -6,6 +6,7 @@ from regatta.store._comparisons import Comparisons
 from regatta.store._durable import DurableCount
 
 copy_of: int  # | a group's id: the group that the results of its copy's pieces are reported for
+stopped: int  # likewise, for an entry with an unknown command and for all work behind it
 
 @final
 class StateMachine(BatchWriter):

@@ -16,11 +16,11 @@ from regatta.files import check_parents
 from regatta.files import open_own
 from regatta.files import warn_if_network_disk
 from regatta.raft._message import HardState
-from regatta.store._catalogue import update_catalogue
 from regatta.store._copy import CopyState
 from regatta.store._copy import copies
 from regatta.store._env import Environment
 from regatta.store._env import make_directory
+from regatta.store._migration import update_catalogue
 from regatta.store._raftlog import GroupState
 from regatta.store._raftlog import RaftLog
 from regatta.store._read_snapshot import ReadSnapshot
@@ -30,8 +30,9 @@ from regatta.store.crash import CrashReport
 from regatta.store.crash import check_after_crash
 
 # Format 2 added the membership to the applied state, 3 the positions of topics, 4 the checkpoints
-# of the data, 5 those of the log and its journal, and 6 the history of tables.
-format_version = 6
+# of the data, 5 those of the log and its journal, 6 the history of tables, and 7 their metadata.
+# Raise it with any change of stored or logged bytes; tests/store/test_format.py checks that.
+format_version = 7
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"
@@ -92,8 +93,7 @@ def open_stores(log_dir: Path, data_dir: Path, *, report_signals: bool = False) 
         undo.callback(log.close)
         data = Environment(data_dir, checkpointed=True)
         undo.callback(data.close)
-        for environment in (log, data):
-            check_format(environment)
+        raise_format(log, data)
         try:
             RaftLog(log, -1).replay()
         except StartError as error:
@@ -191,20 +191,25 @@ def lock(directory: Path) -> int:
     return descriptor
 
 
-def check_format(environment: Environment) -> None:
-    """Refuse files of a newer version, and mark these so that older versions refuse them."""
-    stored = environment.read_meta(key_format)
-    if stored is None:
-        return
-    version = int.from_bytes(stored, "little")
+def raise_format(log: Environment, data: Environment) -> None:
+    """Mark both environments durably so that older versions refuse them, before anything else."""
+    stored = {one: one.read_meta(key_format) for one in (log, data)}
+    for environment, version in stored.items():
+        check_format(environment.path, version)
+    for environment, version in stored.items():
+        if version not in (None, encoded_version()):
+            environment.write_meta({key_format: encoded_version()})
+
+
+def check_format(path: str | Path, stored: bytes | None) -> None:
+    """Raise StartError if the format that is *stored* in a directory is newer than this version."""
+    version = int.from_bytes(stored or b"", "little")
     if version > format_version:
         raise StartError(
-            f"{environment.path} was written by a newer version of Regatta "
+            f"{path} was written by a newer version of Regatta "
             f"(format {version}, this one knows {format_version})",
             "Start that version, or one still newer.",
         )
-    if version < format_version:
-        environment.write_meta({key_format: encoded_version()})
 
 
 def join(log: Environment, data: Environment) -> None:

@@ -89,6 +89,11 @@ ROWS = [
     Row(KV + "Txn", txn(success=[put_and_read]), ("operator",)),
     Row(TABLES + "Create", pb.CreateTableRequest(name="tmp/"), ("keeper", "operator")),
     Row(TABLES + "Create", pb.CreateTableRequest(name="orders"), ("operator",)),
+    Row(
+        TABLES + "RaiseRevision",
+        pb.RaiseRevisionRequest(name="tmp", above=1),
+        ("keeper", "operator"),
+    ),
     Row(TABLES + "Delete", pb.DeleteTableRequest(name="tmp"), ("keeper", "operator")),
     Row(TABLES + "Delete", pb.DeleteTableRequest(name="none"), ("operator",)),
     Row(TABLES + "List", pb.ListTablesRequest(), EVERYBODY),

@@ -209,11 +209,17 @@ def tables() -> list[Case]:
     def delete(what: str, name: str, outcome: tuple[str, str] = FINE) -> Case:
         return Case("Tables/Delete", what, pb.DeleteTableRequest(name=name), outcome)
 
+    def raising(what: str, name: str, above: int, outcome: tuple[str, str] = FINE) -> Case:
+        request = pb.RaiseRevisionRequest(name=name, above=above)
+        return Case("Tables/RaiseRevision", what, request, outcome)
+
     return [
         create("a table", "made"),
         create("the same again", "made", (BAD, "table already exists")),
         create("no name", "", (BAD, "name must be set")),
         Case("Tables/List", "all", pb.ListTablesRequest()),
+        raising("a table", "made", 50),
+        raising("no number", "made", 0, (BAD, "above must be between 1 and 1000000000000000")),
         delete("the table", "made"),
         delete("the same again", "made", (BAD, "table not found")),
         delete("no name", "", (BAD, "name must be set")),

@@ -47,6 +47,6 @@ def test_nodes_count_members_copies_and_who_is_gone(tmp_path: Path) -> None:
 
 def test_a_piece_that_can_not_be_given_is_counted() -> None:
     nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
-    sender = Sender(nothing, nothing)
+    sender = Sender(nothing, nothing, nothing)
     asyncio.run(sender.answer(PieceRequest(group=10001).SerializeToString()))
     assert (sender.sent_count, sender.failed_count) == (0, 1)

@@ -69,9 +69,12 @@ def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: 
     here.table("table").delete_range(everything=True)
     assert keys_since(here, first, 2) == [b"ends", b"new"]
     region.kill_9()
-    with pytest.raises(FailedPrecondition, match="table table was copied before an earlier"):
-        behind.promote()
-    assert list(promote(edge)) == ["later", "table"]
+    for client in behind, edge:  # the log of the first one begins below its revisions
+        revisions = promote(client)
+        assert list(revisions) == ["later", "table"]
+        assert client.table("table").put("again", "1").revision > revisions["table"] >= revision
+        assert keys_since(client, first, 2) == [b"ends", b"new"]
+        assert keys_since(client, revisions["table"], 1) == [b"again"]
 
 
 def test_the_old_leader_is_told_steps_down_and_takes_over_again(site: Site) -> None:

@@ -21,8 +21,8 @@ from regatta.raft import Entry
 from regatta.store import RaftLog
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
-from regatta.store._catalogue import update_catalogue
 from regatta.store._env import Environment
+from regatta.store._migration import update_catalogue
 from regatta.wire import checksum as crc32c
 from tests.store.commands import END
 from tests.store.commands import delete_op

@@ -1,35 +1,49 @@
 """A state machine with a table that follows another cluster."""
 
-from regatta.history.origin import AWAITED
-from regatta.history.origin import Origin
+from regatta.engine.tables import table_creation
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.mvcc_pb2 import TableMeta
 from regatta.raft import Entry
+from regatta.replica.table_commands import upstream_command
 from regatta.store import META_GROUP
 from regatta.store import StateMachine
+from regatta.store.table_meta import Upstream
 from tests.store.storage import Applier
 from tests.store.storage import settle
 
 CLUSTER, INCARNATION, COPIED = b"c" * 16, b"i" * 16, 100
 
 
-def followed(machine: StateMachine, name: bytes = b"table") -> Applier:
-    """Make a table, and have an empty copy of the revision COPIED replace it."""
-    create = Command(kv=KeyValue(key=name, value=AWAITED)).SerializeToString()
-    machine.apply(META_GROUP, [Entry(1, 1, data=create)])
+def followed_creation(name: bytes = b"table") -> Command:
+    """Return the command that creates a followed table."""
+    command = table_creation(name, bytes(16))
+    command.meta.role = TableMeta.FOLLOWED
+    return command
+
+
+def created(machine: StateMachine, creation: Command) -> Applier:
+    """Create the first table of a state machine."""
+    machine.apply(META_GROUP, [Entry(1, 1, data=creation.SerializeToString())])
     settle(machine)
-    machine.take_results()
-    applier = Applier(machine, name)
-    end = Command(
-        type=Command.REPLICATED,
-        restore=Command.Restore(id=INCARNATION, incarnation=INCARNATION),
-        sequence=[Command(source=Origin(CLUSTER, COPIED).source(COPIED))],
-    )
-    assert applier.apply(end) == [(0, False, b"")]
+    assert machine.take_results() == [(0, False, b"")]
+    return Applier(machine, creation.kv.key)
+
+
+def copy_end(revision: int = COPIED) -> Command:
+    """Return the command that replaces a table by an empty copy as of *revision*."""
+    end = upstream_command(Command.FINISH_RESTORE, Upstream(CLUSTER, revision))
+    end.restore.id = end.restore.incarnation = INCARNATION
+    return end
+
+
+def followed(machine: StateMachine, name: bytes = b"table") -> Applier:
+    """Create a followed table with an empty copy of the revision COPIED."""
+    applier = created(machine, followed_creation(name))
+    assert applier.apply(copy_end()) == [(0, False, b"")]
     return applier
 
 
 def batch(previous: int, revision: int, entries: bytes) -> bytes:
     """Return the command that applies encoded entries of the leader."""
-    head = Command(type=Command.REPLICATED, source=Origin(CLUSTER, revision).source(previous))
+    head = upstream_command(Command.REPLICATED, Upstream(CLUSTER, revision), previous)
     return entries + head.SerializeToString()

@@ -17,8 +17,8 @@ from regatta.raft import Entry
 from regatta.store import BatchReader
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
-from regatta.store._catalogue import update_catalogue
 from regatta.store._env import Environment
+from regatta.store._migration import update_catalogue
 from testing.compiled import compiled
 from tests.store.storage import GROUP
 from tests.store.storage import META_GROUP

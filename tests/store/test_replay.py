@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from regatta.copies.pieces import ENTRY_HEAD
 from regatta.copies.pieces import HEAD
 from regatta.copies.pieces import IS_LAST
-from regatta.copies.pieces import encode_positions
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.mvcc_pb2 import ResponseOp
+from regatta.replica.table_commands import sources_of
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.store._copy import copies
@@ -78,7 +78,8 @@ def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LA
         ]
         add(target, piece(applier, entries, LAST, first - 1, there.last))
         positions = ReadSnapshot(machine.environment).positions(GROUP)
-        target.install(GROUP, applier.next_index - 1, 1, b"members", encode_positions(positions))
+        state = Command(positions=sources_of(positions)).SerializeToString()
+        target.install(GROUP, applier.next_index - 1, 1, b"members", state)
         settle(target)
         assert target.take_results() == [(0, False, b"")]
         assert copied.key_values() == applier.key_values()

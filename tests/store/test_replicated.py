@@ -6,7 +6,6 @@ from pathlib import Path
 import pytest
 
 from regatta.errors import Code
-from regatta.history.origin import HOLD_TOPIC
 from regatta.pb.mvcc_pb2 import Command
 from regatta.store import StateMachine
 from tests.store.replicated import COPIED
@@ -53,12 +52,7 @@ def test_a_transaction_takes_the_branch_that_it_took_at_the_leader(machine: Stat
 
 def test_entries_are_refused_while_the_table_is_held(machine: StateMachine) -> None:
     applier, first = followed(machine), entries(COPIED, put(b"a"))
-    hold, release = (
-        Command(
-            type=Command.DUMMY, source={"topic": HOLD_TOPIC, "previous": 1 - held, "next": held}
-        )
-        for held in (1, 0)
-    )
+    hold, release = Command(type=Command.HOLD), Command(type=Command.RELEASE)
     assert codes(applier, hold, first) == [0, Code.FAILED_PRECONDITION]
     assert applier.pairs() == {}
     assert codes(applier, release, first) == [0, 0]

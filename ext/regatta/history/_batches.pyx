@@ -25,10 +25,13 @@ from regatta.wire._command cimport COMMAND_DUMMY
 from regatta.wire._command cimport COMMAND_MARKS_FIELD
 from regatta.wire._command cimport COMMAND_REPLICATED
 from regatta.wire._command cimport COMMAND_REVISION_FIELD
+from regatta.wire._command cimport COMMAND_SEQUENCE
 from regatta.wire._command cimport COMMAND_SEQUENCE_FIELD
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport Replicated
+from regatta.wire._command cimport changes_pairs
 from regatta.wire._command cimport command_decode
+from regatta.wire._command cimport is_known
 from regatta.wire._command cimport next_message
 from regatta.wire._command cimport replicated_decode
 from regatta.wire._reader cimport Slice
@@ -38,19 +41,22 @@ from regatta.wire._writer cimport write_varint
 
 cdef enum:
     TYPE_FIELD = 2              # of a Command
+    DEPTH_MAX = 8               # of commands in others; more than the state machine executes
 
 cdef struct Batch:              # that is being written
     Buffer entries
     uint64_t revision           # of the last entry in it, or in those before
     uint32_t checksum
+    uint64_t revision_offset
     uint64_t last               # no later revision is wanted
     void *done                  # list of the complete ones
 
 
 def encode_batches(ReadSnapshot snapshot not None, uint64_t group, list entries not None,
-                   uint64_t after, *, bint is_followed, uint64_t last=<uint64_t>-1):
+                   uint64_t after, *, bint is_followed, uint64_t revision_offset=0,
+                   uint64_t last=<uint64_t>-1):
     cdef list done = []
-    cdef Batch batch = Batch(Buffer(NULL, 0, 0), after, 0, last, <void *>done)
+    cdef Batch batch = Batch(Buffer(NULL, 0, 0), after, 0, revision_offset, last, <void *>done)
     cdef OutcomeReader outcomes
     cdef Slice marks, deletions
     cdef Entry entry
@@ -81,10 +87,27 @@ def first_batch(ReadSnapshot snapshot not None, uint64_t group, list entries not
         for entry in entries:
             check(outcomes_next(&outcomes, entry.index, &marks, &deletions))
             if _has_effect(entry, marks, &command) and command.type == COMMAND_REPLICATED:
-                return entry.index, command.source.previous
+                return entry.index, command.previous_revision
     finally:
         outcomes_end(&outcomes)
     return None
+
+
+def unknown_type(bytes entries not None):
+    cdef int type = 0
+    return type if _find_unknown(Slice(<const uint8_t *><char *>entries, len(entries)), 0, &type) else None
+
+
+cdef bint _find_unknown(Slice rest, int depth, int *type) noexcept nogil:
+    cdef Command command
+    cdef Slice message
+    while depth < DEPTH_MAX and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if command_decode(message, &command) == 0:
+            type[0] = command.type
+            if not is_known(command.type) or (
+                    command.type == COMMAND_SEQUENCE and _find_unknown(message, depth + 1, type)):
+                return True
+    return False
 
 
 cdef int _begin(OutcomeReader *outcomes, ReadSnapshot snapshot, uint64_t group,
@@ -103,7 +126,7 @@ cdef bint _has_effect(Entry entry, Slice marks, Command *command) noexcept:
     return (entry.kind == 0 and len(entry.data) > 0
             and not (marks.size and marks.data[0] == MARK_NOTHING)
             and command_decode(_data_of(entry), command) == 0
-            and command.type != COMMAND_DUMMY and not command.has_restore)
+            and changes_pairs(command.type) and not command.has_restore)
 
 
 cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) except -1:
@@ -114,9 +137,9 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
     cdef Command command
     cdef size_t field
     cdef bint has_effect = _has_effect(entry, marks, &command)
-    if entry.index > batch.last:
+    if entry.index + batch.revision_offset > batch.last:
         return 0
-    batch.revision = entry.index
+    batch.revision = entry.index + batch.revision_offset
     batch.checksum = crc32c(crc32c(0, <const uint8_t *>&term, sizeof(term)), data.data, data.size)
     if message_begin(out, COMMAND_SEQUENCE_FIELD, &field) < 0:
         return ENOMEM
@@ -126,7 +149,7 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
                        or _write_bytes(out, COMMAND_MARKS_FIELD, marks) < 0
                        or _write_bytes(out, COMMAND_DELETIONS_FIELD, deletions) < 0):
         return ENOMEM
-    if (write_varint(out, COMMAND_REVISION_FIELD, entry.index) < 0
+    if (write_varint(out, COMMAND_REVISION_FIELD, batch.revision) < 0
             or write_varint(out, COMMAND_CHECKSUM_FIELD, batch.checksum) < 0
             or message_end(out, field) < 0):
         return ENOMEM

@@ -36,6 +36,7 @@ from regatta.store._record cimport USER_KEY_MAX
 from regatta.store._record cimport Record
 from regatta.store._record cimport record_parse
 from regatta.store._record cimport stored_key
+from regatta.store._replay cimport COMMAND_UNKNOWN
 from regatta.store._replay cimport MARKS_DAMAGED
 from regatta.store._replay cimport Sink
 from regatta.store._replay cimport tell_entry
@@ -88,6 +89,7 @@ cdef struct Encoding:           # of the changes of a table for one reader
     Buffer response             # the response that is being written
     uint64_t revision           # of the last change in it, or 0
     uint64_t index              # of the last entry that is in it or in earlier responses
+    uint64_t revision_offset
     bint is_followed
     void *responses             # list of the complete ones
 
@@ -228,7 +230,9 @@ cdef int _begin(Encoding *encoding, ReadSnapshot snapshot, table, uint64_t first
     memset(encoding, 0, sizeof(Encoding))
     snapshot.check_open()
     encoding.index, encoding.is_followed = first - 1, leader_revision > 0
-    encoding.sink = [_take_put, _take_delete, NULL, False, leader_revision or first - 1]
+    encoding.revision_offset = table.meta.revision_offset
+    encoding.sink = [_take_put, _take_delete, NULL, False,
+                     leader_revision or encoding.index + encoding.revision_offset]
     encoding.txn, encoding.data = snapshot.txn, snapshot.environment.data
     encoding.table_id, encoding.responses = table.table_id, <void *>responses
     pages_load(&encoding.pages, snapshot.environment, snapshot.txn)
@@ -244,6 +248,8 @@ cdef int _end(Encoding *encoding, int code) except -1:
         raise MemoryError
     if code == MARKS_DAMAGED:
         raise DataLoss(f"the outcome of entry {encoding.index + 1} is malformed")
+    if code == COMMAND_UNKNOWN:
+        raise DataLoss(f"entry {encoding.index + 1} of the log has an unknown command")
     if code == ENTRY_DAMAGED:
         raise DataLoss(f"entry {encoding.index + 1} of the log is damaged")
     if code == ENTRY_MISSING:
@@ -306,7 +312,8 @@ cdef int _take_entry(Encoding *encoding, uint64_t index, int kind, Slice command
     cdef Slice marks, deletions
     cdef int code = outcomes_next(&encoding.outcomes, index, &marks, &deletions)
     if code == 0:
-        code = tell_entry(&encoding.sink, encoding.is_followed, index, kind, command, marks, deletions)
+        code = tell_entry(&encoding.sink, encoding.is_followed, index + encoding.revision_offset, kind,
+                          command, marks, deletions)
     if code == 0:
         encoding.index = index
     return code

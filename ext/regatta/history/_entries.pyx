@@ -57,7 +57,7 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
     cdef OutcomeReader outcomes
     cdef LogReader reader
     cdef StoredEntry entry
-    cdef uint64_t last = table.applied_index
+    cdef uint64_t last = table.applied_index, offset = table.meta.revision_offset
     cdef int code
     snapshot.check_open()
     entry.index, entry.term = after, 0
@@ -67,7 +67,7 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
             code = log_begin(&reader, log.environment, table.group, after + 1)
             if code == 0:
                 with nogil:
-                    code = _encode(&out, &outcomes, &reader, &entry, last, bytes_max)
+                    code = _encode(&out, &outcomes, &reader, &entry, last, offset, bytes_max)
             log_end(&reader)
         if code == ENOMEM:
             raise MemoryError
@@ -84,7 +84,7 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
 
 
 cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, StoredEntry *entry,
-                 uint64_t last, uint64_t bytes_max) noexcept nogil:
+                 uint64_t last, uint64_t revision_offset, uint64_t bytes_max) noexcept nogil:
     """Append entries up to *last*, as many as fit and at least one. *entry* becomes the last one."""
     cdef StoredEntry found
     cdef EntryHead head
@@ -102,10 +102,10 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
             continue            # Raft's own: it changes no pair
         if deletions.size and command_decode(entry.data, &command) == 0 and (
                 command.type == COMMAND_EXPIRE):
-            if _encode_expiry(out, entry.index, deletions) < 0:
+            if _encode_expiry(out, entry.index + revision_offset, deletions) < 0:
                 return ENOMEM
             continue
-        head.index, head.command_size = entry.index, <uint32_t>entry.data.size
+        head.revision, head.command_size = entry.index + revision_offset, <uint32_t>entry.data.size
         head.marks_size = <uint32_t>marks.size
         if (buffer_append(out, &head, sizeof(head)) < 0
                 or buffer_append(out, entry.data.data, entry.data.size) < 0
@@ -114,7 +114,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
     return 0 if code == MDB_NOTFOUND else code
 
 
-cdef int _encode_expiry(Buffer *out, uint64_t index, Slice notes) noexcept nogil:
+cdef int _encode_expiry(Buffer *out, uint64_t revision, Slice notes) noexcept nogil:
     """Append an expiry as a delete of its keys, for readers without the notes."""
     cdef DeletionReader deletions
     cdef EntryHead head
@@ -133,7 +133,7 @@ cdef int _encode_expiry(Buffer *out, uint64_t index, Slice notes) noexcept nogil
         pair = bytes_size(key.size)
         at = bytes_write(head_write(at, COMMAND_BATCH_FIELD, pair), 1, key.data, key.size)
     out.size = at - out.data
-    head.index, head.marks_size = index, 0
+    head.revision, head.marks_size = revision, 0
     head.command_size = <uint32_t>(out.size - start - sizeof(head))
     memcpy(out.data + start, &head, sizeof(head))
     return 0

@@ -69,6 +69,10 @@ from regatta.store._record cimport stored_key
 from regatta.store._replay cimport Sink
 from regatta.store._replay cimport tell_entry
 from regatta.wire._command cimport COMMAND_DELETE
+from regatta.wire._command cimport COMMAND_END_FOLLOWING
+from regatta.wire._command cimport COMMAND_FINISH_RESTORE
+from regatta.wire._command cimport COMMAND_PROMOTE
+from regatta.wire._command cimport COMMAND_RAISE_REVISION
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport Pair
 from regatta.wire._command cimport command_decode
@@ -137,6 +141,7 @@ cdef class Watchers:
     cdef dict options
     cdef uint64_t group
     cdef uint64_t table_id
+    cdef uint64_t revision_offset
     cdef bint is_followed
     cdef readonly uint64_t revision
     cdef readonly size_t count
@@ -165,7 +170,7 @@ cdef class Watchers:
 
     def add(self, Call call not None, object options not None, bytes key not None,
             bytes range_end not None, *, bint keys_only, uint64_t interval_ms, uint64_t table_id,
-            uint64_t revision, bint is_followed, int64_t begun_ns):
+            uint64_t revision, bint is_followed, int64_t begun_ns, uint64_t revision_offset=0):
         cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
         cdef Streams streams = call.streams
         cdef Watcher *watcher
@@ -182,6 +187,7 @@ cdef class Watchers:
                 feeds_remove(&self.feeds, feed)
             return False
         self.revision, self.table_id, self.is_followed = revision, table_id, is_followed
+        self.revision_offset = revision_offset
         memset(watcher, 0, sizeof(Watcher))
         watcher.source.on_closed, watcher.source.on_sent = on_closed, on_sent
         watcher.streams, watcher.owner = <void *>streams, <void *>self
@@ -306,7 +312,7 @@ cdef class Watchers:
         for entry in entries:
             if code != 0:
                 break
-            code = add_entry(&delivery, &outcomes, entry, self.is_followed)
+            code = add_entry(&delivery, &outcomes, entry, self.is_followed, self.revision_offset)
         outcomes_end(&outcomes)
         snapshot.end()
         return self.end_messages(delivery.sink.before, code == 0)
@@ -452,25 +458,27 @@ cdef inline int64_t interval_ns(int number) noexcept nogil:
 
 
 cdef bint replaces_table(Slice message) noexcept nogil:
-    """Return whether a command may give the table another incarnation, or promote it."""
+    """Return whether a command may give the table another incarnation, or other revisions."""
     cdef Command command
     if command_decode(message, &command) < 0:
         return False
-    return (command.restore.incarnation.size > 0 or (command.has_source and command.source.next == 0)
+    return (command.type in (COMMAND_FINISH_RESTORE, COMMAND_PROMOTE, COMMAND_END_FOLLOWING,
+                             COMMAND_RAISE_REVISION)
             or (command.type == COMMAND_DELETE and command.kv.value.size == INCARNATION_SIZE))
 
 
 # What the entries changed.
 
 cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry,
-                   bint is_followed) except? -1:
+                   bint is_followed, uint64_t revision_offset) except? -1:
     cdef Slice command = slice_of(entry.data), marks, deletions
     cdef int code = outcomes_next(outcomes, entry.index, &marks, &deletions)
     if code != 0:
         return code
     if entry.kind == 0 and replaces_table(command):
         return TABLE_REPLACED
-    return tell_entry(&delivery.sink, is_followed, entry.index, entry.kind, command, marks, deletions)
+    return tell_entry(&delivery.sink, is_followed, entry.index + revision_offset, entry.kind, command,
+                      marks, deletions)
 
 
 cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogil:

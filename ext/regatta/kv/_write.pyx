@@ -47,6 +47,7 @@ from regatta.wire._command cimport OP_DELETE
 from regatta.wire._command cimport RESULT_NUMBER_FIELD
 from regatta.wire._command cimport TXN_COMPARE_FIELD
 from regatta.wire._command cimport next_message
+from regatta.wire._command cimport result_revision
 from regatta.wire._reader cimport KIND_VARINT
 from regatta.wire._reader cimport Field
 from regatta.wire._reader cimport Slice
@@ -186,7 +187,9 @@ cdef class SessionWrite(PendingWrite):
     cdef int write_answer(self, bint failure_branch, bytes payload) noexcept:
         """Append the response to *made*. Returns -1 if there is no memory."""
         cdef uint8_t[ANSWER_SIZE_MAX] head
-        cdef uint8_t *at = header_write(head, self.group, self.handler.node, self.index,
+        cdef Slice result = Slice(<const uint8_t *>PyBytes_AS_STRING(payload), len(payload))
+        cdef uint64_t revision = result_revision(result, self.index) if result.size else self.index
+        cdef uint8_t *at = header_write(head, self.group, self.handler.node, revision,
                                         self.handler.leaders.find(self.group))
         if self.counts:
             at = number_write(at, 2, deleted_pairs(payload))

@@ -2,6 +2,7 @@ cimport cython
 from libc.errno cimport ENOMEM
 
 from regatta.store._catalogue cimport CATALOGUE_DAMAGED
+from regatta.store._catalogue cimport LEVEL_HISTORY
 from regatta.store._catalogue cimport NAME_SIZE_MAX
 from regatta.store._catalogue cimport TABLE_AWAITED
 from regatta.store._catalogue cimport TABLE_DAMAGED
@@ -113,7 +114,7 @@ cdef class BatchReader:
         """Update the cached tables to this snapshot, if the catalogue has changed."""
         cdef Counters counters
         cdef int code = counters_load(self.txn, self.environment.meta, &counters)
-        if code == 0 and not counters.is_current:
+        if code == 0 and counters.level < LEVEL_HISTORY:
             self.is_incomplete = True  # for good: an old catalogue doesn't record changes
         elif code == 0:
             if (counters.deleted_index != self.deleted_index

@@ -1,6 +1,6 @@
 """The catalogue: records in ``meta`` of the tables, and of how far each group is applied.
 
-``g`` + group id: a group, ``t`` + name: the id of the table's group, ``v`` + table id: the same,
+``g`` + group id: a group with its metadata, ``t`` + name: the id of the table's group, ``v`` + table id: the same,
 ``x`` + id: data still to be deleted, a replaced table's pairs or a deleted group's outcomes, ``i``:
 the counters, ``members``: the members of the cluster. Table ids only grow, and a table that is
 emptied gets a new one. So a reader that has cached the tables below some id finds the newer ones in
@@ -18,6 +18,7 @@ from regatta.store._lmdb_h cimport MDB_txn
 from regatta.store._lmdb_h cimport MDB_val
 from regatta.store._pairs cimport Table
 from regatta.wire._reader cimport Slice
+from regatta.wire._table_meta cimport TableMeta
 
 cpdef enum:
     META_GROUP = 1000           # the group of the catalogue itself
@@ -30,6 +31,12 @@ cdef enum:
     CATALOGUE_DAMAGED = -10     # distinct from LMDB's codes, which are errno values or below -30000
     TABLE_DAMAGED = -11         # likewise; damage was found in the table's pages
     TABLE_AWAITED = -18         # likewise; it is yet to be copied from another cluster
+
+    # How far the catalogue is migrated.
+    LEVEL_HISTORY = 3           # tables have ``v`` records and incarnations, and deleted keys are noted
+    LEVEL_TABLE_META = 4        # tables have metadata
+
+cdef uint64_t REVISION_FLOOR_MAX    # leaves room for any number of writes
 
 cdef struct Group:
     uint64_t id
@@ -45,9 +52,7 @@ cdef struct Group:
     # Random bytes that distinguish a table from earlier ones of its name, and from itself before a
     # reset. The catalogue's are the id of the cluster, or zeroes until that is needed.
     uint8_t[INCARNATION_SIZE] incarnation
-    # Not stored: whether the table follows that of another cluster, as long as it has this table id.
-    bint is_followed
-    uint64_t is_followed_as_of
+    TableMeta meta
 
 cdef struct Counters:
     uint64_t next_group
@@ -55,22 +60,12 @@ cdef struct Counters:
     uint64_t version            # grows when a table is created, emptied, replaced or deleted
     uint64_t deleted_index      # highest log index of all deleted tables; grows with each
     uint16_t installed          # tables replaced by a copy or a restore, modulo 65,536
-    bint is_current             # every table has its ``v`` record and an incarnation
+    uint16_t level              # LEVEL_*
 
 # The key of the record of the cluster's members.
 cdef inline void members_key(MDB_val *key) noexcept nogil:
     key.mv_data, key.mv_size = <char *>b"members", 7
 
-# Return whether a table is yet to be copied from another cluster: its incarnation has all bits set.
-cdef inline bint is_awaited(const Group *group) noexcept nogil:
-    cdef int i
-    for i in range(INCARNATION_SIZE):
-        if group.incarnation[i] != 0xFF:
-            return False
-    return True
-
-# Return whether a group's incarnation is set.
-cdef bint has_incarnation(const Group *group) noexcept nogil
 # MDB_NOTFOUND if there is no such group.
 cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexcept nogil
 cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept nogil

@@ -5,7 +5,6 @@ from libc.string cimport memset
 
 from regatta.store._env cimport Environment
 from regatta.store._env cimport cursor_close
-from regatta.store._env cimport cursor_delete
 from regatta.store._env cimport cursor_get
 from regatta.store._env cimport cursor_open
 from regatta.store._env cimport delete
@@ -19,7 +18,6 @@ from regatta.store._lmdb_h cimport MDB_NEXT
 from regatta.store._lmdb_h cimport MDB_NOTFOUND
 from regatta.store._lmdb_h cimport MDB_SET_RANGE
 from regatta.store._lmdb_h cimport MDB_cursor
-from regatta.store._outcomes cimport history_begin
 from regatta.store._record cimport number_read
 from regatta.store._record cimport number_write
 from regatta.store._record cimport stored_checksum
@@ -31,7 +29,8 @@ cdef enum:
     ID_KEY_SIZE = 9             # a letter and a number
     GROUP_RECORD_MAX = 1024     # more than a record with the longest name and membership takes
 
-cdef struct GroupRecord:        # little-endian; the table's name and the membership follow
+# Little-endian. A TableMeta follows unless it is all zeroes, then the table's name and the membership.
+cdef struct GroupRecord:
     uint32_t checksum           # of the key and of everything after this field
     uint16_t name_size
     uint16_t membership_size    # 0 in format 1, where name_size had 32 bits
@@ -44,16 +43,15 @@ cdef struct GroupRecord:        # little-endian; the table's name and the member
 
 cdef struct CountersRecord:
     uint32_t checksum
-    uint16_t level              # of the catalogue's format: see LEVEL
+    uint16_t level              # LEVEL_*, or less
     uint16_t installed
     uint64_t next_group
     uint64_t next_table
     uint64_t version
     uint64_t deleted_index      # since format 6
 
-# 1: every table has its ``v`` record; 2: and an incarnation; 3: and deleted keys are noted. Versions
-# that don't note them set the level to 2 at their start.
-cdef uint16_t LEVEL = 3
+REVISION_FLOOR_MAX = <uint64_t>1 << 62
+cdef TableMeta default_meta     # all zeroes
 # The sizes before format 6.
 cdef size_t group_record_min = sizeof(GroupRecord) - 16 - INCARNATION_SIZE
 cdef size_t counters_record_min = sizeof(CountersRecord) - 8
@@ -95,10 +93,13 @@ cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noe
     names_size = <size_t>record.name_size + record.membership_size
     size = value.mv_size - names_size
     if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
-            or value.mv_size < names_size or size not in (group_record_min, sizeof(record))):
+            or value.mv_size < names_size
+            or size not in (group_record_min, sizeof(record), sizeof(record) + sizeof(TableMeta))):
         return CATALOGUE_DAMAGED
-    memcpy(&record, value.mv_data, size)
+    memcpy(&record, value.mv_data, min(size, sizeof(record)))
     memset(group, 0, sizeof(Group))
+    if size > sizeof(record):
+        memcpy(&group.meta, <const uint8_t *>value.mv_data + sizeof(record), sizeof(TableMeta))
     group.id = number_read(key_bytes + 1)
     group.applied_index, group.applied_term = record.applied_index, record.applied_term
     group.table = record.table
@@ -117,6 +118,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     cdef uint8_t[GROUP_RECORD_MAX] content
     cdef GroupRecord record
     cdef MDB_val key, value
+    cdef size_t size = sizeof(record)
     id_key(room, c'g', group.id, &key)
     record.checksum, record.name_size = 0, <uint16_t>group.name_size
     record.membership_size = <uint16_t>group.membership_size
@@ -125,10 +127,13 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
     record.first_index, record.closed_index = group.first_index, group.closed_index
     memcpy(record.incarnation, group.incarnation, INCARNATION_SIZE)
     memcpy(content, &record, sizeof(record))
-    memcpy(content + sizeof(record), group.name, group.name_size)
-    memcpy(content + sizeof(record) + group.name_size, group.membership, group.membership_size)
+    if memcmp(&group.meta, &default_meta, sizeof(TableMeta)) != 0:
+        memcpy(content + size, &group.meta, sizeof(TableMeta))
+        size += sizeof(TableMeta)
+    memcpy(content + size, group.name, group.name_size)
+    memcpy(content + size + group.name_size, group.membership, group.membership_size)
     value.mv_data = content
-    value.mv_size = sizeof(record) + group.name_size + group.membership_size
+    value.mv_size = size + group.name_size + group.membership_size
     record.checksum = stored_checksum(&key, &value)
     memcpy(content, &record.checksum, sizeof(record.checksum))
     return put(txn, meta, &key, &value, 0)
@@ -158,7 +163,7 @@ cdef int counters_load(MDB_txn *txn, MDB_dbi meta, Counters *counters) noexcept 
     memset(counters, 0, sizeof(Counters))
     if code == MDB_NOTFOUND:    # a new environment
         counters.next_group, counters.next_table = FIRST_TABLE_GROUP, 1
-        counters.is_current = True
+        counters.level = LEVEL_TABLE_META
         return 0
     if code != 0:
         return code
@@ -168,7 +173,7 @@ cdef int counters_load(MDB_txn *txn, MDB_dbi meta, Counters *counters) noexcept 
     memset(&record, 0, sizeof(record))
     memcpy(&record, value.mv_data, value.mv_size)
     counters.next_group, counters.next_table = record.next_group, record.next_table
-    counters.version, counters.is_current = record.version, record.level == LEVEL
+    counters.version, counters.level = record.version, record.level
     counters.deleted_index, counters.installed = record.deleted_index, record.installed
     return 0
 
@@ -177,7 +182,7 @@ cdef int counters_store(MDB_txn *txn, MDB_dbi meta, const Counters *counters) no
     cdef MDB_val key, value
     cdef CountersRecord record
     key.mv_data, key.mv_size = <char *>b"i", 1
-    record.checksum, record.level = 0, LEVEL if counters.is_current else 0
+    record.checksum, record.level = 0, counters.level
     record.installed = counters.installed
     record.next_group, record.next_table = counters.next_group, counters.next_table
     record.version, record.deleted_index = counters.version, counters.deleted_index
@@ -301,46 +306,6 @@ cdef int table_next(MDB_cursor *cursor, uint64_t *table, uint64_t *group) noexce
     return table_parse(&key, &value, table, group) if code == 0 else code
 
 
-def update_catalogue(Environment environment not None):
-    """Upgrade the catalogue of an earlier version, at the start, before there are readers.
-
-    Raises StartError if the environment can't be written or a group's record is damaged.
-    """
-    cdef MDB_txn *txn = NULL
-    cdef int code = txn_begin(environment.env, NULL, 0, &txn)
-    if code == 0:
-        with nogil:
-            code = _update(txn, environment.meta)
-        if code == 0:
-            code = txn_commit(txn)
-        else:
-            txn_abort(txn)
-    if code == CATALOGUE_DAMAGED:
-        raise StartError(f"the catalogue in {environment.path} is damaged",
-                         "restore both directories from a copy of the same moment")
-    if code != 0:
-        raise StartError(f"can't write to {environment.path}: {error_text(code).decode()}")
-
-
-cdef int _update(MDB_txn *txn, MDB_dbi meta) noexcept nogil:
-    cdef MDB_cursor *cursor = NULL
-    cdef Counters counters
-    cdef int code = counters_load(txn, meta, &counters)
-    if code != 0 or counters.is_current:
-        return code
-    code = cursor_open(txn, meta, &cursor)
-    if code != 0:
-        return code
-    code = _delete_table_ids(cursor)
-    if code == 0:
-        code = _update_groups(txn, meta, cursor)
-    cursor_close(cursor)
-    if code != 0:
-        return code
-    counters.is_current = True
-    return counters_store(txn, meta, &counters)
-
-
 def replace_members(Environment environment not None, bytes membership not None,
                     bytes members not None, bytes salt not None):
     """Set the members of all groups and change all tables' incarnations, in one transaction."""
@@ -387,50 +352,6 @@ cdef int _replace_members(MDB_txn *txn, MDB_dbi meta, bytes membership, bytes sa
             code = cursor_get(cursor, &key, &value, MDB_NEXT)
     cursor_close(cursor)
     return 0 if code == MDB_NOTFOUND else code
-
-
-cdef int _delete_table_ids(MDB_cursor *cursor) noexcept nogil:
-    """Remove every ``v`` record."""
-    cdef uint64_t table, group
-    cdef int code = table_seek(cursor, 0, &table, &group)
-    while code == 0:
-        code = cursor_delete(cursor)
-        if code == 0:
-            code = table_seek(cursor, table, &table, &group)
-    return 0 if code == MDB_NOTFOUND else code
-
-
-cdef int _update_groups(MDB_txn *txn, MDB_dbi meta, MDB_cursor *cursor) noexcept nogil:
-    """Give every table its ``v`` record, and an incarnation if it has none.
-
-    An earlier version has applied the entries so far: which keys they deleted isn't known.
-    """
-    cdef MDB_val key, value
-    cdef Group group
-    cdef int code
-    key.mv_data, key.mv_size = <char *>b"g", 1
-    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
-    while code == 0:
-        code = group_parse(&key, &value, &group)
-        if code == 0 and group.name_size:
-            code = table_add(txn, meta, group.table.id, group.id)
-            if code == 0:
-                code = history_begin(txn, meta, group.id, group.applied_index, True)
-            if code == 0 and not has_incarnation(&group):
-                code = incarnation_derive(txn, meta, &group)
-                if code == 0:
-                    code = group_store(txn, meta, &group)
-        if code == 0:
-            code = cursor_get(cursor, &key, &value, MDB_NEXT)
-    return 0 if code == MDB_NOTFOUND else code
-
-
-cdef bint has_incarnation(const Group *group) noexcept nogil:
-    cdef size_t i
-    for i in range(INCARNATION_SIZE):
-        if group.incarnation[i]:
-            return True
-    return False
 
 
 cdef int garbage_add(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:

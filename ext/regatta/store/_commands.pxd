@@ -24,8 +24,8 @@ cdef struct Execution:          # state of executing entries; zero but for the f
     bint in_source              # within a command that has a source
     Slice comparison            # of the current entry, borrowed from it; NULL data for none
 
-# Execute the command of an entry; *revision* is the index of the entry. Returns 0 or an LMDB code,
-# and sets *status* for the caller of the command. Returns ITEM_UNDONE if the command is refused
-# after it has changed something: then *txn* must not be committed.
+# Execute the command of an entry; the group's applied index is that of the entry. Returns 0 or an
+# LMDB code, and sets *status* for the caller of the command. Returns ITEM_UNDONE if the command is
+# refused after it has changed something, or COMMAND_UNKNOWN: then *txn* must not be committed.
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
                      CommandStatus *status) noexcept nogil

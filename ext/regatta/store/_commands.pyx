@@ -10,7 +10,6 @@ from libc.string cimport memset
 from regatta.store._batches cimport ITEM_UNDONE
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._catalogue cimport META_GROUP
-from regatta.store._catalogue cimport is_awaited
 from regatta.store._deadlines cimport deadline_first
 from regatta.store._deletions cimport DeletionMark
 from regatta.store._deletions cimport deletions_add
@@ -24,6 +23,9 @@ from regatta.store._env cimport cursor_close
 from regatta.store._env cimport cursor_open
 from regatta.store._lmdb_h cimport MDB_NOTFOUND
 from regatta.store._lmdb_h cimport MDB_cursor
+from regatta.store._meta_commands cimport meta_change
+from regatta.store._meta_commands cimport role_update
+from regatta.store._meta_commands cimport upstream_advance
 from regatta.store._numbers cimport NOT_A_NUMBER
 from regatta.store._numbers cimport NUMBER_SIZE_MAX
 from regatta.store._numbers cimport number_format
@@ -46,13 +48,13 @@ from regatta.store._pairs cimport pairs_delete
 from regatta.store._pairs cimport pairs_touch
 from regatta.store._pairs cimport status_from_code
 from regatta.store._positions cimport SourcePosition
-from regatta.store._positions cimport has_position
 from regatta.store._positions cimport position_advance
 from regatta.store._positions cimport position_claim
 from regatta.store._positions cimport positions_compare
 from regatta.store._positions cimport positions_drop
 from regatta.store._positions cimport positions_replace
 from regatta.store._record cimport USER_KEY_MAX
+from regatta.store._replay cimport COMMAND_UNKNOWN
 from regatta.store._replay cimport MARKS_DAMAGED
 from regatta.store._replay cimport Part
 from regatta.store._replay cimport load_pairs
@@ -72,13 +74,19 @@ from regatta.store._tables cimport table_empty
 from regatta.store._txn cimport transact
 from regatta.wire._buffer cimport buffer_append
 from regatta.wire._command cimport COMMAND_BATCH_FIELD
+from regatta.wire._command cimport COMMAND_CANCEL_RESTORE
+from regatta.wire._command cimport COMMAND_CLOSE_TABLE
+from regatta.wire._command cimport COMMAND_COMPARE
+from regatta.wire._command cimport COMMAND_CREATE_TABLE
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport COMMAND_DELETE_BATCH
-from regatta.wire._command cimport COMMAND_DUMMY
 from regatta.wire._command cimport COMMAND_EXPIRE
+from regatta.wire._command cimport COMMAND_FINISH_RESTORE
 from regatta.wire._command cimport COMMAND_INCREMENT
+from regatta.wire._command cimport COMMAND_PROMOTE
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_PUT_BATCH
+from regatta.wire._command cimport COMMAND_RAISE_REVISION
 from regatta.wire._command cimport COMMAND_REPLICATED
 from regatta.wire._command cimport COMMAND_SEQUENCE
 from regatta.wire._command cimport COMMAND_SEQUENCE_FIELD
@@ -93,9 +101,16 @@ from regatta.wire._command cimport RESULT_REST_FIELD
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport Pair
 from regatta.wire._command cimport Restore
+from regatta.wire._command cimport changes_pairs
 from regatta.wire._command cimport command_decode
+from regatta.wire._command cimport is_known
 from regatta.wire._command cimport next_message
 from regatta.wire._command cimport pair_decode
+from regatta.wire._format6 cimport creation_upgrade
+from regatta.wire._table_meta cimport ROLE_FOLLOWED
+from regatta.wire._table_meta cimport ROLE_KAFKA
+from regatta.wire._table_meta cimport ROLE_ORDINARY
+from regatta.wire._table_meta cimport Promotion
 from regatta.wire._writer cimport message_begin
 from regatta.wire._writer cimport message_end
 from regatta.wire._writer cimport write_varint
@@ -104,7 +119,6 @@ from regatta.errors import Code
 
 cdef enum:
     SEQUENCE_DEPTH_MAX = 4
-    COMPARISON_FIELD = 106      # of a command
     MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
     CLUSTER_ID_KEY = 2          # likewise, if it gives the cluster its id
 
@@ -117,28 +131,25 @@ cdef int UNAVAILABLE = Code.UNAVAILABLE
 cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
                      CommandStatus *status) noexcept nogil:
     cdef Command command
-    cdef Slice rest = message
-    cdef int code
     if marks_add(&run.marks) < 0:
         return ENOMEM
     if command_decode(message, &command) < 0:
         status.code, status.text = INTERNAL, b"malformed command in the log"
         return 0
+    if not is_known(command.type):
+        return COMMAND_UNKNOWN
     if group.id == META_GROUP:
         return change_catalogue(run, txn, group, &command, revision, status)
-    if command.type == COMMAND_DUMMY:
-        next_message(&rest, COMPARISON_FIELD, &run.comparison)
-    if command.closes_table:
-        group.closed_index = group.closed_index or revision
+    if command.type == COMMAND_COMPARE:
+        run.comparison = command.comparison
+    if command.type == COMMAND_CLOSE_TABLE:
+        group.closed_index = group.closed_index or group.applied_index
         return 0
-    if group.closed_index:
-        status.code = UNAVAILABLE
-        status.text = b"the table is being deleted: nothing was written"
+    if not is_allowed(run, group, &command, status):
         marks_set(&run.marks, MARK_NOTHING)
         return 0
-    code = check_writer(run, txn, group, &command, status)
-    if code != 0 or status.code != 0:
-        return code
+    if command.type == COMMAND_CANCEL_RESTORE:
+        return cancel_restore(run, txn, group)
     if command.has_restore:
         return restore(run, txn, group, message, &command, revision, status)
     if command.has_source:
@@ -146,7 +157,7 @@ cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, 
     return execute(run, txn, group, message, &command, revision, status)
 
 
-cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, const Command *command,
+cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Command *command,
                           uint64_t revision, CommandStatus *status) noexcept nogil:
     cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
     if first == MEMBERS_KEY:
@@ -160,32 +171,32 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, const 
         return 0
     if command.type == COMMAND_DELETE:
         return table_delete(run.tables, txn, command.kv, status)
-    return table_create(run.tables, txn, catalogue, command.kv, status)
+    if command.type == COMMAND_PUT:
+        creation_upgrade(command)
+    if command.type != COMMAND_CREATE_TABLE:
+        return COMMAND_UNKNOWN
+    return table_create(run.tables, txn, catalogue, command, status)
 
 
-cdef int check_writer(Execution *run, MDB_txn *txn, Group *group, const Command *command,
-                      CommandStatus *status) noexcept nogil:
-    """Refuse own writes to a table that follows another cluster, and that one's to other tables."""
-    cdef bint is_held
-    cdef int code
-    if group.is_followed_as_of != group.table.id:
-        code = has_position(txn, run.tables.meta, group.id, b"(leader)", &group.is_followed)
-        if code != 0:
-            return code
-        group.is_followed = group.is_followed or is_awaited(group)
-        group.is_followed_as_of = group.table.id
-    if command.type == COMMAND_REPLICATED:
-        code = has_position(txn, run.tables.meta, group.id, b"(hold)", &is_held)
-        if code != 0 or group.is_followed and run.depth == 0 and not is_held:
-            return code
+cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,
+                            CommandStatus *status) noexcept nogil:
+    """Refuse local writes to a followed table, upstream writes to others, and all to a closed one."""
+    cdef bint is_followed = group.meta.role == ROLE_FOLLOWED
+    if group.closed_index:
+        status.code, status.text = UNAVAILABLE, b"the table is being deleted: nothing was written"
+        return False
+    if command.type == COMMAND_REPLICATED or (
+            command.type == COMMAND_FINISH_RESTORE and command.meta.role == ROLE_FOLLOWED):
+        if is_followed and run.depth == 0 and not group.meta.upstream.is_held:
+            return True
         status.text = b"the table is held, or follows no other cluster"
-    elif not group.is_followed or command.type == COMMAND_DUMMY or command.has_restore:
-        return 0
+    elif not is_followed or command.has_restore or not (
+            changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
+        return True
     else:
         status.text = b"the table follows that of another cluster: write there; nothing was written"
     status.code = FAILED_PRECONDITION
-    marks_set(&run.marks, MARK_NOTHING)
-    return 0
+    return False
 
 
 cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice message,
@@ -210,8 +221,8 @@ cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice messa
     run.in_source = False
     if code != 0:
         return code
-    if command.type == COMMAND_DUMMY:
-        group.is_followed_as_of = 0     # it may begin or end to follow
+    if group.meta.role == ROLE_ORDINARY:
+        group.meta.role = ROLE_KAFKA
     return position_advance(txn, run.tables.meta, group.id, &command.source, &position,
                             run.record_count - count_before)
 
@@ -239,10 +250,17 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     if command.type == COMMAND_EXPIRE:
         return expire(run, txn, group, command)
     if command.type == COMMAND_REPLICATED:
-        return replicate(run, txn, group, message, Slice(<const uint8_t *>b"\0", 1), status)
-    if command.type != COMMAND_DUMMY:
-        status.code, status.text = INTERNAL, b"unknown command in the log"
-    return 0
+        upstream_advance(group, command, status)
+        if status.code == 0:
+            return replicate(run, txn, group, message, Slice(<const uint8_t *>b"\0", 1), status)
+        code = 0
+    else:
+        code = meta_change(txn, run.tables.meta, group, command, status)
+    if status.code != 0:
+        marks_set(&run.marks, MARK_NOTHING)
+    elif code == 0 and command.type == COMMAND_PROMOTE:
+        return cancel_restore(run, txn, group)      # of an unfinished copy from upstream
+    return code
 
 
 cdef inline bint is_atomic(int type) noexcept nogil:
@@ -390,11 +408,13 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     return code
 
 
-cdef int topics_rewind(Execution *run, MDB_txn *txn, const Group *group) noexcept nogil:
-    """Have the records of topics imported again, as they are gone. A promoted table has none."""
-    cdef bint is_promoted
-    cdef int code = has_position(txn, run.tables.meta, group.id, b"(promoted)", &is_promoted)
-    return code if code != 0 or is_promoted else positions_drop(txn, run.tables.meta, group.id)
+cdef int topics_rewind(Execution *run, MDB_txn *txn, Group *group) noexcept nogil:
+    """Drop the Kafka positions of an emptied table, so that its topics are imported again."""
+    cdef int code
+    if group.meta.promotion.revision and not group.meta.promotion.floor:
+        return 0                # promoted in format 6, whose replicas keep the positions
+    code = positions_drop(txn, run.tables.meta, group.id)
+    return role_update(txn, run.tables.meta, group) if code == 0 else code
 
 
 cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *command) noexcept nogil:
@@ -495,37 +515,52 @@ cdef int run_sequence(Execution *run, MDB_txn *txn, Group *group, Slice rest, ui
     return code
 
 
+cdef int cancel_restore(Execution *run, MDB_txn *txn, const Group *group) noexcept nogil:
+    run.tables.has_garbage = True
+    return restoring_drop(txn, run.tables.meta, group.id)
+
+
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                  uint64_t revision, CommandStatus *status) noexcept nogil:
     """Execute a command of a restore, on the table that will replace the existing one."""
     cdef const Restore *part = &command.restore
+    cdef bint is_last = command.type == COMMAND_FINISH_RESTORE
     cdef Table table = group.table
     cdef DeletionMark before = deletions_mark(&run.deletions)
     cdef Restoring found
     cdef int code
-    if part.id.size == 0:
-        run.tables.has_garbage = True
-        return restoring_drop(txn, run.tables.meta, group.id)
-    if part.id.size != RESTORE_ID_SIZE or part.incarnation.size not in (0, INCARNATION_SIZE):
+    if part.id.size != RESTORE_ID_SIZE or part.incarnation.size != (INCARNATION_SIZE if is_last else 0):
         status.code, status.text = INTERNAL, b"malformed command in the log"
         return 0
     code = restore_claim(run.tables, txn, group.id, part, &found, status)
     if code != 0 or status.code != 0:
         return code
-    if part.incarnation.size:
-        code = positions_compare(txn, run.tables.meta, group.id, message, status)
-        if code != 0 or status.code != 0:
-            return code
-        code = restore_end(run.tables, txn, group, &found, part.incarnation)
-        if code == 0:           # the log doesn't tell what has changed
-            code = history_begin(txn, run.tables.meta, group.id, revision, True)
-        return (positions_replace(txn, run.tables.meta, group.id, message) if code == 0
-                else code)
+    if is_last:
+        return finish_restore(run, txn, group, message, command, &found, status)
     group.table = found.table
     code = change(run, txn, group, message, command, revision, status)
     deletions_undo(&run.deletions, before)
     found.table, found.position, group.table = group.table, part.next, table
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
+
+
+cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice message,
+                        const Command *command, const Restoring *restored,
+                        CommandStatus *status) noexcept nogil:
+    """Replace the table, its Kafka positions and its upstream position, unless one would go back."""
+    cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
+    if 0 < command.meta.upstream.revision < group.meta.upstream.revision:
+        status.code, status.text = ABORTED, b"the table has a later upstream revision than its copy"
+    if code != 0 or status.code != 0:
+        return code
+    group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
+    group.meta.promotion = Promotion(0, 0, 0)
+    code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
+    if code == 0:               # the log doesn't tell what has changed
+        code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
+    if code == 0:
+        code = positions_replace(txn, run.tables.meta, group.id, message)
+    return role_update(txn, run.tables.meta, group) if code == 0 else code
 
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,

@@ -32,6 +32,7 @@ cdef enum:
     PIECE_LAST = 1              # a flag: no keys follow
 
     MEMBERS_RECORD = 1          # instead of a group id: the record of the members follows
+    TABLE_IS_AWAITED = 1        # a flag of a TableHead: it is followed, and lacks its first copy
 
 cdef struct PieceHead:          # little-endian; the entries and then the pairs follow
     uint64_t after_index        # of the copy before this piece; 0 for the first piece
@@ -45,7 +46,7 @@ cdef struct PieceHead:          # little-endian; the entries and then the pairs 
     uint32_t entries_size
 
 cdef struct EntryHead:          # then the command, then its marks
-    uint64_t index
+    uint64_t revision
     uint32_t command_size
     uint32_t marks_size
 
@@ -70,7 +71,7 @@ cdef struct TableHead:          # little-endian; the name follows
     uint64_t first_index
     uint8_t[INCARNATION_SIZE] incarnation
     uint32_t name_size
-    uint32_t reserved
+    uint32_t flags
 
 # Read the next table of a copied catalogue; False at its end.
 cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil

@@ -26,6 +26,7 @@ from regatta.store._record cimport number_read
 from regatta.store._record cimport number_write
 from regatta.store._record cimport stored_checksum
 from regatta.store._record cimport checksum_matches
+from regatta.store._replay cimport COMMAND_UNKNOWN
 from regatta.store._replay cimport MARKS_DAMAGED
 from regatta.store._replay cimport Part
 from regatta.store._replay cimport load_pairs
@@ -184,8 +185,8 @@ cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noe
         marks.data, marks.size = command.data + command.size, head.marks_size
         entries.data = marks.data + marks.size
         entries.size -= sizeof(head) + command.size + marks.size
-        code = replay(txn, data, part, command, head.index, marks, none)
-    return PIECE_MALFORMED if code == MARKS_DAMAGED else code
+        code = replay(txn, data, part, command, head.revision, marks, none)
+    return PIECE_MALFORMED if code == MARKS_DAMAGED or code == COMMAND_UNKNOWN else code
 
 
 cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:

@@ -3,7 +3,7 @@ from libc.stdlib cimport free
 from libc.stdlib cimport malloc
 from libc.string cimport memcpy
 
-from regatta.store._catalogue cimport is_awaited
+from regatta.wire._table_meta cimport is_awaited
 
 import os
 
@@ -29,7 +29,7 @@ cdef const Named *names_set(Names *names, const Group *group) noexcept nogil:
         memcpy(table + 1, group.name, group.name_size)
         names.slots[slot] = table
         names.count += 1
-    table.id, table.table_id = group.id, 0 if is_awaited(group) else group.table.id
+    table.id, table.table_id = group.id, 0 if is_awaited(&group.meta) else group.table.id
     return table
 
 

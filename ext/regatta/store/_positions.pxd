@@ -1,9 +1,8 @@
 """The positions up to which the records of topics are imported into tables.
 
 A record in ``meta``: ``p`` + id of the table's group + partition + topic. It is updated in the
-transaction that applies a batch, so that no record is applied twice or skipped. A table that follows
-another cluster has one of the topic ``(leader)``, and one of ``(hold)``. Functions return 0, or an
-LMDB code.
+transaction that applies a batch, so that no record is applied twice or skipped. Functions return 0, or
+an LMDB code.
 """
 from libc.stdint cimport int32_t
 from libc.stdint cimport int64_t
@@ -43,19 +42,19 @@ cdef int position_claim(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source
 # Advance a claimed *position* after its batch, which put or deleted *record_count* records.
 cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Source *source,
                           SourcePosition *position, uint64_t record_count) noexcept nogil
-# Set *found* to whether a group has a position above 0 in a topic, or a damaged one.
-cdef int has_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, const char *topic,
-                      bint *found) noexcept nogil
+cdef int has_positions(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil
 cdef int positions_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
-# Replace all positions of a group by those in *commands*, a sequence of commands with sources.
-cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands) noexcept nogil
-# Set *status* to ABORTED if a stored position is further than its source in *commands* begins; a
+# Replace all positions of a group by those that the encoded *command* lists.
+cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command) noexcept nogil
+# Set *status* to ABORTED if a stored position is further than its source in *command* begins; a
 # source that begins at 0 always matches.
-cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands,
+cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command,
                            CommandStatus *status) noexcept nogil
 # Move a cursor to the first position of *group*, or to the next record if it has none.
 cdef int positions_first(MDB_cursor *cursor, uint64_t group, MDB_val *key,
                          MDB_val *value) noexcept nogil
+# Find the topic in a key, even if its record is damaged. Returns False if it is no position of *group*.
+cdef bint position_topic(const MDB_val *key, uint64_t group, Slice *topic) noexcept nogil
 # Parse a pair: MDB_NOTFOUND if it is no position of *group*, CATALOGUE_DAMAGED if it fails its
 # checksum.
 cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group,

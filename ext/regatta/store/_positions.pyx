@@ -2,7 +2,6 @@ from libc.stddef cimport size_t
 from libc.stdint cimport uint16_t
 from libc.string cimport memcpy
 from libc.string cimport memset
-from libc.string cimport strlen
 
 from regatta.store._catalogue cimport CATALOGUE_DAMAGED
 from regatta.store._env cimport cursor_close
@@ -18,10 +17,7 @@ from regatta.store._record cimport number_read
 from regatta.store._record cimport number_write
 from regatta.store._record cimport stored_checksum
 from regatta.store._record cimport checksum_matches
-from regatta.wire._command cimport COMMAND_SEQUENCE_FIELD
-from regatta.wire._command cimport Command
-from regatta.wire._command cimport command_decode
-from regatta.wire._command cimport next_message
+from regatta.wire._command cimport next_position
 
 from regatta.errors import Code
 
@@ -81,50 +77,48 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     return _store(txn, meta, group, position)
 
 
-cdef int has_position(MDB_txn *txn, MDB_dbi meta, uint64_t group, const char *topic,
-                      bint *found) noexcept nogil:
-    cdef SourcePosition position
+cdef int has_positions(MDB_txn *txn, MDB_dbi meta, uint64_t group, bint *found) noexcept nogil:
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef int code = cursor_open(txn, meta, &cursor)
+    if code != 0:
+        return code
+    code = positions_first(cursor, group, &key, &value)
+    found[0] = code == 0 and _is_of_group(&key, group)
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command) noexcept nogil:
     cdef Source source
-    cdef int code
-    memset(&source, 0, sizeof(source))
-    source.topic = Slice(<const uint8_t *>topic, strlen(topic))
-    code = _load(txn, meta, group, &source, &position)
-    found[0] = code == CATALOGUE_DAMAGED or position.next > 0
-    return 0 if code == CATALOGUE_DAMAGED else code
-
-
-cdef int positions_replace(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands) noexcept nogil:
-    cdef Command command
     cdef SourcePosition position
     cdef int code = positions_drop(txn, meta, group)
-    while code == 0 and next_source(&commands, &command):
-        code = _load(txn, meta, group, &command.source, &position)
+    while code == 0 and next_source(&command, &source):
+        code = _load(txn, meta, group, &source, &position)
         if code == 0:
-            code = position_advance(txn, meta, group, &command.source, &position, command.pairs_max)
+            code = position_advance(txn, meta, group, &source, &position, source.applied)
     return code
 
 
-cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice commands,
+cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice command,
                            CommandStatus *status) noexcept nogil:
-    cdef Command command
+    cdef Source source
     cdef SourcePosition position
     cdef int code = 0
-    while code == 0 and next_source(&commands, &command):
-        code = _load(txn, meta, group, &command.source, &position)
+    while code == 0 and next_source(&command, &source):
+        code = _load(txn, meta, group, &source, &position)
         if code == CATALOGUE_DAMAGED:
             code = 0            # replacing it repairs it
-        elif code == 0 and command.source.previous and position.next > command.source.previous:
+        elif code == 0 and source.previous and position.next > source.previous:
             status.code, status.text = ABORTED, b"the table has more of a topic by now"
             return 0
     return code
 
 
-cdef bint next_source(Slice *commands, Command *command) noexcept nogil:
-    """Read the next command with a valid source from a sequence."""
-    cdef Slice message
-    while next_message(commands, COMMAND_SEQUENCE_FIELD, &message) > 0:
-        if (command_decode(message, command) == 0 and command.has_source
-                and source_is_valid(&command.source)):
+cdef bint next_source(Slice *command, Source *source) noexcept nogil:
+    """Read the next valid position that a command lists."""
+    while next_position(command, source):
+        if source_is_valid(source):
             return True
     return False
 
@@ -227,6 +221,12 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     memcpy(&end, rest + position.topic_id_size, record.end_size)
     position.complete_ms, position.leader_epoch = end.complete_ms, end.leader_epoch
     return 0
+
+
+cdef bint position_topic(const MDB_val *key, uint64_t group, Slice *topic) noexcept nogil:
+    cdef size_t head_size = min(key.mv_size, <size_t>HEAD_KEY_SIZE)
+    topic.data, topic.size = <const uint8_t *>key.mv_data + head_size, key.mv_size - head_size
+    return _is_of_group(key, group)
 
 
 cdef bint _is_of_group(const MDB_val *key, uint64_t group) noexcept nogil:

@@ -18,6 +18,7 @@ from regatta.store._catalogue cimport TABLE_DAMAGED
 from regatta.store._catalogue cimport Counters
 from regatta.store._catalogue cimport Group
 from regatta.store._catalogue cimport counters_load
+from regatta.store._catalogue cimport group_load
 from regatta.store._catalogue cimport group_parse
 from regatta.store._catalogue cimport members_key
 from regatta.store._catalogue cimport table_load
@@ -67,6 +68,9 @@ from regatta.store._scan cimport scan_step
 from regatta.wire._buffer cimport Buffer
 from regatta.wire._buffer cimport buffer_free
 from regatta.wire._reader cimport Slice
+from regatta.wire._table_meta cimport CLUSTER_ID_SIZE
+from regatta.wire._table_meta cimport ROLE_FOLLOWED
+from regatta.wire._table_meta cimport TableMeta
 
 from typing import NamedTuple
 
@@ -74,6 +78,7 @@ from regatta import limits
 from regatta.errors import DataLoss
 from regatta.errors import Internal
 from regatta.errors import ResourceExhausted
+from regatta.store import table_meta
 
 cdef enum:
     READ_AHEAD_BYTES = 1 << 20  # at least, in a long read
@@ -98,6 +103,7 @@ class TableState(NamedTuple):
     first_index: int = 1
     closed_index: int = 0
     incarnation: bytes = b""
+    meta: table_meta.TableMeta = table_meta.DEFAULT
 
 
 class Position(NamedTuple):
@@ -191,6 +197,15 @@ cdef class ReadSnapshot:
             return None
         check(code)
         return _table_state(&group)
+
+    def table_meta(self, uint64_t group_id):
+        cdef Group group
+        self.check_open()
+        cdef int code = group_load(self.txn, self.environment.meta, group_id, &group)
+        if code == MDB_NOTFOUND:
+            return table_meta.DEFAULT
+        check(code)
+        return _table_meta(&group.meta)
 
     def was_created(self, uint64_t group):
         """Return whether a table with that group was ever created, even if it is deleted now."""
@@ -337,7 +352,25 @@ cdef object _table_state(const Group *group):
     return TableState(name, group.id, group.applied_index, group.applied_term,
                       group.table.id, group.table.key_count, group.table.byte_count,
                       PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
-                      group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE])
+                      group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
+                      _table_meta(&group.meta))
+
+
+cdef object _table_meta(const TableMeta *meta):
+    if not (meta.role or meta.promotion.revision or meta.revision_offset
+            or meta.options.history_retention_ms or meta.options.quota_bytes):
+        return table_meta.DEFAULT
+    upstream = promotion = None
+    if meta.role == ROLE_FOLLOWED:
+        upstream = table_meta.Upstream(
+            meta.upstream.cluster[:CLUSTER_ID_SIZE] if meta.upstream.revision else b"",
+            meta.upstream.revision, meta.upstream.checksum, <bint>meta.upstream.has_diverged,
+            <bint>meta.upstream.was_own, <bint>meta.upstream.is_held)
+    if meta.promotion.revision:
+        promotion = table_meta.Promotion(meta.promotion.revision, meta.promotion.last_index,
+                                         meta.promotion.floor)
+    options = table_meta.Options(meta.options.history_retention_ms, meta.options.quota_bytes)
+    return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options)
 
 
 cdef object _position(const SourcePosition *position):

@@ -14,6 +14,7 @@ from regatta.wire._reader cimport Slice
 
 cdef enum:
     MARKS_DAMAGED = -12         # distinct from LMDB's codes: marks, notes or pairs are malformed
+    COMMAND_UNKNOWN = -19       # likewise: a command has a type that this version doesn't know
 
 cdef struct Sink                # base of what gets changes; its functions return 0 or an error code
 
@@ -37,7 +38,7 @@ cdef struct Part:
     Slice high                  # its keys are below this one; "\0" for no end
     Sink *sink                  # gets the changes instead of the data, or NULL
 
-# Apply the entry with the index *revision*: its command *message*, with its *marks*
+# Apply the entry with a *revision*: its command *message*, with its *marks*
 # (`store._outcomes`). A sink also needs the notes about its deleted keys (`store._deletions`).
 cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
                 Slice marks, Slice deletions) noexcept nogil
@@ -47,7 +48,7 @@ cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message
 # have their keys. *last* becomes the last key, unless there is none.
 cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uint32_t field,
                     Slice *last) noexcept nogil
-# Pass the changes of a log entry on to *sink*. The revisions of a table that *is followed* are not
-# indexes of its own log.
-cdef int tell_entry(Sink *sink, bint is_followed, uint64_t index, int kind, Slice command, Slice marks,
-                    Slice deletions) noexcept nogil
+# Pass the changes of a log entry on to *sink*. The entries of a table that *is followed* carry their
+# own revisions.
+cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
+                    Slice marks, Slice deletions) noexcept nogil

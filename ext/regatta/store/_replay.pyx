@@ -51,6 +51,7 @@ from regatta.wire._command cimport Operation
 from regatta.wire._command cimport Pair
 from regatta.wire._command cimport Replicated
 from regatta.wire._command cimport command_decode
+from regatta.wire._command cimport is_known
 from regatta.wire._command cimport next_message
 from regatta.wire._command cimport operation_decode
 from regatta.wire._command cimport pair_decode
@@ -88,17 +89,17 @@ cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message
     return _run_replicated(&run, message)
 
 
-cdef int tell_entry(Sink *sink, bint is_followed, uint64_t index, int kind, Slice command, Slice marks,
-                    Slice deletions) noexcept nogil:
+cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
+                    Slice marks, Slice deletions) noexcept nogil:
     cdef Part part
     cdef int code = 0
     if kind == 0 and command.size > 0:
         memset(&part, 0, sizeof(part))
         part.sink = sink
         part.low = part.high = Slice(<const uint8_t *>b"\0", 1)     # all keys
-        code = replay(NULL, 0, &part, command, index, marks, deletions)
+        code = replay(NULL, 0, &part, command, revision, marks, deletions)
     if code == 0 and not is_followed:
-        sink.before = index
+        sink.before = revision
     return code
 
 
@@ -149,7 +150,7 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
         return _touch_batch(run, message)
     if command.type == COMMAND_TOUCH:
         return _touch(run, &command.kv, rest if mark == MARK_PART else command.range_end)
-    return 0
+    return 0 if is_known(command.type) else COMMAND_UNKNOWN
 
 
 cdef int _run_sequence(Run *run, Slice rest) noexcept nogil:

@@ -67,6 +67,7 @@ from regatta.store._lmdb_h cimport MDB_PAGE_NOTFOUND
 from regatta.store._lmdb_h cimport MDB_RDONLY
 from regatta.store._lmdb_h cimport MDB_TXN_FULL
 from regatta.store._lmdb_h cimport MDB_txn
+from regatta.store._meta_commands cimport role_update
 from regatta.store._outcomes cimport DELETED_KEYS
 from regatta.store._outcomes cimport MARKS
 from regatta.store._outcomes cimport MARK_NOTHING
@@ -88,6 +89,7 @@ from regatta.store._pthread_h cimport pthread_mutex_lock
 from regatta.store._pthread_h cimport pthread_mutex_t
 from regatta.store._pthread_h cimport pthread_mutex_unlock
 from regatta.store._record cimport number_write
+from regatta.store._replay cimport COMMAND_UNKNOWN
 from regatta.store._restoring cimport restoring_drop
 from regatta.store._tables cimport OUTCOMES_OF
 from regatta.store._tables cimport Tables
@@ -100,9 +102,14 @@ from regatta.wire._buffer cimport buffer_free
 from regatta.wire._buffer cimport buffer_reserve
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_TXN
+from regatta.wire._command cimport RESULT_REVISION_FIELD
 from regatta.wire._command cimport Command
 from regatta.wire._command cimport command_decode
+from regatta.wire._command cimport copied_meta_decode
+from regatta.wire._format6 cimport incarnation_upgrade
 from regatta.wire._reader cimport Slice
+from regatta.wire._table_meta cimport TableMeta
+from regatta.wire._writer cimport write_varint
 
 from regatta import limits
 from regatta.errors import Code
@@ -121,6 +128,8 @@ cdef enum:
 
 cdef uint64_t COPY_OF = <uint64_t>1 << 62       # | a group's id: results of its copy
 copy_of = COPY_OF
+cdef uint64_t STOPPED = <uint64_t>1 << 63       # | a group's id: results after an unknown command
+stopped = STOPPED
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
@@ -133,6 +142,10 @@ cdef struct ResultHead:         # *size* bytes follow: a CommandResult, or the t
     uint32_t failure_branch
     uint64_t group
     uint64_t size
+
+cdef struct Stop:               # a group applies nothing from this entry on
+    uint64_t group
+    uint64_t index
 
 cdef struct Refusal:            # of an entry, recorded before its batch is repeated
     uint64_t group
@@ -154,6 +167,7 @@ cdef class StateMachine(BatchWriter):
     cdef Tables tables
     cdef bint leaves_garbage    # some garbage is on damaged pages, and stays
     cdef Refusal refusal        # of an entry of the current batch
+    cdef Buffer stops           # a Stop for each group that has met an unknown command
     cdef Execution execution    # of the batch that is being written
     cdef readonly Comparisons comparisons
     cdef Slice comparison       # of the entry that ends the current batch; NULL data for none
@@ -179,6 +193,7 @@ cdef class StateMachine(BatchWriter):
         deletions_free(&self.execution.deletions)
         buffer_free(&self.execution.results)
         buffer_free(&self.results)
+        buffer_free(&self.stops)
         pthread_mutex_destroy(&self.results_lock)
 
     def follow(self, DurableCount log not None):
@@ -226,8 +241,8 @@ cdef class StateMachine(BatchWriter):
                 bytes sources=b""):
         """Queue the replacement of a group's table by its copy, which is complete as of *index*.
 
-        *membership* is an encoded ConfState, and *sources* an encoded Command, a sequence with the
-        position of each topic. It has a result.
+        *membership* is an encoded ConfState, and *sources* an encoded Command with the table's
+        metadata and Kafka positions. It has a result.
         """
         if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
             raise ValueError(f"a membership of {len(membership)} bytes")
@@ -283,6 +298,9 @@ cdef class StateMachine(BatchWriter):
             return self._end_copy(txn, item.group)
         memset(&status, 0, sizeof(status))
         memset(&head, 0, sizeof(head))
+        if self.stops.size and self._is_stopped(item):
+            head.group = STOPPED | item.group
+            return ENOMEM if buffer_append(&self.execution.results, &head, sizeof(head)) < 0 else 0
         if buffer_append(&self.execution.results, &head, sizeof(head)) < 0:
             return ENOMEM
         if item.kind == ITEM_PIECE:
@@ -291,6 +309,8 @@ cdef class StateMachine(BatchWriter):
             code = self._install(txn, item, &status)
         else:
             code = self._apply(txn, item, &status)
+        if code == COMMAND_UNKNOWN:
+            return self._stop_at(item)
         if code == ITEM_UNDONE:
             self.refusal.group, self.refusal.index = item.group, item.index
             self.refusal.by_damage, self.refusal.status = False, status
@@ -310,8 +330,22 @@ cdef class StateMachine(BatchWriter):
         memcpy(self.execution.results.data + start, &head, sizeof(head))
         return 0
 
+    cdef int _stop_at(self, const Item *item) noexcept nogil:
+        """Repeat the batch without an entry and the rest of its log: skipping it would lose data."""
+        cdef Stop stop = Stop(item.group, item.index)
+        return ENOMEM if buffer_append(&self.stops, &stop, sizeof(stop)) < 0 else ITEM_UNDONE
+
+    cdef bint _is_stopped(self, const Item *item) noexcept nogil:
+        cdef const Stop *stops = <const Stop *>self.stops.data
+        cdef size_t i
+        for i in range(self.stops.size // sizeof(Stop)):
+            if stops[i].group == item.group and stops[i].index <= item.index:
+                return True
+        return False
+
     cdef int _apply(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
         cdef Slice message
+        cdef uint64_t revision
         cdef CachedGroup *slot = NULL
         cdef int code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
         if code == MDB_NOTFOUND:
@@ -346,7 +380,11 @@ cdef class StateMachine(BatchWriter):
             self.execution.depth = 0
             self.execution.in_source = False
             self.execution.comparison.data = NULL
-            code = command_run(&self.execution, txn, &slot.group, message, item.index, status)
+            revision = item.index + slot.group.meta.revision_offset
+            if revision != item.index and write_varint(
+                    &self.execution.results, RESULT_REVISION_FIELD, revision) < 0:
+                return ENOMEM
+            code = command_run(&self.execution, txn, &slot.group, message, revision, status)
             if self.execution.comparison.data != NULL and self.comparisons.is_open:
                 self._take_comparison(item)
         return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code
@@ -533,6 +571,7 @@ cdef class StateMachine(BatchWriter):
         cdef CachedGroup *slot = NULL
         cdef size_t all_of_them = <size_t>-1
         cdef Copy copy
+        cdef TableMeta meta
         cdef Slice sources
         cdef int code
         if item.group == META_GROUP:
@@ -543,7 +582,8 @@ cdef class StateMachine(BatchWriter):
         if code == 0:
             code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
         if code == MDB_NOTFOUND or code == 0 and (
-                copy.state != COPY_COMPLETE or copy.index != item.index):
+                copy.state != COPY_COMPLETE or copy.index != item.index
+                or copied_meta_decode(sources, &meta) < 0):
             status.code, status.text = INTERNAL, b"there is no copy to put in the place of the table"
             return 0
         if code == 0:
@@ -567,11 +607,14 @@ cdef class StateMachine(BatchWriter):
         slot.group.applied_index, slot.group.applied_term = item.index, item.term
         slot.group.closed_index = copy.closed_index
         memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
+        slot.group.meta = meta
+        incarnation_upgrade(slot.group.incarnation, &slot.group.meta)
         slot.group.membership_size = item.entry_kind
         memcpy(slot.group.membership, item_data(item), item.entry_kind)
         group_changed(&self.tables.groups, slot)
         copy.state = COPY_INSTALLED
-        return copy_store(txn, self.environment.meta, item.group, &copy)
+        code = role_update(txn, self.environment.meta, &slot.group)
+        return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 
     cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
         """Delete the record of a copy, and its pairs unless it is installed."""

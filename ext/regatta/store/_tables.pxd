@@ -13,6 +13,7 @@ from regatta.store._lmdb_h cimport MDB_dbi
 from regatta.store._lmdb_h cimport MDB_txn
 from regatta.store._pairs cimport CommandStatus
 from regatta.store._restoring cimport Restoring
+from regatta.wire._command cimport Command
 from regatta.wire._command cimport Pair
 from regatta.wire._command cimport Restore
 from regatta.wire._reader cimport Slice
@@ -30,7 +31,7 @@ cdef struct Tables:             # start with all zeroes but for *meta*
 # Replace the record of the cluster's members, unless it has changed since the caller read it.
 cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
                          CommandStatus *status) noexcept nogil
-cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, Pair wanted,
+cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
                       CommandStatus *status) noexcept nogil
 cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil

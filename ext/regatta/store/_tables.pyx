@@ -9,6 +9,7 @@ from libc.string cimport memset
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._catalogue cimport META_GROUP
 from regatta.store._catalogue cimport NAME_SIZE_MAX
+from regatta.store._catalogue cimport REVISION_FLOOR_MAX
 from regatta.store._catalogue cimport counters_load
 from regatta.store._catalogue cimport garbage_add
 from regatta.store._catalogue cimport incarnation_derive
@@ -21,6 +22,7 @@ from regatta.store._catalogue cimport name_store
 from regatta.store._catalogue cimport table_add
 from regatta.store._catalogue cimport table_remove
 from regatta.store._copy cimport COPY_INSTALLED
+from regatta.store._copy cimport TABLE_IS_AWAITED
 from regatta.store._copy cimport CatalogueHead
 from regatta.store._copy cimport MEMBERS_RECORD
 from regatta.store._copy cimport Copy
@@ -50,14 +52,15 @@ from regatta.store._restoring cimport restoring_remove
 from regatta.wire._buffer cimport Buffer
 from regatta.wire._buffer cimport buffer_append
 from regatta.wire._buffer cimport buffer_free
+from regatta.wire._format6 cimport incarnation_upgrade
 from regatta.wire._reader cimport Slice
+from regatta.wire._table_meta cimport ROLE_FOLLOWED
 
 from regatta.errors import Code
 
 cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
-cdef uint64_t LOG_BASE_MAX = <uint64_t>1 << 62
 OUTCOMES_OF = <uint64_t>1 << 63
 
 
@@ -101,21 +104,18 @@ cdef int members_store(Tables *tables, MDB_txn *txn, const uint8_t *data, size_t
     return put(txn, tables.meta, &key, &value, 0)
 
 
-cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, Pair wanted,
+cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
                       CommandStatus *status) noexcept nogil:
-    """Create a table unless it exists. *wanted* is its name and its incarnation.
+    """Create a table unless it exists.
 
     Its members are the catalogue's. Its log begins after the logs of all deleted tables, so that no
-    index is used twice for one name, and after an index that may follow the incarnation.
+    index is used twice for one name, and after the command's revision floor.
     """
-    cdef Slice name = wanted.key
+    cdef Slice name = command.kv.key, incarnation = command.kv.value
     cdef Group group
     cdef CachedGroup *slot
-    cdef uint64_t existing, base = 0
+    cdef uint64_t existing, base = min(command.revision_floor, REVISION_FLOOR_MAX)
     cdef int code
-    if wanted.value.size == INCARNATION_SIZE + sizeof(base):
-        base = min(number_read(wanted.value.data + INCARNATION_SIZE), LOG_BASE_MAX)
-        wanted.value.size = INCARNATION_SIZE
     if not 1 <= name.size <= NAME_SIZE_MAX:
         status.code, status.text = INTERNAL, b"malformed table name in the log"
         return 0
@@ -137,8 +137,11 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, Pair
     group.applied_index = max(tables.counters.deleted_index, base)
     group.first_index = group.applied_index + 1
     group.applied_term = group.applied_index > 0    # the term in which such a log begins
-    if wanted.value.size == INCARNATION_SIZE:
-        memcpy(group.incarnation, wanted.value.data, INCARNATION_SIZE)
+    if command.meta.role == ROLE_FOLLOWED:
+        group.meta.role = ROLE_FOLLOWED
+    if incarnation.size == INCARNATION_SIZE:
+        memcpy(group.incarnation, incarnation.data, INCARNATION_SIZE)
+        incarnation_upgrade(group.incarnation, &group.meta)
     else:
         code = incarnation_derive(txn, tables.meta, &group)
         if code != 0:
@@ -356,6 +359,9 @@ cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size
         group.membership_size = sizeof(NOBODY)
         memcpy(group.membership, NOBODY, sizeof(NOBODY))
         memcpy(group.incarnation, head.incarnation, INCARNATION_SIZE)
+        incarnation_upgrade(group.incarnation, &group.meta)
+        if head.flags & TABLE_IS_AWAITED:
+            group.meta.role = ROLE_FOLLOWED
         group.applied_index, group.first_index = head.first_index - 1, head.first_index
         group.applied_term = group.applied_index > 0
         code = table_id_assign(tables, txn, &group)

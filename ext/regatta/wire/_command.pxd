@@ -5,6 +5,7 @@ from libc.stdint cimport uint32_t
 from libc.stdint cimport uint64_t
 
 from regatta.wire._reader cimport Slice
+from regatta.wire._table_meta cimport TableMeta
 
 cdef enum:
     COMMAND_PUT = 0
@@ -19,6 +20,20 @@ cdef enum:
     COMMAND_EXPIRE = 102
     COMMAND_INCREMENT = 103
     COMMAND_REPLICATED = 104
+    COMMAND_CLOSE_TABLE = 105
+    COMMAND_COMPARE = 106
+    COMMAND_CANCEL_RESTORE = 107
+    COMMAND_FINISH_RESTORE = 108
+    COMMAND_SET_UPSTREAM = 109
+    COMMAND_HOLD = 110
+    COMMAND_RELEASE = 111
+    COMMAND_PROMOTE = 112
+    COMMAND_RAISE_REVISION = 113
+    COMMAND_SET_OPTIONS = 114
+    COMMAND_CREATE_TABLE = 115
+    # The two steps of a promotion in format 6. They only result from decoding.
+    COMMAND_NOTE_PROMOTION = -1
+    COMMAND_END_FOLLOWING = -2
 
     COMMAND_REVISION_FIELD = 5
     COMMAND_MARKS_FIELD = 109
@@ -30,6 +45,9 @@ cdef enum:
     COMMAND_CLOSES_TABLE_FIELD = 102
     COMMAND_TIME_FIELD = 107
     COMMAND_BY_FIELD = 108
+    COMMAND_COMPARISON_FIELD = 106
+    COMMAND_POSITIONS_FIELD = 115
+    RESULT_REVISION_FIELD = 2
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
     RESULT_REST_FIELD = 102
@@ -69,9 +87,10 @@ cdef struct Source:             # the source of a topic batch; the numbers may b
     Slice topic_id              # empty if unknown
     int32_t leader_epoch        # of the last record; -1 if unknown
     int64_t complete_ms         # when the table had all records; 0 if unknown
+    uint64_t applied            # records so far; only in a list of positions
 
 cdef struct Restore:            # a part of a restore
-    Slice id                    # of the restore; empty to cancel the present one
+    Slice id                    # of the restore
     uint64_t previous
     uint64_t next
     Slice incarnation           # the table's new one; only in the last part
@@ -83,7 +102,7 @@ cdef struct Command:
     bint prev_kvs
     bint count
     size_t pairs_max            # that one step of a range delete deletes; 0 for all
-    bint closes_table
+    bint closes_table           # in format 6
     Slice txn
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
     uint64_t time_ms            # when times to live begin; the last deadline that expires
@@ -92,6 +111,10 @@ cdef struct Command:
     Source source               # zeroes, with leader_epoch -1, if there is none
     bint has_restore
     Restore restore             # zeroes if there is none
+    Slice comparison            # encoded; NULL data for none
+    uint64_t previous_revision  # the upstream revision that the table must have
+    uint64_t revision_floor     # later revisions are above it
+    TableMeta meta
 
 cdef struct Replicated:         # what another cluster tells of one of its log entries
     uint64_t revision
@@ -122,6 +145,7 @@ cdef struct Comparison:
     Slice value
 
 # All return -1 if the bytes are malformed. Use next_message for repeated fields.
+# Commands of format 6 are translated to the current types.
 cdef int command_decode(Slice message, Command *command) noexcept nogil
 cdef int replicated_decode(Slice message, Replicated *entry) noexcept nogil
 cdef int pair_decode(Slice message, Pair *pair) noexcept nogil
@@ -132,10 +156,31 @@ cdef inline uint64_t deadline_of(const Pair *pair) noexcept nogil:
     return <uint64_t>-1 if pair.keeps_deadline else pair.deadline_ms
 
 
-# Return the pair that a transaction puts, whose time to live begins at *time_ms*.
+# Return the pair that a transaction puts, whose TTL begins at *time_ms*. A proposer that doesn't know
+# TTLs logs the client's field but no time: then the TTL is ignored, as it is on that node.
 cdef inline Pair pair_of(const Operation *operation, uint64_t time_ms) noexcept nogil:
-    return Pair(operation.key, operation.value, time_ms + operation.ttl_ms if operation.ttl_ms else 0,
+    return Pair(operation.key, operation.value,
+                time_ms + operation.ttl_ms if operation.ttl_ms and time_ms else 0,
                 operation.keeps_deadline, 0)
 
+
+# Return whether commands of a type may change pairs.
+cdef inline bint changes_pairs(int type) noexcept nogil:
+    return (COMMAND_PUT <= type <= COMMAND_SEQUENCE and type != COMMAND_DUMMY
+            or COMMAND_TOUCH <= type <= COMMAND_REPLICATED)
+
+
+# Return whether this version can apply commands of a type.
+cdef inline bint is_known(int type) noexcept nogil:
+    return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
+            or COMMAND_TOUCH <= type <= COMMAND_CREATE_TABLE)
+
+
+# Return the revision in an encoded CommandResult of the entry *index*.
+cdef uint64_t result_revision(Slice result, uint64_t index) noexcept nogil
+# Remove the next Kafka position from *rest*, a command with a list of them. Returns False at the end.
+cdef bint next_position(Slice *rest, Source *position) noexcept nogil
+# Decode the metadata that comes with the last piece of a table's copy.
+cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil
 # Remove the next message in field *number* from *rest*. Returns 1, 0 at the end, -1 if malformed.
 cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nogil

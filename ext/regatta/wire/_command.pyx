@@ -1,15 +1,74 @@
 from libc.stdint cimport int32_t
 from libc.stdint cimport int64_t
+from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
 from libc.string cimport memset
 
+from regatta.wire._format6 cimport command_upgrade
+from regatta.wire._format6 cimport is_state_source
+from regatta.wire._format6 cimport meta_upgrade
 from regatta.wire._reader cimport KIND_BYTES
 from regatta.wire._reader cimport KIND_VARINT
 from regatta.wire._reader cimport Field
 from regatta.wire._reader cimport field_next
+from regatta.wire._table_meta cimport ROLE_FOLLOWED
+from regatta.wire._table_meta cimport meta_merge
 
 
 cdef int command_decode(Slice message, Command *command) noexcept nogil:
+    if _fields_decode(message, command) < 0:
+        return -1
+    if command.type == COMMAND_DUMMY or command.type == COMMAND_REPLICATED:
+        if command.type == COMMAND_REPLICATED and command.restore.incarnation.size:
+            command.meta.role = ROLE_FOLLOWED
+            _upgrade_sequence(message, &command.meta)
+        command_upgrade(command)
+    return 0
+
+
+cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil:
+    cdef Command command
+    cdef int code = _fields_decode(message, &command)
+    meta[0] = command.meta
+    _upgrade_sequence(message, meta)
+    return code
+
+
+cdef void _upgrade_sequence(Slice rest, TableMeta *meta) noexcept nogil:
+    """Add the state to *meta* that format 6 lists among the positions."""
+    cdef Command command
+    cdef Slice message
+    while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if _fields_decode(message, &command) == 0:
+            meta_upgrade(&command.source, meta)
+
+
+cdef bint next_position(Slice *rest, Source *position) noexcept nogil:
+    cdef Command command
+    cdef Field field
+    while field_next(rest, &field) > 0:
+        if field.kind == KIND_BYTES and field.number == COMMAND_POSITIONS_FIELD:
+            memset(position, 0, sizeof(Source))
+            position.leader_epoch = -1
+            if _source_merge(field.bytes, position) == 0:
+                return True
+        elif (field.kind == KIND_BYTES and field.number == COMMAND_SEQUENCE_FIELD   # format 6
+              and _fields_decode(field.bytes, &command) == 0 and command.has_source
+              and not is_state_source(&command.source)):
+            position[0] = command.source
+            position.applied = command.pairs_max
+            return True
+    return False
+
+
+cdef uint64_t result_revision(Slice result, uint64_t index) noexcept nogil:
+    cdef Field field
+    if field_next(&result, &field) > 0 and field.number == RESULT_REVISION_FIELD:
+        return field.value
+    return index
+
+
+cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
     cdef Field field
     cdef int code
     memset(command, 0, sizeof(Command))
@@ -35,6 +94,10 @@ cdef int command_decode(Slice message, Command *command) noexcept nogil:
                 command.time_ms = field.value
             elif field.number == COMMAND_BY_FIELD:
                 command.by = <int64_t>field.value
+            elif field.number == 113:
+                command.previous_revision = field.value
+            elif field.number == 114:
+                command.revision_floor = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 3:
                 if _pair_merge(field.bytes, &command.kv) < 0:
@@ -50,6 +113,11 @@ cdef int command_decode(Slice message, Command *command) noexcept nogil:
             elif field.number == 104:
                 command.has_restore = True
                 if _restore_merge(field.bytes, &command.restore) < 0:
+                    return -1
+            elif field.number == COMMAND_COMPARISON_FIELD:
+                command.comparison = field.bytes
+            elif field.number == 112:
+                if meta_merge(field.bytes, &command.meta) < 0:
                     return -1
 
 
@@ -116,6 +184,8 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.leader_epoch = <int32_t>field.value
             elif field.number == 8:
                 source.complete_ms = <int64_t>field.value
+            elif field.number == 20:
+                source.applied = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 source.topic = field.bytes
@@ -235,3 +305,7 @@ cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nog
         if field.number == number and field.kind == KIND_BYTES:
             message[0] = field.bytes
             return 1
+
+
+def revision_of_result(bytes result not None, uint64_t index):
+    return result_revision(Slice(<const uint8_t *><char *>result, len(result)), index)

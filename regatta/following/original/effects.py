@@ -11,7 +11,7 @@ from regatta import limits
 from regatta.engine import Engine
 from regatta.errors import OutOfRange
 from regatta.following.original.log import checksum_of
-from regatta.history.origin import readable
+from regatta.history.revisions import readable
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.mvcc_pb2 import Command

@@ -19,7 +19,7 @@ from regatta.following.original import PATH
 from regatta.following.original.effects import Converter
 from regatta.following.original.log import checksum_of
 from regatta.following.original.log import read_from
-from regatta.history.origin import copied_revision
+from regatta.history.revisions import copied_revision
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition

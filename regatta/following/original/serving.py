@@ -23,10 +23,9 @@ from regatta.following.pieces import add_pairs
 from regatta.following.pieces import log_wait_s
 from regatta.history._changes import encode_changes
 from regatta.history.epochs import block_of
-from regatta.history.origin import foreign_end
-from regatta.history.origin import history_begin
-from regatta.history.origin import index_of
 from regatta.history.reading import check_known
+from regatta.history.revisions import RevisionMap
+from regatta.history.revisions import history_begin
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
@@ -116,7 +115,7 @@ class TableServer:
         """Go to a revision, and return the table's last one. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             offer = self._find(snapshot)
-            self._index = index_of(snapshot, offer.replica, offer.table, after)
+            self._index = RevisionMap(offer.table).index_of(snapshot, offer.replica, after)
         if self._index < offer.table.first_index and after:
             raise OutOfRange  # it has the last entry of a deleted table
         self._revision = after
@@ -127,7 +126,7 @@ class TableServer:
         with self._engine.snapshot() as snapshot:
             replica, table, _ = self._find(snapshot)
             check_known(self._index, history_begin(snapshot, replica))
-            foreign = foreign_end(snapshot, table, self._index)
+            foreign = RevisionMap(table).upstream_until(self._index)
             last = min(
                 table.applied_index, replica.log.last_index(), foreign or table.applied_index
             )

@@ -27,6 +27,15 @@ class Tables:
             "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
         )
 
+    def raise_revision(self, name: str, above: int) -> int:
+        """Make a table's revisions continue above a number, and return its revision."""
+        answer = self._nodes.call(
+            "/regatta.v1.Tables/RaiseRevision",
+            pb.RaiseRevisionRequest(name=name, above=above),
+            pb.RaiseRevisionResponse,
+        )
+        return answer.revision
+
     def list(self) -> list[TableInfo]:
         """Return all tables that the caller may see, in the order of their names."""
         answer = self._nodes.call(

@@ -21,8 +21,61 @@ class KeyValue(_message.Message):
     deadline_ms: int
     def __init__(self, key: _Optional[bytes] = ..., create_revision: _Optional[int] = ..., mod_revision: _Optional[int] = ..., value: _Optional[bytes] = ..., deadline_ms: _Optional[int] = ...) -> None: ...
 
+class TableMeta(_message.Message):
+    __slots__ = ("role", "upstream", "promotion", "revision_offset", "options")
+    class Role(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        ORDINARY: _ClassVar[TableMeta.Role]
+        KAFKA: _ClassVar[TableMeta.Role]
+        FOLLOWED: _ClassVar[TableMeta.Role]
+    ORDINARY: TableMeta.Role
+    KAFKA: TableMeta.Role
+    FOLLOWED: TableMeta.Role
+    class Upstream(_message.Message):
+        __slots__ = ("cluster", "revision", "checksum", "has_diverged", "was_own", "is_held")
+        CLUSTER_FIELD_NUMBER: _ClassVar[int]
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+        HAS_DIVERGED_FIELD_NUMBER: _ClassVar[int]
+        WAS_OWN_FIELD_NUMBER: _ClassVar[int]
+        IS_HELD_FIELD_NUMBER: _ClassVar[int]
+        cluster: bytes
+        revision: int
+        checksum: int
+        has_diverged: bool
+        was_own: bool
+        is_held: bool
+        def __init__(self, cluster: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ..., has_diverged: _Optional[bool] = ..., was_own: _Optional[bool] = ..., is_held: _Optional[bool] = ...) -> None: ...
+    class Promotion(_message.Message):
+        __slots__ = ("revision", "last_index", "floor")
+        REVISION_FIELD_NUMBER: _ClassVar[int]
+        LAST_INDEX_FIELD_NUMBER: _ClassVar[int]
+        FLOOR_FIELD_NUMBER: _ClassVar[int]
+        revision: int
+        last_index: int
+        floor: int
+        def __init__(self, revision: _Optional[int] = ..., last_index: _Optional[int] = ..., floor: _Optional[int] = ...) -> None: ...
+    class Options(_message.Message):
+        __slots__ = ("history_retention_ms", "quota_bytes")
+        HISTORY_RETENTION_MS_FIELD_NUMBER: _ClassVar[int]
+        QUOTA_BYTES_FIELD_NUMBER: _ClassVar[int]
+        history_retention_ms: int
+        quota_bytes: int
+        def __init__(self, history_retention_ms: _Optional[int] = ..., quota_bytes: _Optional[int] = ...) -> None: ...
+    ROLE_FIELD_NUMBER: _ClassVar[int]
+    UPSTREAM_FIELD_NUMBER: _ClassVar[int]
+    PROMOTION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    OPTIONS_FIELD_NUMBER: _ClassVar[int]
+    role: TableMeta.Role
+    upstream: TableMeta.Upstream
+    promotion: TableMeta.Promotion
+    revision_offset: int
+    options: TableMeta.Options
+    def __init__(self, role: _Optional[_Union[TableMeta.Role, str]] = ..., upstream: _Optional[_Union[TableMeta.Upstream, _Mapping]] = ..., promotion: _Optional[_Union[TableMeta.Promotion, _Mapping]] = ..., revision_offset: _Optional[int] = ..., options: _Optional[_Union[TableMeta.Options, _Mapping]] = ...) -> None: ...
+
 class Command(_message.Message):
-    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum")
+    __slots__ = ("table", "type", "kv", "leader_index", "batch", "txn", "range_end", "prev_kvs", "sequence", "count", "source", "pairs_max", "closes_table", "waiter", "restore", "answer_bytes_max", "comparison", "time_ms", "by", "marks", "deleted_keys", "checksum", "meta", "previous_revision", "revision_floor", "positions")
     class CommandType(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         PUT: _ClassVar[Command.CommandType]
@@ -37,6 +90,17 @@ class Command(_message.Message):
         EXPIRE: _ClassVar[Command.CommandType]
         INCREMENT: _ClassVar[Command.CommandType]
         REPLICATED: _ClassVar[Command.CommandType]
+        CLOSE_TABLE: _ClassVar[Command.CommandType]
+        COMPARE: _ClassVar[Command.CommandType]
+        CANCEL_RESTORE: _ClassVar[Command.CommandType]
+        FINISH_RESTORE: _ClassVar[Command.CommandType]
+        SET_UPSTREAM: _ClassVar[Command.CommandType]
+        HOLD: _ClassVar[Command.CommandType]
+        RELEASE: _ClassVar[Command.CommandType]
+        PROMOTE: _ClassVar[Command.CommandType]
+        RAISE_REVISION: _ClassVar[Command.CommandType]
+        SET_OPTIONS: _ClassVar[Command.CommandType]
+        CREATE_TABLE: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -49,8 +113,19 @@ class Command(_message.Message):
     EXPIRE: Command.CommandType
     INCREMENT: Command.CommandType
     REPLICATED: Command.CommandType
+    CLOSE_TABLE: Command.CommandType
+    COMPARE: Command.CommandType
+    CANCEL_RESTORE: Command.CommandType
+    FINISH_RESTORE: Command.CommandType
+    SET_UPSTREAM: Command.CommandType
+    HOLD: Command.CommandType
+    RELEASE: Command.CommandType
+    PROMOTE: Command.CommandType
+    RAISE_REVISION: Command.CommandType
+    SET_OPTIONS: Command.CommandType
+    CREATE_TABLE: Command.CommandType
     class Source(_message.Message):
-        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms")
+        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "applied")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +134,7 @@ class Command(_message.Message):
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         COMPLETE_MS_FIELD_NUMBER: _ClassVar[int]
+        APPLIED_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         previous: int
@@ -67,7 +143,8 @@ class Command(_message.Message):
         topic_id: bytes
         leader_epoch: int
         complete_ms: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ...) -> None: ...
+        applied: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., applied: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
         __slots__ = ("id", "previous", "next", "incarnation")
         ID_FIELD_NUMBER: _ClassVar[int]
@@ -116,6 +193,10 @@ class Command(_message.Message):
     MARKS_FIELD_NUMBER: _ClassVar[int]
     DELETED_KEYS_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
+    META_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_REVISION_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FLOOR_FIELD_NUMBER: _ClassVar[int]
+    POSITIONS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     type: Command.CommandType
     kv: KeyValue
@@ -138,7 +219,11 @@ class Command(_message.Message):
     marks: bytes
     deleted_keys: bytes
     checksum: int
-    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ...) -> None: ...
+    meta: TableMeta
+    previous_revision: int
+    revision_floor: int
+    positions: _containers.RepeatedCompositeFieldContainer[Command.Source]
+    def __init__(self, table: _Optional[bytes] = ..., type: _Optional[_Union[Command.CommandType, str]] = ..., kv: _Optional[_Union[KeyValue, _Mapping]] = ..., leader_index: _Optional[int] = ..., batch: _Optional[_Iterable[_Union[KeyValue, _Mapping]]] = ..., txn: _Optional[_Union[Txn, _Mapping]] = ..., range_end: _Optional[bytes] = ..., prev_kvs: _Optional[bool] = ..., sequence: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., count: _Optional[bool] = ..., source: _Optional[_Union[Command.Source, _Mapping]] = ..., pairs_max: _Optional[int] = ..., closes_table: _Optional[bool] = ..., waiter: _Optional[bytes] = ..., restore: _Optional[_Union[Command.Restore, _Mapping]] = ..., answer_bytes_max: _Optional[int] = ..., comparison: _Optional[_Union[Command.Comparison, _Mapping]] = ..., time_ms: _Optional[int] = ..., by: _Optional[int] = ..., marks: _Optional[bytes] = ..., deleted_keys: _Optional[bytes] = ..., checksum: _Optional[int] = ..., meta: _Optional[_Union[TableMeta, _Mapping]] = ..., previous_revision: _Optional[int] = ..., revision_floor: _Optional[int] = ..., positions: _Optional[_Iterable[_Union[Command.Source, _Mapping]]] = ...) -> None: ...
 
 class CommandResult(_message.Message):
     __slots__ = ("responses", "revision", "more", "number", "rest")

@@ -1,0 +1,17 @@
+"""Executes the commands that change a table's metadata.
+
+Functions return 0 or an LMDB code. A command that sets *status* has changed nothing.
+"""
+from regatta.store._catalogue cimport Group
+from regatta.store._lmdb_h cimport MDB_dbi
+from regatta.store._lmdb_h cimport MDB_txn
+from regatta.store._pairs cimport CommandStatus
+from regatta.wire._command cimport Command
+
+# Execute a command that changes only the metadata. The group's applied index is that of its entry.
+cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command,
+                     CommandStatus *status) noexcept nogil
+# Move a table to the command's upstream position, if it is at the command's previous revision.
+cdef void upstream_advance(Group *group, const Command *command, CommandStatus *status) noexcept nogil
+# Derive the role of a table that is not followed from its Kafka positions.
+cdef int role_update(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil
