@@ -29,6 +29,7 @@ from regatta.store import ReadSnapshot
 from regatta.store._deadlines import count_added
 from regatta.store._due import due_keys
 from regatta.store._due import first_deadlines
+from regatta.store._due import has_expiry_times
 from regatta.store._env import Environment
 
 log = logging.getLogger("regatta.expiry")
@@ -104,7 +105,7 @@ class Expirer:
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
         self._pace = Pace(lambda: (monotonic(), driver.storage.machine.queued, count_added()))
         self._problem = ""  # why the last look failed
-        self._passes_over = False  # deadlines of a table that follows, which may be promoted
+        self._passes_over = False  # TTL keys of a followed or staged table, which may go live
         self._added = -1  # deadlines that were added up to the last look
         self._wanted = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -168,7 +169,7 @@ class Expirer:
         self._wanted.clear()
         try:
             with ReadSnapshot(self._data) as snapshot:
-                first = first_deadlines(snapshot)
+                first, has_ttl_keys = first_deadlines(snapshot), has_expiry_times(snapshot)
         except RegattaError as error:
             if str(error) != self._problem:
                 self._problem = str(error)
@@ -181,7 +182,7 @@ class Expirer:
             for group, (_, first_ms) in first.items()
             if group in replicas and not self._is_followed(group)
         }
-        self._passes_over = len(found) < len(first)
+        self._passes_over = len(found) < len(first) or (has_ttl_keys and not found)
         jobs = self.decisions.look(now_ms, self._cluster(), found)
         self._file.note(self._alive())
         if self._driver.other_nodes:

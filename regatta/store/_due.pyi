@@ -3,6 +3,9 @@ from regatta.store._read_snapshot import ReadSnapshot
 def first_deadlines(snapshot: ReadSnapshot) -> dict[int, tuple[int, int]]:
     """Return the table id and the earliest deadline of each group whose table has deadlines."""
 
+def has_expiry_times(snapshot: ReadSnapshot) -> bool:
+    """Return whether any key has a TTL, including keys of staged and dropped tables."""
+
 def due_keys(
     snapshot: ReadSnapshot,
     table: int,

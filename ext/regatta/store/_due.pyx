@@ -52,6 +52,21 @@ def first_deadlines(ReadSnapshot snapshot not None):
     return found
 
 
+def has_expiry_times(ReadSnapshot snapshot not None):
+    cdef MDB_cursor *cursor = NULL
+    cdef uint8_t[TABLE_ID_SIZE] room
+    cdef MDB_val key, value
+    cdef int code
+    snapshot.check_open()
+    number_write(room, DEADLINES_OF)
+    key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+    check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    cursor_close(cursor)
+    check(0 if code == MDB_NOTFOUND else code)
+    return code == 0
+
+
 def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, size_t count_max,
              size_t bytes_max, after=(0, b"")):
     cdef MDB_cursor *cursor = NULL
