@@ -21,13 +21,13 @@ class Records:
     """Reads the records of a backup. Its methods may take some milliseconds."""
 
     def __init__(
-        self, restore_id: bytes, begin: int, position: int, later_ms: int | None = 0
+        self, restore_id: bytes, begin: int, position: int, *, allows_ttl: bool = True
     ) -> None:
         """The stream begins at *begin*, and the records before *position* are restored.
 
-        Deadlines are moved by *later_ms*, or refused if that is None.
+        Keys with a TTL are refused unless *allows_ttl*. Their expiry times are left unchanged.
         """
-        self._later_ms = later_ms
+        self._allows_ttl = allows_ttl
         self.position = position  # after the commands that `take` has returned
         self._id = restore_id
         self._stream = Unpacker()
@@ -65,7 +65,7 @@ class Records:
         kind, fields = int(Command.DUMMY), b""
         while kind == Command.DUMMY:
             size_max = limits.restore_command_bytes
-            kind, fields, end = take_records(self._records, self._at, size_max, self._later_ms)
+            kind, fields, end = take_records(self._records, self._at, size_max, self._allows_ttl)
             if end == self._at:
                 return None
             self._seen += end - self._at

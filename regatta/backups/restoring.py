@@ -3,9 +3,12 @@
 The restored pairs are stored beside the table, which stays readable and writable. The last entry
 replaces the table with them, on all nodes at the same index. Each command names the position that
 it follows, so it may be proposed twice, by several nodes, and after an interruption.
+
+Keys are staged with the expiry times of the backup; `shifting` moves these just before the swap.
 """
 
 import asyncio
+import hashlib
 import logging
 import secrets
 import time
@@ -14,6 +17,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from regatta import limits
 from regatta.backups.records import Part
 from regatta.backups.records import Records
+from regatta.backups.shifting import SUPERSEDED
+from regatta.backups.shifting import ExpiryShift
+from regatta.backups.shifting import is_shift_position
 from regatta.copies.pieces import CANCEL_RESTORE
 from regatta.engine import Engine
 from regatta.engine import Replica
@@ -47,17 +53,22 @@ async def restore(
     check(info)
     if (info.asks or info.gives_up) and not engine.tables.has(info.table):
         return RestoreResponse()
-    table_restore = TableRestore(engine, await engine.tables.for_restore(info.table, client), info)
+    group = await engine.tables.for_restore(info.table, client)
+    table_restore = TableRestore(engine, group, with_stored_id(info))
     if info.gives_up:
         await table_restore.cancel()
         return RestoreResponse()
-    position = (await table_restore.state()).position
+    stored = (await table_restore.state()).position
+    # Only the call that was shifting expiry times knew which keys it had moved, and how far.
+    starts_over = is_shift_position(stored)
+    position = 0 if starts_over else stored
     if info.asks:
         return RestoreResponse(position=position)
     if info.position > position:
         raise FailedPrecondition(f"position: the restore has come to {position}: go on there")
-    passed_ms = time_since(engine, info.taken_ms)
-    records = Records(table_restore.id, info.position, position, passed_ms)
+    records = Records(table_restore.id, info.position, position, allows_ttl=supports_ttl(engine))
+    if starts_over:
+        await table_restore.cancel()
     async for message in chunks:
         if message.WhichOneof("data") != "chunk":
             raise InvalidArgument("chunk expected")
@@ -70,16 +81,26 @@ async def restore(
     return answer
 
 
-def time_since(engine: Engine, taken_ms: int) -> int | None:
-    """Return how long ago a backup was taken, 0 if that isn't known.
+def with_stored_id(info: RestoreInfo) -> RestoreInfo:
+    """Return *info* with the id under which the restore is stored.
 
-    It is None while some nodes don't know deadlines.
+    Older versions store the client's id, and stage expiry times that are already shifted. A
+    different id keeps either version from continuing a restore that the other has begun.
     """
+    stored = RestoreInfo()
+    stored.CopyFrom(info)
+    if info.id:
+        stored.id = hashlib.sha256(b"unshifted expiry times" + info.id).digest()[:id_bytes]
+    return stored
+
+
+def supports_ttl(engine: Engine) -> bool:
+    """Return whether all nodes support TTLs. Raises Unavailable if the time is not known yet."""
     try:
-        now_ms = engine.time_ms()
+        engine.time_ms()
     except FailedPrecondition:
-        return None
-    return max(now_ms - taken_ms, 0) if taken_ms else 0
+        return False
+    return True
 
 
 def check(info: RestoreInfo) -> None:
@@ -117,10 +138,19 @@ class TableRestore:
     async def _find_unapplied(self, parts: list[Part]) -> list[Part]:
         position = (await self.state()).position
         if position < parts[0].previous:
-            raise FailedPrecondition(
-                "another restore of the table has begun, or this one was ended"
-            )
+            raise FailedPrecondition(SUPERSEDED)
         return [part for part in parts if part.next > position]
+
+    async def _add_shift(self, parts: list[Part]) -> None:
+        await self._propose_until_applied(parts, self._find_unapplied_shift)
+
+    async def _find_unapplied_shift(self, parts: list[Part]) -> list[Part]:
+        # Unlike records, the parts of another call are no substitute: its shift is different.
+        positions = [parts[0].previous, *(part.next for part in parts)]
+        position = (await self.state()).position
+        if position not in positions:
+            raise FailedPrecondition(SUPERSEDED)
+        return parts[positions.index(position) :]
 
     async def finish(self, position: int) -> RestoreResponse:
         """Replace the table with the restored pairs, if their number is right."""
@@ -132,18 +162,32 @@ class TableRestore:
                 "the table stays as it was"
             )
         incarnation = secrets.token_bytes(id_bytes)
-        replacement = Command.Restore(
-            id=self.id, previous=position, next=position, incarnation=incarnation
-        )
-        last = Command(type=Command.DUMMY, restore=replacement).SerializeToString()
+        staged = RestoreState(self.id, position, key_count)
+        shift = ExpiryShift(self._engine, self._group, staged, self._info.taken_ms, self._add_shift)
 
-        async def unapplied(parts: list[Part]) -> list[Part]:
+        async def prepare_swap() -> list[Part]:
+            end = await shift.run()
+            replacement = Command.Restore(
+                id=self.id, previous=end, next=end, incarnation=incarnation
+            )
+            last = Command(type=Command.DUMMY, restore=replacement).SerializeToString()
+            return [Part(end, end, last)]
+
+        async def is_swapped() -> bool:
             await self.state()
             with self._engine.snapshot() as snapshot:
                 table = snapshot.find(self._info.table)
-            return [] if table is not None and table.incarnation == incarnation else parts
+            return table is not None and table.incarnation == incarnation
 
-        await self._propose_until_applied([Part(position, position, last)], unapplied)
+        async def unapplied(_: list[Part]) -> list[Part]:
+            try:  # the failed attempt may have used up the allowance
+                return [] if await is_swapped() else await prepare_swap()
+            except FailedPrecondition:
+                if await is_swapped():  # that attempt was applied after all
+                    return []
+                raise
+
+        await self._propose_until_applied(await prepare_swap(), unapplied)
         return RestoreResponse(position=position, index=self._group.done, key_count=key_count)
 
     async def cancel(self) -> None:
@@ -163,15 +207,15 @@ class TableRestore:
                 await self.cancel()
             if not isinstance(error, Unavailable | Aborted):
                 raise error
+            await asyncio.sleep(retry_s)
             left = await find_left(parts)
             if not left:
                 return
-            if len(left) < len(parts):
+            if left != parts:
                 progress_s = time.monotonic()
             elif time.monotonic() - progress_s > limits.restore_timeout_s:
                 raise error
             parts = left
-            await asyncio.sleep(retry_s)
 
     async def _propose(self, parts: list[Part]) -> RegattaError | None:
         """Propose *parts*, wait for their results, and return the first error."""

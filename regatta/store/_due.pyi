@@ -18,3 +18,18 @@ def due_keys(
 
     It stops at *count_max* keys, or when they have *bytes_max* bytes.
     """
+
+def shifted_batch(
+    snapshot: ReadSnapshot,
+    group: int,
+    shift_ms: int,
+    count_max: int,
+    bytes_max: int,
+    before: tuple[int, bytes] | None = None,
+) -> tuple[bytes, tuple[int, bytes]] | None:
+    """Encode the batch of a TOUCH_BATCH that moves expiry times in a group's staged table.
+
+    Keys are taken in descending order of (expiry time, key), starting below *before*, until there
+    are *count_max* of them or their records have *bytes_max* bytes. Returns the encoded fields and
+    the *before* of the next batch, or None if no key is left. Releases the GIL.
+    """

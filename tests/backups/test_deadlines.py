@@ -97,7 +97,7 @@ def test_deadlines_move_by_the_time_since_the_backup(tmp_path: Path) -> None:
             assert now_ms <= chunks[-1].taken_ms <= begun_ms
             found = await restored(engine, chunks, 2, taken_ms=now_ms - DAY_MS)
             passed_ms = [found[0][2] - ends.deadline_ms, found[1][2]]
-            assert DAY_MS + begun_ms - now_ms <= passed_ms[0] <= DAY_MS + engine.time_ms() - now_ms
+            assert passed_ms[0] >= DAY_MS + begun_ms - now_ms  # test_shifting has the upper bound
             assert passed_ms[1] == 0
             # A backup that seems to come from the future, by a wrong clock, changes none.
             found = await restored(engine, chunks, 2, taken_ms=now_ms + DAY_MS)

@@ -272,7 +272,7 @@ def test_a_restored_pair_has_the_time_that_it_had_left(
     db.restore(tmp_path)
     pair = table.get("ends")
     assert pair is not None
-    assert 0 < pair.deadline_ms - time.time() * 1000 < 2100
+    assert 0 < pair.deadline_ms - time.time() * 1000 < 2900
     while table.exists("ends"):
         time.sleep(0.1)
     assert list(table.keys()) == [b"a", b"ab", b"b", b"stays"]

@@ -1,7 +1,10 @@
 """Reads which pairs have deadlines, in the order of these. The stub describes its members."""
+from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
+from libc.stdint cimport INT64_MAX
 from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
+from libc.string cimport memcpy
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
@@ -12,16 +15,41 @@ from regatta.store._deadlines cimport deadline_seek
 from regatta.store._env cimport cursor_close
 from regatta.store._env cimport cursor_get
 from regatta.store._env cimport cursor_open
+from regatta.store._env cimport get
+from regatta.store._lmdb_h cimport MDB_CORRUPTED
+from regatta.store._lmdb_h cimport MDB_LAST
 from regatta.store._lmdb_h cimport MDB_NOTFOUND
+from regatta.store._lmdb_h cimport MDB_PREV
 from regatta.store._lmdb_h cimport MDB_SET_RANGE
 from regatta.store._lmdb_h cimport MDB_cursor
 from regatta.store._lmdb_h cimport MDB_val
 from regatta.store._read_snapshot cimport ReadSnapshot
 from regatta.store._read_snapshot cimport check
+from regatta.store._record cimport DEADLINE_KEY_MAX
+from regatta.store._record cimport STORED_KEY_MAX
 from regatta.store._record cimport TABLE_ID_SIZE
+from regatta.store._record cimport USER_KEY_MAX
 from regatta.store._record cimport number_read
 from regatta.store._record cimport number_write
+from regatta.store._record cimport stored_key
+from regatta.store._restoring cimport Restoring
+from regatta.store._restoring cimport restoring_load
+from regatta.wire._buffer cimport Buffer
+from regatta.wire._buffer cimport buffer_free
+from regatta.wire._buffer cimport buffer_reserve
+from regatta.wire._command cimport COMMAND_BATCH_FIELD
+from regatta.wire._command cimport DEADLINE_FIELD
 from regatta.wire._reader cimport Slice
+from regatta.wire._sized cimport bytes_size
+from regatta.wire._sized cimport bytes_write
+from regatta.wire._sized cimport far_number_size
+from regatta.wire._sized cimport far_number_write
+from regatta.wire._sized cimport head_write
+from regatta.wire._sized cimport message_field_size
+
+cdef enum:
+    INDEX_HEAD_SIZE = 16        # table id and expiry time, before the user's key in the index
+    KEY_FIELD = 1               # of a KeyValue
 
 
 def first_deadlines(ReadSnapshot snapshot not None):
@@ -86,3 +114,90 @@ def due_keys(ReadSnapshot snapshot not None, uint64_t table, uint64_t until_ms, 
     cursor_close(cursor)
     check(0 if code == MDB_NOTFOUND else code)
     return found
+
+
+def shifted_batch(ReadSnapshot snapshot not None, uint64_t group, uint64_t shift_ms,
+                  size_t count_max, size_t bytes_max, before=None):
+    cdef uint8_t[DEADLINE_KEY_MAX] room
+    cdef uint8_t[STORED_KEY_MAX] pair_room
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val entry, pair, value
+    cdef Buffer batch = [NULL, 0, 0]
+    cdef Restoring staged
+    cdef uint64_t expiry_ms = <uint64_t>-1
+    cdef bytes start = b""
+    cdef Slice key = Slice(NULL, 0)
+    cdef size_t count = 0, size = 0
+    cdef int code
+    if before is not None:
+        expiry_ms, start = before
+    if len(start) > USER_KEY_MAX:
+        raise ValueError("the key is too long")
+    snapshot.check_open()
+    code = restoring_load(snapshot.txn, snapshot.environment.meta, group, &staged)
+    if code == MDB_NOTFOUND:
+        return None
+    check(code)
+    number_write(room, DEADLINES_OF | staged.table.id)
+    number_write(room + TABLE_ID_SIZE, expiry_ms)
+    memcpy(room + INDEX_HEAD_SIZE, <char *>start, len(start))
+    entry.mv_data, entry.mv_size = room, INDEX_HEAD_SIZE + len(start)
+    check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
+    try:
+        with nogil:
+            code = cursor_get(cursor, &entry, &value, MDB_SET_RANGE)
+            if code == 0 or code == MDB_NOTFOUND:
+                code = cursor_get(cursor, &entry, &value, MDB_PREV if code == 0 else MDB_LAST)
+            while code == 0 and count < count_max and size < bytes_max:
+                code = _parse_entry(&entry, staged.table.id, &expiry_ms, &key)
+                if code == 0:
+                    code = _append_touch(&batch, key, _shifted(expiry_ms, shift_ms))
+                if code != 0:
+                    break
+                count += 1
+                # A new expiry time rewrites the whole record, so values count towards the limit.
+                stored_key(pair_room, staged.table.id, key, &pair)
+                code = get(snapshot.txn, snapshot.environment.data, &pair, &value)
+                size += key.size + (value.mv_size if code == 0 else 0)
+                if code == 0 or code == MDB_NOTFOUND:
+                    code = cursor_get(cursor, &entry, &value, MDB_PREV)
+        if code == ENOMEM:
+            raise MemoryError
+        check(0 if code == MDB_NOTFOUND else code)
+        if count == 0:
+            return None
+        return (PyBytes_FromStringAndSize(<char *>batch.data, <Py_ssize_t>batch.size),
+                (expiry_ms, PyBytes_FromStringAndSize(<char *>key.data, <Py_ssize_t>key.size)))
+    finally:
+        cursor_close(cursor)
+        buffer_free(&batch)
+
+
+cdef int _parse_entry(const MDB_val *entry, uint64_t table, uint64_t *expiry_ms,
+                      Slice *key) noexcept nogil:
+    """Split a key of the expiry index. Returns MDB_NOTFOUND if it does not belong to *table*."""
+    cdef const uint8_t *data = <const uint8_t *>entry.mv_data
+    if entry.mv_size <= INDEX_HEAD_SIZE or number_read(data) != (DEADLINES_OF | table):
+        return MDB_NOTFOUND
+    if entry.mv_size > INDEX_HEAD_SIZE + USER_KEY_MAX:
+        return MDB_CORRUPTED
+    expiry_ms[0] = number_read(data + TABLE_ID_SIZE)
+    key.data, key.size = data + INDEX_HEAD_SIZE, entry.mv_size - INDEX_HEAD_SIZE
+    return 0
+
+
+cdef inline uint64_t _shifted(uint64_t expiry_ms, uint64_t shift_ms) noexcept nogil:
+    """Add without overflowing the int64 of a KeyValue: a backup may contain any number."""
+    cdef uint64_t latest_ms = INT64_MAX
+    return expiry_ms + shift_ms if shift_ms < latest_ms - min(expiry_ms, latest_ms) else latest_ms
+
+
+cdef int _append_touch(Buffer *batch, Slice key, uint64_t expiry_ms) noexcept nogil:
+    cdef size_t size = bytes_size(key.size) + far_number_size(expiry_ms)
+    cdef uint8_t *at
+    if buffer_reserve(batch, message_field_size(size)) < 0:
+        return ENOMEM
+    at = head_write(batch.data + batch.size, COMMAND_BATCH_FIELD, size)
+    at = bytes_write(at, KEY_FIELD, key.data, key.size)
+    batch.size = far_number_write(at, DEADLINE_FIELD, expiry_ms) - batch.data
+    return 0

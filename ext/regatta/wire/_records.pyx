@@ -1,6 +1,5 @@
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
-from libc.stdint cimport int64_t
 from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
 from libc.string cimport memcmp
@@ -78,8 +77,7 @@ cdef inline uint8_t *pair_write(uint8_t *at, int number, const Pair *pair, size_
     return far_number_write(at, DEADLINE_FIELD, deadline_of(pair))
 
 
-def take_records(bytes records not None, size_t start, size_t size_max, later_ms=0):
-    cdef int64_t moved_ms = -1 if later_ms is None else later_ms
+def take_records(bytes records not None, size_t start, size_t size_max, bint allows_ttl=True):
     cdef Buffer fields = [NULL, 0, 0]
     cdef Slice rest
     cdef int type = COMMAND_DUMMY
@@ -89,7 +87,7 @@ def take_records(bytes records not None, size_t start, size_t size_max, later_ms
     rest.data, rest.size = <const uint8_t *><char *>records + start, len(records) - start
     try:
         with nogil:
-            code = _gather(&rest, size_max, moved_ms, &type, &fields)
+            code = _gather(&rest, size_max, allows_ttl, &type, &fields)
         if code == ENOMEM:
             raise MemoryError
         if code == MALFORMED:
@@ -102,11 +100,11 @@ def take_records(bytes records not None, size_t start, size_t size_max, later_ms
         buffer_free(&fields)
 
 
-cdef int _gather(Slice *rest, size_t size_max, int64_t later_ms, int *type,
+cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
                  Buffer *fields) noexcept nogil:
     """Remove records from *rest* that fit into one command, up to the first incomplete one.
 
-    Deadlines become *later_ms* later; if that is negative, there must be none.
+    Returns HAS_DEADLINE for a key with a TTL, unless *allows_ttl*.
     """
     cdef Slice after, message
     cdef Slice before = Slice(NULL, 0)
@@ -119,7 +117,7 @@ cdef int _gather(Slice *rest, size_t size_max, int64_t later_ms, int *type,
             return code
         if command_decode(message, &command) < 0 or not _is_good(&command):
             return MALFORMED
-        if later_ms < 0 and deadline_of(&command.kv):
+        if not allows_ttl and deadline_of(&command.kv):
             return HAS_DEADLINE
         wanted = _type_for(&command)
         if wanted != COMMAND_DUMMY and type[0] != COMMAND_DUMMY and type[0] != wanted:
@@ -127,7 +125,6 @@ cdef int _gather(Slice *rest, size_t size_max, int64_t later_ms, int *type,
         # Some backups have records twice in a row, for readers that may lose one.
         if wanted != COMMAND_DUMMY and not _is_same(before, message):
             type[0], before = wanted, message
-            command.kv.deadline_ms += later_ms if command.kv.deadline_ms else 0
             if _add_fields(fields, wanted, &command) < 0:
                 return ENOMEM
         rest[0] = after
