@@ -46,30 +46,47 @@ def decode(data: bytes) -> str:
     return text.replace("\n\ufeff", "\n").removeprefix("\ufeff").removesuffix("\x1a")
 
 
-def pieces_of(file: Readable, errors: str = "strict") -> Iterator[str]:
+def pieces_of(
+    file: Readable, errors: str = "strict", *, encoding: str = "", keep_line_ends: bool = False
+) -> Iterator[str]:
     """Yield the text of a file in pieces, with LF as the end of each line. Raises NotText.
 
-    Only the first byte-order mark is removed. *errors* is as in bytes.decode().
+    Only the first byte-order mark is removed. *errors* is as in bytes.decode(). If the caller names
+    the *encoding*, the text may contain U+0000. With *keep_line_ends*, CR and CR LF stay as they
+    are, and no piece ends between a CR and its LF.
     """
     data = b""
     while len(data) < mark_bytes_max and (more := file.read1(piece_bytes_max)):
         data += more
-    encoding, line_count = encoding_of(data), 0
-    decoder = codecs.getincrementaldecoder(encoding)(errors)
-    normalizer = io.IncrementalNewlineDecoder(decoder, translate=True)
+    codec, line_count = encoding or encoding_of(data), 0
+    decoder = codecs.getincrementaldecoder(codec)(errors)
+    normalizer = io.IncrementalNewlineDecoder(decoder, translate=not keep_line_ends)
+    mark = "\ufeff" if encoding and encoding not in BYTE_ORDER_MARKS.values() else ""
     while True:
         try:
             piece = normalizer.decode(data, final=not data)
         except UnicodeDecodeError as error:
-            if b"\0" in error.object and encoding == "utf-8":
+            if b"\0" in error.object and not encoding and codec == "utf-8":
                 raise NotText(UNMARKED) from None
-            valid = error.object[: error.start].decode(encoding, "ignore")
-            line = line_count + len(valid.replace("\r\n", "\n").replace("\r", "\n").split("\n"))
-            raise NotText(f"it is not UTF-8 (line {line}): save it as UTF-8") from None
-        if "\0" in piece:
+            valid = error.object[: error.start].decode(codec, "ignore")
+            line = line_count + count_line_ends(valid) + 1
+            raise NotText(
+                f"it is not {encoding or 'UTF-8'} (line {line}): save it as UTF-8"
+            ) from None
+        except UnicodeError as error:  # UTF-16 or UTF-32 was named, and the mark is missing
+            raise NotText(f"it is not {encoding} (line {line_count + 1}): {error}") from None
+        if "\0" in piece and not encoding:
             raise NotText(UNMARKED)
+        if mark and piece:
+            piece, mark = piece.removeprefix(mark), ""
         yield piece
         if not data:
             return
-        line_count += piece.count("\n")
+        line_count += count_line_ends(piece)
         data = file.read1(piece_bytes_max)
+
+
+def count_line_ends(text: str, end: int | None = None) -> int:
+    """Return how many lines end in *text* before the position *end*, in LF, CR LF or CR."""
+    returns = text.count("\r", 0, end)
+    return text.count("\n", 0, end) + (returns and returns - text.count("\r\n", 0, end))
