@@ -1,6 +1,7 @@
 """`regatta load`: stores the pairs that a file has."""
 
 import argparse
+import codecs
 import os
 import stat
 import sys
@@ -25,11 +26,14 @@ from regatta.command.output.text import counted
 from regatta.command.output.text import print_notice
 from regatta.command.output.text import print_text
 from regatta.command.pair_files.checks import FORMATS
+from regatta.command.pair_files.checks import Ambiguous
 from regatta.command.pair_files.checks import Pair
 from regatta.command.pair_files.checks import Wanted
 from regatta.command.pair_files.notes import Notes
 from regatta.command.pair_files.reading import Pairs
 from regatta.command.pair_files.reading import compared
+from regatta.command.pair_files.table_layout import SEPARATORS
+from regatta.command.pair_files.text import LINE_ENDS
 from regatta.errors import StartError
 from regatta.printable import printable
 
@@ -47,7 +51,8 @@ Store the pairs of a file, or of standard input. Other keys of the table stay as
   - CSV of a spreadsheet, with a header that has key and value
 
 and compressed with gzip, bzip2 or xz. A pair with a field or column "ttl_ms" ends after so many
-milliseconds from now on. A file is checked before its first pair is stored."""
+milliseconds from now on. A file is checked before its first pair is stored. A file that
+can be read in two ways is refused, and the message names the flag that decides."""
 FORMATS_HELP = "what it is, if that can't be seen: " + "; ".join(map(": ".join, FORMATS.items()))
 shown_every = 256  # pairs
 
@@ -55,9 +60,9 @@ shown_every = 256  # pairs
 def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     options = parser().parse_args(arguments)
+    wanted = wanted_by(options)
     if options.file is None and sys.stdin.isatty():
         say_what_is_awaited(options.table)
-    wanted = Wanted(options.format, options.columns)
     with opened(options.file or "-") as file:
         is_checked = size_of(file) is not None  # the others can be read only once
         if is_checked:
@@ -68,6 +73,32 @@ def run(arguments: Sequence[str]) -> int:
     tell(notes)
     print_text(f"{counted(count, 'pair')} stored")
     return SUCCESS
+
+
+def wanted_by(options: argparse.Namespace) -> Wanted:
+    """Return what the flags say about the file. Raises StartError if they contradict each other."""
+    wanted = Wanted(
+        form=options.format,
+        columns=options.columns,
+        encoding=options.encoding or "",
+        separator=options.separator or "",
+        header=options.header,
+        quotes=options.quotes,
+        spaces=options.spaces,
+        line_end=options.line_end,
+        drops_extra_cells=options.drop_extra_cells,
+    )
+    if wanted.is_table and wanted.form not in ("", "csv"):
+        raise StartError(
+            f"--format={wanted.form} is JSON, but a flag for tables is given",
+            "Leave out --format, or --separator, --header, --quotes, --spaces, --line-end and "
+            "--drop-extra-cells.",
+            usage=True,
+        )
+    if wanted.columns and wanted.form in ("map", "redis"):
+        problem = f"with --format={wanted.form} each field is a pair, so there are no columns"
+        raise StartError(problem, "Leave out --format or --columns.", usage=True)
+    return wanted
 
 
 def check(file: BinaryIO, wanted: Wanted) -> None:
@@ -103,8 +134,9 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
                 try:
                     for pair in read:
                         sender.put(*pair)
-                except StartError:
-                    sender.finish()
+                except StartError as error:
+                    if not isinstance(error.__cause__, Ambiguous):
+                        sender.finish()
                     raise
         except KeyboardInterrupt:
             print_notice(f"regatta: interrupted. {stored(sender, options)}")
@@ -116,7 +148,16 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
         except StartError as error:
             count = sender.stored + options.skip
             rest = f"Mend it, and go on with --skip={count}. All before it is stored."
-            remedy = f"{error.remedy} {rest if count else ''}".strip()
+            if isinstance(error.__cause__, Ambiguous):
+                rest = (
+                    f"{counted(count, 'pair')} from the beginning are stored, and may have been "
+                    "misread: load everything again, without --skip."
+                    if count
+                    else "Nothing is stored."
+                )
+            elif not count:
+                rest = ""
+            remedy = f"{error.remedy} {rest}".strip()
             raise StartError(str(error), remedy, usage=True) from None
     return sender.stored
 
@@ -139,7 +180,7 @@ def shown(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
                 if show and not count % shown_every:
                     show(count, file.tell() if size else 0)
         except ValueError as error:
-            raise StartError(str(error), getattr(error, "remedy", ""), usage=True) from None
+            raise StartError(str(error), getattr(error, "remedy", ""), usage=True) from error
 
 
 def tell(notes: Notes) -> None:
@@ -173,6 +214,28 @@ def columns(text: str) -> tuple[str, ...]:
     return names
 
 
+def separator(text: str) -> str:
+    """Return the character that separates cells. Raises ArgumentTypeError."""
+    found = ({name: mark for mark, name in SEPARATORS.items()} | {r"\t": "\t"}).get(text, text)
+    if len(found) != 1 or found in '"\r\n':
+        names = ", ".join(SEPARATORS.values())
+        raise argparse.ArgumentTypeError(
+            f"{text!r} can't separate cells: give one character, or one of {names}"
+        )
+    return found
+
+
+def encoding(text: str) -> str:
+    """Return the standard name of a text encoding. Raises ArgumentTypeError."""
+    try:
+        "a".encode(text)
+    except (LookupError, ValueError):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a text encoding, such as utf-8, cp1252 or utf-16-le"
+        ) from None
+    return codecs.lookup(text).name
+
+
 def parser() -> Parser:
     """Return what reads the command line."""
     found = Parser("regatta load", USAGE, description=DESCRIPTION)
@@ -185,6 +248,48 @@ def parser() -> Parser:
         default=(),
         metavar="KEY,VALUE",
         help="columns or fields that have them, such as id,name; 1,2 if a table has no header",
+    )
+    found.add_argument(
+        "--encoding",
+        type=encoding,
+        metavar="NAME",
+        help="such as cp1252; default: UTF-8, or what a byte-order mark says",
+    )
+    found.add_argument(
+        "--separator",
+        type=separator,
+        metavar="CHAR",
+        help="between the cells of a table: a character, or tab, comma, semicolon or bar",
+    )
+    found.add_argument(
+        "--header",
+        type=number,
+        default=0,
+        metavar="LINE",
+        help="the line of a table's header; the lines above it are left out",
+    )
+    found.add_argument(
+        "--quotes",
+        choices=["csv", "none"],
+        default="",
+        help="csv: double quotes enclose cells; none: they are data",
+    )
+    found.add_argument(
+        "--spaces",
+        choices=["keep", "trim"],
+        default="",
+        help="whether spaces around unquoted cells are data or padding",
+    )
+    found.add_argument(
+        "--line-end",
+        choices=list(LINE_ENDS),
+        default="",
+        help="what ends a row of a table; other line ends are data",
+    )
+    found.add_argument(
+        "--drop-extra-cells",
+        action="store_true",
+        help="accept rows with more cells than the others, and leave those cells out",
     )
     found.add_argument(
         "--skip", type=number, default=0, metavar="N", help="leave out the first N pairs"

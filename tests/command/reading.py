@@ -1,7 +1,9 @@
 """Reads pairs from bytes as `regatta load` does from a file."""
 
 import io
+from functools import cache
 
+from regatta.command import load
 from regatta.command.pair_files.checks import Wanted
 from regatta.command.pair_files.notes import Notes
 from regatta.command.pair_files.reading import Pairs
@@ -16,7 +18,7 @@ class Slow(io.BytesIO):
         self._step = step
 
     def read1(self, size: int | None = -1) -> bytes:
-        return super().read1(self._step)
+        return super().read1(self._step if size is None or size < 0 else min(size, self._step))
 
 
 def read(
@@ -30,11 +32,25 @@ def told(
     data: bytes, form: str = "", columns: tuple[str, ...] = (), step: int = 0
 ) -> tuple[list[tuple[bytes, bytes]], str]:
     """Return them, and what is said of the file."""
+    return loaded(data, Wanted(form, columns), step)
+
+
+def with_flags(data: bytes, *flags: str, step: int = 0) -> tuple[list[tuple[bytes, bytes]], str]:
+    """Do the same with flags as they are written on the command line."""
+    return loaded(data, wanted_by(flags), step)
+
+
+@cache
+def wanted_by(flags: tuple[str, ...]) -> Wanted:
+    """Return what these flags say about a file."""
+    return load.wanted_by(load.parser().parse_args(["table", *flags]))
+
+
+def loaded(data: bytes, wanted: Wanted, step: int) -> tuple[list[tuple[bytes, bytes]], str]:
+    """Return the pairs of a file and the notes on it; with a *step*, it is read like a pipe."""
     notes = Notes()
     file = Slow(data, step) if step else io.BufferedReader(io.BytesIO(data))
-    pairs = [
-        (key, value) for key, value, _ in compared(Pairs(file, Wanted(form, columns), notes), notes)
-    ]
+    pairs = [(key, value) for key, value, _ in compared(Pairs(file, wanted, notes), notes)]
     return pairs, "\n".join(notes.lines())
 
 

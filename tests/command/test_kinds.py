@@ -1,5 +1,6 @@
 """Files that are no text are called by their names, with the way to the pairs in them."""
 
+import bz2
 import gzip
 import io
 import lzma
@@ -12,6 +13,7 @@ import pytest
 
 from regatta.command.pair_files.checks import Refused
 from tests.command.reading import read
+from tests.command.reading import with_flags
 
 
 def zipped(*names: str) -> bytes:
@@ -63,6 +65,8 @@ def test_a_file_of_another_kind_is_named(data: bytes, kind: str, remedy: str) ->
     with pytest.raises(Refused, match=kind) as caught:
         read(data)
     assert remedy in caught.value.remedy
+    with pytest.raises(Refused, match=kind):
+        read(data, step=1)
 
 
 def test_a_database_is_named(tmp_path: Path) -> None:
@@ -71,10 +75,46 @@ def test_a_database_is_named(tmp_path: Path) -> None:
     assert "sqlite3 -csv -header" in caught.value.remedy
 
 
-@pytest.mark.parametrize("compress", [gzip.compress, lzma.compress])
+@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
 def test_a_compressed_file_without_its_end_is_refused(compress: "type[bytes]") -> None:
     data = compress(b'{"key": "a", "value": "1"}\n' * 99)
     with pytest.raises(ValueError, match="cut off"):
         read(data[:-9])
     with pytest.raises(ValueError, match="damaged"):
         read(data[:20] + b"?????" + data[25:])
+
+
+@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
+def test_nothing_after_a_compressed_stream_is_dropped(compress: "type[bytes]") -> None:
+    first, second = b'{"key": "a", "value": "1"}\n', b'{"key": "b", "value": "2"}\n'
+    for step in (0, 1):
+        joined = compress(first) + bytes(4) + compress(second)
+        assert read(joined, step=step) == [(b"a", b"1"), (b"b", b"2")]
+        with pytest.raises(ValueError, match="damaged"):
+            read(compress(first) + second, step=step)
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        *("PAR1", "par1", "BZh", "BZh91AY&SY", "REDIS0011", "redis6379", "%PDF", "<table-1>"),
+        *("<head-office>", "x" * 257 + "ustar", "x" * 256 + "MUSTARD"),
+    ],
+    ids=lambda key: key[-14:],
+)
+def test_a_word_does_not_make_text_an_archive(key: str) -> None:
+    assert read(f"{key},1\n".encode(), columns=("1", "2")) == [(key.encode(), b"1")]
+
+
+@pytest.mark.parametrize("key", ["<html>", "<?xml version='1.0'?>", "%PDF-1.7 reader", "[a]", "{}"])
+def test_a_flag_says_that_text_is_a_table(key: str) -> None:
+    data = f"{key},1\n".encode()
+    with pytest.raises(Refused) as caught:
+        with_flags(data, "--columns=1,2")
+    assert "--format=csv" in caught.value.remedy
+    assert with_flags(data, "--columns=1,2", "--format=csv")[0] == [(key.encode(), b"1")]
+
+
+def test_an_archive_is_named_although_its_content_is_declared() -> None:
+    with pytest.raises(Refused, match="a tar archive"):
+        read(tarred("users.csv"), "csv")

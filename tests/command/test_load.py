@@ -11,6 +11,7 @@ from regatta.command.exits import INTERRUPTED
 from regatta.command.exits import NO_ANSWER
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
+from regatta_client import Table
 from testing.daemon import Daemon
 from tests.command.user import User
 
@@ -21,6 +22,22 @@ def test_a_dump_makes_the_same_table_again(user: User, table: str) -> None:
     assert (dumped.code, dumped.err) == (SUCCESS, "")
     assert user.run("load", f"{table}-2", typed=dumped.out).out == b"4 pairs stored\n"
     assert user.run("dump", f"{table}-2") == dumped
+
+
+def test_a_dump_of_the_largest_and_oddest_pairs_loads_exactly(user: User, users: Table) -> None:
+    pairs = {
+        bytes(limits.key_bytes_max): bytes(limits.value_bytes_max),
+        b"\xef\xbb\xbfkey": b"a\r\nb\r\x1a",
+        b"value_base64": b"YQ==",
+        bytes(range(256)): b"\xed\xb2\x80",
+    }
+    for key, value in pairs.items():
+        users.put(key, value)
+    name = users.name.decode()
+    assert user.shell(f"regatta dump {name} | gzip >dump").code == SUCCESS
+    assert user.run("del", name, "--all", "--yes").code == SUCCESS
+    assert user.shell(f"cat dump | regatta load {name}") == (SUCCESS, b"4 pairs stored\n", "")
+    assert {pair.key: pair.value for pair in users.scan()} == pairs
 
 
 def test_of_several_values_in_a_load_the_last_one_stays(user: User, table: str) -> None:
@@ -80,6 +97,34 @@ def test_what_is_known_of_a_table_is_printed(user: User, table: str) -> None:
     (user.home / "file.csv").write_bytes(b"")
     expected = "regatta: The file is empty.\n"
     assert user.run("load", table, "file.csv") == (SUCCESS, b"0 pairs stored\n", expected)
+
+
+def test_an_ambiguous_pipe_is_refused_before_its_first_rows_are_stored(
+    user: User, table: str
+) -> None:
+    rows = b'key\tvalue\nc\t4\nd\t"5"\n'
+    done = user.run("load", table, typed=rows)
+    assert (done.code, done.out) == (WRONG_USAGE, b"")
+    assert done.err.endswith("--quotes=none if they are data. Nothing is stored.\n")
+    assert user.run("scan", table, "--count").out == b"3\n"
+    assert user.run("load", table, "--quotes=none", typed=rows).code == SUCCESS
+    assert user.run("get", table, "d").out == b'"5"'
+
+
+def test_a_pipe_that_contradicts_a_guess_late_must_be_loaded_again(user: User, table: str) -> None:
+    rows = b"".join(b"%d,1\n" % number for number in range(6000)) + b"last;1\n"
+    done = user.run("load", table, "--columns=1,2", typed=rows)
+    assert (done.code, done.err.startswith("regatta: line 6001: ")) == (WRONG_USAGE, True)
+    assert done.err.endswith("may have been misread: load everything again, without --skip.\n")
+
+
+def test_flags_that_contradict_each_other_are_refused(user: User, table: str) -> None:
+    for flags in (("--format=json", "--quotes=none"), ("--format=map", "--columns=a,b")):
+        done = user.run("load", table, *flags, typed=b'{"a": "1", "b": "2"}')
+        assert (done.code, "Leave out --format" in done.err) == (WRONG_USAGE, True)
+    for flag in ("--separator=ab", "--encoding=base64"):
+        done = user.run("load", table, flag)
+        assert (done.code, flag.partition("=")[0] in done.err) == (WRONG_USAGE, True)
 
 
 def test_what_is_interrupted_goes_on_where_it_was(user: User, table: str) -> None:

@@ -13,6 +13,7 @@ from hypothesis import strategies as some
 
 from regatta import limits
 from regatta.command.pair_files.checks import Refused
+from regatta.command.pair_files.stores import DECODED
 from tests.command.reading import read
 from tests.command.reading import told
 
@@ -70,11 +71,19 @@ FORMS = {
     "etcdctl get | jq -c .kvs[]": lines(ETCD_KVS),
     "the REST API": json.dumps(REST),
 }
+DECODING_NOTES = {
+    FORMS["consul kv export"]: DECODED["consul"],
+    FORMS["consul kv export | jq -c .[]"]: DECODED["consul"],
+    FORMS["the API of Consul"]: DECODED["consul"],
+    FORMS["etcdctl get | jq -c .kvs[]"]: DECODED["etcd"],
+}
 
 
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
 def test_pairs_are_the_same_in_every_form(text: str) -> None:
-    assert told(text.encode()) == (EXPECTED, "")
+    pairs, said = told(text.encode())
+    assert pairs == EXPECTED
+    assert said == DECODING_NOTES.get(text, "")
     assert read(text.encode(), step=7) == EXPECTED
     for encoding in ("utf-8-sig", "utf-16"):
         assert read(text.replace("\n", "\r\n").encode(encoding)) == EXPECTED
@@ -133,7 +142,9 @@ def test_what_may_be_meant_otherwise_is_said(text: str, value: str, said: str) -
         ('{"a": "",\n"b": null}', 'line 2: "b" is null: write ""'),
         ('{"key": "a", "value": "\\ud800"}', "half a character"),
         ('{"key": "a", "value_base64": "?"}', '"value_base64" is no base64'),
-        ('{"key": "a", "flags": 0, "value": "one two"}', 'line 1: "value" is no base64'),
+        (json.dumps([CONSUL[0] | {"value": "a b"}], indent="\t"), 'line 2: "value" is no base64'),
+        ('{"key": "a", "value": "\\udc80"}', "half a character"),
+        ('{"key": "a", "Key": "b", "value": ""}', 'either "key" or "Key"'),
         ('{"key": {}, "value": ""}', "a key must be text"),
         ('{"": "a"}', "line 1: the key is empty"),
         (json.dumps({"k" * 1025: "a"}), "a key has up to 1,024 bytes, and not 1,025: kkk"),
@@ -141,7 +152,7 @@ def test_what_may_be_meant_otherwise_is_said(text: str, value: str, said: str) -
         ('[["a", "b"]]', "each must be an object"),
         ('{"items": [{"key": "a", "value": "b"}]}', 'a list that is called "items"'),
         ('[{"id": 1, "name": "ada"}]', 'either "key" or "key_base64", and there is "id", "name"'),
-        ('{"id": 1, "b": ""}\n{"id": 2, "b": ""}', 'line 1: each object has "id", "b", and none'),
+        ('{"id": 1, "b": ""}\n{"id": 2, "b": ""}', 'line 2: the first object has "id", too'),
         ("[" * 100_000, "nested too deeply"),
         ('"Lovelace"', "neither a JSON object nor a table"),
     ],

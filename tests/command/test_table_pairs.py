@@ -9,6 +9,7 @@ from hypothesis import strategies as some
 
 from tests.command.reading import read
 from tests.command.reading import told
+from tests.command.reading import with_flags
 
 EXPECTED = [(b"ada", b"Countess of Lovelace"), (b"alan", b"Turing, Alan"), (b"007", b"a\nb")]
 PLAIN = 'key,value\nada,Countess of Lovelace\nalan,"Turing, Alan"\n007,"a\nb"\n'
@@ -30,14 +31,15 @@ PLAIN = 'key,value\nada,Countess of Lovelace\nalan,"Turing, Alan"\n007,"a\nb"\n'
 def test_tables_are_read_as_people_save_them(text: str) -> None:
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
         for end in ("\n", "\r\n", "\r"):
-            assert read(text.replace("\n", end).encode(encoding)) == EXPECTED
+            expected = [(key, value.replace(b"\n", end.encode())) for key, value in EXPECTED]
+            assert read(text.replace("\n", end).encode(encoding)) == expected
 
 
 def test_what_was_taken_for_the_header_is_said() -> None:
     _, said = told(b"Users\nid;key;value;\n1;ada;1,5E+12;\n2;ada;x;\n")
     first, repeated, shortened = sorted(said.splitlines())
     assert first == (
-        'A table with semicolons between its cells; the header is line 2; left out: "id".'
+        'A table with semicolons between its cells; the header is line 2; left out: "id", column 4.'
     )
     assert "there again, whose last value counts: 1, the first in line 4" in repeated + shortened
     assert "shortened or couldn't fill" in repeated + shortened
@@ -73,8 +75,8 @@ def test_what_is_wrong_in_a_table_is_said(text: str, reason: str) -> None:
     some.integers(0, 9),
 )
 def test_any_cells_come_through(pairs: list[tuple[str, str]], separator: str, step: int) -> None:
-    pairs = [pair for pair in pairs if "".join(pair).strip()]  # the others are empty rows
     file = io.StringIO()
     csv.writer(file, delimiter=separator).writerows([("key", "value"), *pairs])
     expected = [(key.encode(), value.encode()) for key, value in pairs]
-    assert read(file.getvalue().encode(), step=step) == expected
+    flags = [] if separator in ",;" else ["--quotes=csv"]
+    assert with_flags(file.getvalue().encode(), *flags, step=step)[0] == expected

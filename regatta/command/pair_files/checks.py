@@ -11,9 +11,9 @@ Pair = tuple[bytes, bytes, int]  # the last is the time that it has left in ms, 
 KEY, VALUE, TTL = "key", "value", "ttl_ms"
 NUMBER = re.compile(r"[0-9]{1,18}")
 FORMATS = {
-    "json": "objects with the fields key and value",
+    "json": "objects with the fields key and value, stored as written",
     "map": "JSON objects that have values by their keys",
-    "csv": "a table with columns",
+    "csv": "a table with columns, whatever separates them",
     "consul": "as json, with values in base64",
     "etcd": "as json, with keys and values in base64",
     "redis": "as map, with any bytes, as redis-cli prints them",
@@ -28,11 +28,31 @@ class Refused(ValueError):
         self.remedy = remedy
 
 
+class Ambiguous(Refused):
+    """A file can be read in two ways; *remedy* names the flag that decides.
+
+    The pairs that came before may have been read in the wrong way.
+    """
+
+
 class Wanted(NamedTuple):
-    """What the flags say of a file; empty is what can be seen from it."""
+    """What the flags say about a file. An empty field leaves its question to the content."""
 
     form: str = ""
     columns: tuple[str, ...] = ()  # that have the key and the value
+    encoding: str = ""  # as codecs.lookup() names it
+    separator: str = ""
+    header: int = 0  # the number of its line
+    quotes: str = ""  # "csv" or "none"
+    spaces: str = ""  # "keep" or "trim"
+    line_end: str = ""  # "lf", "crlf", "cr" or "any"
+    drops_extra_cells: bool = False
+
+    @property
+    def is_table(self) -> bool:
+        """Whether a flag was given that applies only to tables."""
+        layout = self.separator, self.header, self.quotes, self.spaces, self.line_end
+        return self.form == "csv" or any(layout) or self.drops_extra_cells
 
 
 def check(pair: Pair) -> None:
@@ -62,9 +82,12 @@ def time_left(found: object) -> int:
     return left_ms
 
 
-def encoded(text: str) -> bytes:
-    """Return text in UTF-8, and bytes that were none as they were. Raises ValueError."""
+def encoded(text: str, errors: str = "strict") -> bytes:
+    """Return text in UTF-8; *errors* is as in str.encode(). Raises ValueError."""
     try:
-        return text.encode("utf-8", "surrogateescape")
+        return text.encode("utf-8", errors)
     except UnicodeEncodeError:
-        raise ValueError("it has half a character, which is no text") from None
+        raise ValueError(
+            'it has half a character, which is not text: write bytes as "key_base64" or '
+            '"value_base64"'
+        ) from None

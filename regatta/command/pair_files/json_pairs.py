@@ -8,6 +8,7 @@ from regatta import limits
 from regatta.command.formats.json_lines import to_json
 from regatta.command.pair_files.checks import KEY
 from regatta.command.pair_files.checks import VALUE
+from regatta.command.pair_files.checks import Ambiguous
 from regatta.command.pair_files.checks import Pair
 from regatta.command.pair_files.checks import Refused
 from regatta.command.pair_files.checks import Wanted
@@ -16,11 +17,15 @@ from regatta.command.pair_files.checks import encoded
 from regatta.command.pair_files.checks import time_left
 from regatta.command.pair_files.json_text import Json
 from regatta.command.pair_files.notes import Notes
+from regatta.command.pair_files.records import NAMES
 from regatta.command.pair_files.records import PARTS
-from regatta.command.pair_files.records import Fields
 from regatta.command.pair_files.records import Records
 from regatta.command.pair_files.records import as_fields
 from regatta.command.pair_files.records import fields_of
+from regatta.command.pair_files.stores import CONSUL_EXPORT
+from regatta.command.pair_files.stores import DECODED
+from regatta.command.pair_files.stores import consul_export_max
+from regatta.command.pair_files.stores import is_response_header
 from regatta.command.pair_files.text import Text
 
 OF_ETCD = {"header", "kvs", "count", "more"}
@@ -30,7 +35,12 @@ QUOTED = (
     r"Values with \x, stored as written; if they are bytes that `redis-cli --quoted-json` has "
     "printed, take --json there, and --format=redis here"
 )
+AS_RECORDS = (
+    "Name the fields that have the key and the value, as with --columns=id,name. With "
+    "--format=map, each field is a pair."
+)
 head_max = 1 << 20  # characters that may be needed to tell what an object is
+names_max = 1000  # of the first object, with which the later objects are compared
 NO_KEYS = (
     "this list has values without their keys, as `redis-cli --json mget` prints them: "
     "`redis-cli --json hgetall` prints both"
@@ -49,6 +59,7 @@ class JsonPairs:
         self._json = Json(text, as_fields)
         self._records = Records(self._json, wanted, notes)
         self._is_plain = not wanted.columns and wanted.form in ("", "json")
+        self._is_map = wanted.form in ("map", "redis")
 
     @property
     def line(self) -> int:
@@ -68,17 +79,18 @@ class JsonPairs:
 
     def _objects(self) -> Iterator[Pair]:
         """Yield the pairs of one or more objects, all of the kind of the first."""
-        form = "fields" if self._wanted.columns else self._wanted.form
-        form = form or kind_of(self._look_ahead())
-        if form in ("map", "redis"):
-            one = self._map
-        elif form == "answer":
-            one = self._answer
+        form = self._wanted.form
+        kind = "map" if self._is_map else kind_of(self._look_ahead(), form)
+        if kind == "answer" and not self._wanted.columns:
+            while self._json.peek():
+                yield from self._answer()
+        elif self._is_map:
+            while self._json.peek():
+                yield from self._map()
+        elif kind == "map" and not self._wanted.columns:
+            yield from self._guessed_maps()
         else:
-            yield from self._plain() if form == "json" else self._lines()
-            return
-        while self._json.peek():
-            yield from one()
+            yield from self._plain() if self._is_plain else self._lines()
 
     def _look_ahead(self) -> Mapping[str, object]:
         """Return the fields of the object that comes next, or those that are in its head."""
@@ -89,26 +101,42 @@ class JsonPairs:
                 for name in ahead.names():
                     found[name] = None
                     found[name] = ahead.value()
-                if found and ahead.peek() == "{":
-                    self._check_other(found, fields_of(ahead.value()))
                 return found
-            except Refused:
-                raise
             except ValueError:
                 pass  # it goes on behind what is held, or is wrong
             if len(text.held) - text.at > head_max or not text.more():
                 return found
 
-    def _check_other(self, first: Mapping[str, object], second: Fields | None) -> None:
-        """Raise Refused if objects have the same fields, none of which is a key or a value."""
-        if second is not None and first.keys() == second.keys() and kind_of(first) == "map":
-            shown = ", ".join(map(to_json, first))
-            raise Refused(
-                f"line {self._text.line_of(self._text.at)}: each object has {shown:.200}, and none "
-                "of these is called key or value",
-                "Name the fields that have them, as with --columns=id,name. With --format=map, "
-                "each field is a pair.",
-            )
+    def _guessed_maps(self) -> Iterator[Pair]:
+        """Yield the pairs of objects that seem to be maps. Raises Ambiguous for records.
+
+        Records have a key and a value, or repeat the names of the first object.
+        """
+        first_names: set[bytes] = set()
+        is_first = True
+        while self._json.peek():
+            parts: set[str] = set()
+            for pair in self._map():
+                name = pair[0].decode()
+                if not is_first and pair[0] in first_names:
+                    raise Ambiguous(
+                        f"line {self.line}: the first object has {to_json(name):.100}, too, so "
+                        "these may be records without the fields key and value",
+                        AS_RECORDS,
+                    )
+                if name.lower() in PARTS:
+                    parts.add(name.lower())
+                    if parts & NAMES[KEY] and parts & NAMES[VALUE]:
+                        raise Ambiguous(
+                            f"line {self.line}: this object has the fields key and value, but the "
+                            "fields before them were read as pairs",
+                            "Add --format=map if each field is a pair, or --format=json if each "
+                            "object is one.",
+                        )
+                if is_first and len(first_names) < names_max:
+                    first_names.add(pair[0])
+                yield pair
+            is_first = False
 
     def _plain(self) -> Iterator[Pair]:
         """Yield the pairs of objects that follow one another; those of `regatta dump` are fast."""
@@ -130,7 +158,7 @@ class JsonPairs:
             if not 0 < len(pair[0]) <= key_max or len(pair[1]) > value_max:
                 pair = self._pair(found)  # says what is wrong
             yield pair
-        if looks_encoded and is_padded:
+        if looks_encoded and is_padded and not self._wanted.form:
             self._notes.say(LOOKS_ENCODED)
 
     def _lines(self) -> Iterator[Pair]:
@@ -141,11 +169,19 @@ class JsonPairs:
         if self._json.peek() != "[":
             self._json.value()
             raise ValueError(f"line {self.line}: a list was expected, as before")
+        store = ""
+        if self._is_plain and not self._wanted.form:
+            store = "consul" if self._json.begins_with(CONSUL_EXPORT, consul_export_max) else ""
+        if store:
+            self._notes.say(DECODED[store])
         for first in self._json.elements():
+            if self._is_map and first == "{":
+                yield from self._map()
+                continue
             found = self._json.value()
             if first in '"n':
                 raise ValueError(f"line {self.line}: {NO_KEYS}")
-            yield self._pair(found)
+            yield self._pair(found, store)
 
     def _answer(self) -> Iterator[Pair]:
         """Yield the pairs of an answer of etcd, which may be one line of many GB."""
@@ -153,10 +189,18 @@ class JsonPairs:
         for name in self._json.names():
             if name == "kvs":
                 for _ in self._json.elements():
-                    pair = self._pair(self._json.value(), is_etcd=True)
+                    pair = self._pair(self._json.value(), "etcd")
                     count, has_values = count + 1, has_values or bool(pair[1])
                     yield pair
-            elif self._json.value() is True and name == "more":
+                continue
+            found = self._json.value()
+            if name not in OF_ETCD:
+                raise Ambiguous(
+                    f"line {self.line}: this began as a response of etcd, but those have no field "
+                    f"{to_json(name):.100}",
+                    "Load the files one by one. With --format=map, each field is a pair.",
+                )
+            if found is True and name == "more":
                 self._notes.say(f"etcd has more than these {count:,} pairs: --limit was given.")
         if count and not has_values:
             self._notes.say("All values are empty: with --keys-only, etcdctl leaves them out.")
@@ -167,12 +211,8 @@ class JsonPairs:
             found = self._json.value()
             try:
                 if not self._wanted.form and has_pairs(found):
-                    shown = to_json(name)
-                    raise ValueError(
-                        f"the pairs seem to be in a list that is called {shown:.100}: take it out "
-                        f"with `jq '.[{shown:.100}]'`, or store it as a value with --format=map"
-                    )
-                pair = encoded(name), self._records.part(found, name, is_alone=True), 0
+                    raise in_list(name)
+                pair = self._records.entry(name, found)
                 check(pair)
                 if BYTES in pair[1]:
                     self._notes.count(QUOTED, self)
@@ -180,33 +220,46 @@ class JsonPairs:
                 raise located(error, self.line) from None
             yield pair
 
-    def _pair(self, found: object, *, is_etcd: bool = False) -> Pair:
-        if type(found) is tuple and self._is_plain and not is_etcd:
+    def _pair(self, found: object, store: str = "") -> Pair:
+        if type(found) is tuple and self._is_plain and not store:
             with suppress(ValueError):  # whose cause is found below
                 pair = encoded(found[0]), encoded(found[1]), time_left(found[2])
                 check(pair)
                 return pair
         try:
-            pair = self._records.pair(found, is_etcd=is_etcd)
+            pair = self._records.pair(found, store)
             check(pair)
         except ValueError as error:
             raise located(error, self.line) from None
         return pair
 
 
-def kind_of(fields: Mapping[str, object]) -> str:
-    """Return what an object is that has these fields."""
-    if fields.keys() <= OF_ETCD and (isinstance(fields.get("header"), Fields) or "kvs" in fields):
+def kind_of(fields: Mapping[str, object], form: str) -> str:
+    """Return what an object with these fields is: an "answer" of etcd, a "record" or a "map"."""
+    if fields.keys() <= OF_ETCD and (
+        is_response_header(fields.get("header")) or (form and "kvs" in fields)
+    ):
         return "answer"
-    return "json" if PARTS & {name.lower() for name in fields} else "map"
+    return "record" if form or PARTS & {name.lower() for name in fields} else "map"
+
+
+def in_list(name: str) -> Ambiguous:
+    """Return the error for a field of a map whose value is a list of pairs."""
+    shown = f"{to_json(name):.100}"
+    remedy = f"Take it out with `jq '.[{shown}]'`, or store it as a value with --format=map."
+    if name == "kvs":
+        remedy += " --format=etcd decodes its pairs from base64; --format=json does not."
+    return Ambiguous(f"the pairs seem to be in a list that is called {shown}", remedy)
 
 
 def has_pairs(found: object) -> bool:
     """Tell whether a value is a list of pairs."""
     fields = fields_of(found[0]) if isinstance(found, list) and found else None
-    return fields is not None and {KEY, VALUE} <= {name.lower() for name in fields}
+    names = {name.lower() for name in fields or ()}
+    return KEY in names and (VALUE in names or "mod_revision" in names)
 
 
 def located(error: ValueError, line: int) -> Refused:
     """Return an error with the number of the line."""
-    return Refused(f"line {line}: {error}", getattr(error, "remedy", ""))
+    kind = type(error) if isinstance(error, Refused) else Refused
+    return kind(f"line {line}: {error}", getattr(error, "remedy", ""))

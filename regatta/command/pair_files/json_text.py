@@ -8,7 +8,7 @@ from json import JSONDecoder
 from regatta.command.pair_files.text import Text
 
 # Also what stands between texts that were put together: byte-order marks, and separators of jq.
-SPACE = re.compile(r"[ \t\n\ufeff\x1e\x1a]*")
+SPACE = re.compile(r"[ \t\r\n\ufeff\x1e\x1a]*")
 longest_word = 12  # that may be cut off by the end of what is held, such as -Infinity and \ud83d
 
 
@@ -42,6 +42,13 @@ class Json:
         """The value that was read last, as it is written."""
         return self._text.held[self._begin : self._text.at]
 
+    def begins_with(self, pattern: re.Pattern[str], size: int) -> bool:
+        """Tell whether the next *size* characters begin with a match of *pattern*."""
+        text = self._text
+        while len(text.held) - text.at < size and text.more():
+            pass
+        return bool(pattern.match(text.held, text.at, text.at + size))
+
     def peek(self) -> str:
         """Return the next character that means something; empty at the end."""
         text = self._text
@@ -66,9 +73,12 @@ class Json:
             except RecursionError:
                 raise ValueError(f"line {self.line}: lists are nested too deeply") from None
             else:
-                # More digits may follow.
-                if end < len(text.held) or text.held[end - 1] in '"}]' or not text.more():
+                # A number may go on in the next piece, also after "1." or "1e+".
+                if type(found) is not Written or end < len(text.held) - 2:
                     text.at = end
+                    return found
+                if not text.more():  # which moves the value to the start of what is held
+                    self._begin, text.at = 0, end - at
                     return found
                 continue
             if not (is_cut and text.more()):
@@ -111,7 +121,7 @@ class Json:
         """Return an error that names the place; without one, it is the next character."""
         text = self._text
         where = text.at if where is None else where
-        found = text.held[where : where + 20].partition("\n")[0]
+        found = re.split("[\r\n]", text.held[where : where + 20])[0]
         place = f"at {found}" if found else "where the line ends"
         if where >= len(text.held):
             place = "where the text ends"

@@ -1,6 +1,7 @@
 """Reads pairs from any file that has some."""
 
 from collections.abc import Iterator
+from itertools import islice
 from typing import BinaryIO
 
 from regatta.command.pair_files.checks import Pair
@@ -12,11 +13,17 @@ from regatta.command.pair_files.notes import REPEATED
 from regatta.command.pair_files.notes import Notes
 from regatta.command.pair_files.table_pairs import TablePairs
 from regatta.command.pair_files.text import Text
+from regatta.saved_text import UNMARKED
 from regatta.saved_text import NotText
 from regatta.saved_text import pieces_of
 
-blank = " \t\n\ufeff\x1e"
+blank = " \t\r\n\ufeff\x1e"
 remembered_max = 1 << 21  # keys, which take some 150 MB
+NOT_UTF_8 = (
+    "Excel calls that CSV UTF-8. Or name the encoding, as with --encoding=cp1252. The output of "
+    "redis-cli needs --format=redis."
+)
+ZERO_BYTES = "Or add --encoding=utf-16-le; if the zero bytes are data, add --encoding=utf-8."
 
 
 class Pairs:
@@ -32,15 +39,27 @@ class Pairs:
         return self._found.line if self._found else 0
 
     def __iter__(self) -> Iterator[Pair]:
-        is_redis = self._wanted.form == "redis"
-        errors = "surrogateescape" if is_redis else "strict"
-        text = Text(explained(pieces_of(content_of(self._file), errors)))
+        wanted = self._wanted
+        errors = "surrogateescape" if wanted.form == "redis" else "strict"
+        content = content_of(self._file, wanted)
+        pieces = pieces_of(content, errors, encoding=wanted.encoding, keep_line_ends=True)
+        text = Text(explained(pieces))
         while not (begin := text.held.lstrip(blank)) and text.more():
             pass
-        form, is_json = self._wanted.form, begin.startswith(("{", "["))
-        kind = TablePairs if form == "csv" or not (form or is_json) else JsonPairs
-        self._found = kind(text, self._wanted, self._notes)
-        yield from self._found
+        if wanted.is_table or not (wanted.form or begin.startswith(("{", "["))):
+            self._found = TablePairs(text, wanted, self._notes)
+            yield from self._found
+            return
+        self._found = JsonPairs(text, wanted, self._notes)
+        pairs = iter(self._found)
+        try:
+            yield from islice(pairs, 1)
+        except ValueError as error:
+            is_object = isinstance(error, Refused) and begin.startswith("{")
+            if wanted.form or (is_object and not wanted.columns) or getattr(error, "remedy", ""):
+                raise
+            raise Refused(str(error), "If this is a table, add --format=csv.") from None
+        yield from pairs
 
 
 def explained(pieces: Iterator[str]) -> Iterator[str]:
@@ -48,8 +67,7 @@ def explained(pieces: Iterator[str]) -> Iterator[str]:
     try:
         yield from pieces
     except NotText as error:
-        remedy = "Excel calls that CSV UTF-8. What redis-cli has printed needs --format=redis."
-        raise Refused(str(error), remedy) from None
+        raise Refused(str(error), ZERO_BYTES if str(error) == UNMARKED else NOT_UTF_8) from None
 
 
 def compared(pairs: Pairs, notes: Notes) -> Iterator[Pair]:

@@ -1,11 +1,12 @@
 """What the fields of an object mean, whoever has written it."""
 
-import base64
+from collections import Counter
 
 from regatta.command.formats.json_lines import to_json
 from regatta.command.pair_files.checks import KEY
 from regatta.command.pair_files.checks import TTL
 from regatta.command.pair_files.checks import VALUE
+from regatta.command.pair_files.checks import Ambiguous
 from regatta.command.pair_files.checks import Pair
 from regatta.command.pair_files.checks import Refused
 from regatta.command.pair_files.checks import Wanted
@@ -15,15 +16,18 @@ from regatta.command.pair_files.json_text import Json
 from regatta.command.pair_files.json_text import Written
 from regatta.command.pair_files.notes import AS_JSON
 from regatta.command.pair_files.notes import Notes
+from regatta.command.pair_files.stores import OWN_FIELDS
+from regatta.command.pair_files.stores import Stores
+from regatta.command.pair_files.stores import from_base64
 from regatta.command.pair_files.text import Text
 
 ENDS = ("", "_base64", "_text")  # of the names of both fields
-PARTS = {f"{part}{end}" for part in (KEY, VALUE) for end in ENDS}
-# Tables give their own revisions; the others are of Consul and etcd.
-IGNORED = {
-    *("create_revision", "mod_revision", "version", "lease"),
-    *("flags", "lockindex", "createindex", "modifyindex", "session", "namespace", "partition"),
-}
+NAMES = {part: {f"{part}{end}" for end in ENDS} for part in (KEY, VALUE)}
+PARTS = NAMES[KEY] | NAMES[VALUE]
+REVISIONS = {"create_revision", "mod_revision"}  # tables assign their own
+LEASED = "Keys with a lease of etcd, which are stored without an expiry time"
+REPLACED = "Keys with U+FFFD, which Consul exports in place of bytes that are not UTF-8"
+FLAGGED = "Keys with flags of Consul, which are left out"
 
 
 class Fields(dict[str, object]):
@@ -43,8 +47,7 @@ def as_fields(pairs: list[tuple[str, object]]) -> object:
             return key, value, last[0][1] if last else None
     found = Fields(pairs)
     if len(found) != len(pairs):
-        names = [name for name, _ in pairs]
-        found.repeated = next(name for name in names if names.count(name) > 1)
+        found.repeated = Counter(name for name, _ in pairs).most_common(1)[0][0]
     return found
 
 
@@ -63,46 +66,75 @@ class Records:
 
     def __init__(self, json: Json, wanted: Wanted, notes: Notes) -> None:
         self._json, self._wanted, self._notes = json, wanted, notes
+        self._stores = Stores(notes)
+        self._errors = "surrogateescape" if wanted.form == "redis" else "strict"
 
-    def pair(self, found: object, *, is_etcd: bool = False) -> Pair:
-        """Return the pair that an object is, which was read last. Raises ValueError."""
+    def pair(self, found: object, store: str = "") -> Pair:
+        """Return the pair that an object is, which was read last. Raises ValueError.
+
+        *store* is "etcd" or "consul" if the text around the object shows who wrote it.
+        """
         fields = fields_of(found)
         if fields is None:
             raise ValueError('each must be an object, such as {"key": "ada", "value": "1"}')
         if fields.repeated:
             raise ValueError(f"the field {quoted(fields.repeated)} is there twice")
-        lower = {name.lower(): name for name in fields}
-        form = self._wanted.form
-        is_etcd = is_etcd or form == "etcd" or (not form and is_of_etcd(fields))
-        is_consul = form == "consul" or (not form and "flags" in lower)
-        names = [self._name(part, lower) for part in (KEY, VALUE)]
-        if not names[1] and is_etcd:
-            fields[VALUE], names[1] = "", VALUE  # it leaves out what is empty
-        if is_consul and fields.get(names[1], "") is None:
-            fields[names[1]] = ""
-        if not all(names):
-            raise self._incomplete(fields, VALUE if names[0] else KEY)
-        others = lower.keys() - IGNORED - {name.lower() for name in names}
-        left_ms = time_left(fields[lower[TTL]]) if TTL in others else 0
-        for name in sorted(others - {TTL}):
-            self._notes.say(f"The field {quoted(name)} is left out.")
-        if not isinstance(fields[names[0]], str):
+        key_name, value_name = self._name(KEY, fields), self._name(VALUE, fields)
+        if self._wanted.form:
+            store = self._wanted.form if self._wanted.form in OWN_FIELDS else ""
+        elif not store and key_name.lower() in PARTS and value_name.lower() in {*PARTS, ""}:
+            store = self._stores.writer_of(fields, key_name, value_name)
+        if not value_name and store == "etcd" and self._may_omit_value(fields, key_name):
+            fields[VALUE], value_name = "", VALUE
+        if store == "consul" and fields.get(value_name, "") is None:
+            fields[value_name] = ""
+        if not (key_name and value_name):
+            raise self._incomplete(fields, VALUE if key_name else KEY)
+        ttl_name = name_in(fields, TTL)
+        left_ms = 0 if ttl_name in ("", key_name, value_name) else time_left(fields[ttl_name])
+        self._tell_of_others(fields, {key_name, value_name, ttl_name or key_name}, store)
+        if not isinstance(fields[key_name], str):
             raise ValueError("a key must be text or a number")
-        in_base64 = (is_etcd, is_etcd or is_consul)
-        key, value = (
-            self.part(fields[name], name, is_base64=is_encoded and not name.endswith("_text"))
-            for name, is_encoded in zip(names, in_base64, strict=True)
-        )
-        return key, value, left_ms
+        key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
+        if store == "consul" and "\ufffd".encode() in key:
+            self._notes.count(REPLACED, self._json)
+        return key, self._part(fields[value_name], value_name, is_encoded=bool(store)), left_ms
 
-    def _name(self, part: str, lower: dict[str, str]) -> str:
+    def entry(self, name: str, found: object) -> Pair:
+        """Return the pair that a field of a map is, whose value was read last.
+
+        The name is a key here, and says nothing about the value. Raises ValueError.
+        """
+        if type(found) is not str:
+            self._accept_as_written(found, name)
+            found = self._json.written
+        return encoded(name, self._errors), encoded(found, self._errors), 0
+
+    def _may_omit_value(self, fields: Fields, key_name: str) -> bool:
+        """Tell whether a missing value is empty, as etcd omits those, and not misnamed."""
+        others = {name.lower() for name in fields if name != key_name}
+        return others <= OWN_FIELDS["etcd"] | {TTL, "deadline_ms"} or bool(others & REVISIONS)
+
+    def _tell_of_others(self, fields: Fields, used: set[str], store: str) -> None:
+        expected = OWN_FIELDS.get(store, REVISIONS)
+        for name, found in fields.items():
+            if name in used:
+                continue
+            if name.lower() not in expected:
+                self._notes.say(f"The field {quoted(name)} is left out.")
+            elif name.lower() in ("lease", "flags") and found != "0":
+                self._notes.count(LEASED if store == "etcd" else FLAGGED, self._json)
+
+    def _name(self, part: str, fields: Fields) -> str:
         """Return the name of the field that has the key or the value; empty if there is none."""
         if self._wanted.columns:
-            name = self._wanted.columns[part == VALUE]
-            return lower.get(name.lower(), "")
-        names = [lower[name] for end in ENDS if (name := f"{part}{end}") in lower]
+            return name_in(fields, self._wanted.columns[part == VALUE])
+        names = [name for name in fields if name.lower() in NAMES[part]]
         if len(names) > 1:
-            raise ValueError(f'there must be either "{names[0]}" or "{names[1]}"')
+            raise Refused(
+                f'there must be either "{names[0]}" or "{names[1]}"',
+                "Remove one of them, or choose with --columns.",
+            )
         return names[0] if names else ""
 
     def _incomplete(self, fields: Fields, part: str) -> ValueError:
@@ -112,42 +144,58 @@ class Records:
             return ValueError(f"there is no field {missing} among {shown:.200}")
         return Refused(
             f'there must be either "{part}" or "{part}_base64", and there is {shown:.200}',
-            "If other fields have key and value, say which, as with --columns=id,name.",
+            "If other fields have key and value, say which, as with --columns=id,name. With "
+            "--format=map, each field is a pair.",
         )
 
-    def part(
-        self, found: object, name: str, *, is_base64: bool = False, is_alone: bool = False
-    ) -> bytes:
-        """Return the bytes of a field, or of a value that was read *alone*. Raises ValueError."""
+    def _part(self, found: object, name: str, *, is_encoded: bool) -> bytes:
+        """Return the bytes of a field; its store may have *encoded* it. Raises ValueError."""
+        is_declared = name.lower() in ("key_base64", "value_base64")
+        is_base64 = is_declared or (is_encoded and name.lower() not in ("key_text", "value_text"))
+        if not is_base64 or found is None:
+            if type(found) is str:
+                if name.lower().endswith("_base64"):
+                    self._notes.say(f"The field {quoted(name)} is stored as written, not decoded.")
+                return encoded(found)
+            self._accept_as_written(found, name)
+            return encoded(found if type(found) is Written else written(self._json.written, name))
+        data = from_base64(found)
+        if data is not None:
+            return data
+        problem = "is no base64" if type(found) is str else "must be base64 in quotes"
+        if is_declared or self._wanted.form:
+            remedy = "" if is_declared else "--format=json stores it as it is."
+            raise Refused(f"{quoted(name)} {problem}", remedy)
+        raise Ambiguous(
+            f"{quoted(name)} {problem}, although this looks like the output of etcd or Consul",
+            "Add --format=json to store all keys and values as written.",
+        )
+
+    def _accept_as_written(self, found: object, name: str) -> None:
+        """Note a value that is not a string. Raises ValueError if it is null."""
         if found is None:
             raise ValueError(
                 f'{quoted(name)} is null: write "" for an empty value, or leave the pair out'
             )
-        if type(found) is str:
-            if not (is_base64 or name.lower().endswith("_base64")):
-                return encoded(found)
-            try:
-                return base64.b64decode(found, validate=True)
-            except ValueError:
-                remedy = "--format=json stores it as it is." if is_base64 else ""
-                raise Refused(f"{quoted(name)} is no base64", remedy) from None
-        if is_base64:
-            raise ValueError(f"{quoted(name)} must be base64 in quotes")
         self._notes.count(AS_JSON, self._json)
-        if isinstance(found, Written):
-            return found.encode()
-        return encoded(self._json.written if is_alone else written(self._json.written, name))
+
+
+def name_in(fields: Fields, wanted: str) -> str:
+    """Return the field with this name, in another case if need be; empty if there is none.
+
+    Raises ValueError if several fit equally well.
+    """
+    if wanted in fields:
+        return wanted
+    names = [name for name in fields if name.lower() == wanted.lower()]
+    if len(names) > 1:
+        raise ValueError(f"there must be either {quoted(names[0])} or {quoted(names[1])}")
+    return names[0] if names else ""
 
 
 def quoted(name: str) -> str:
     """Return the name of a field for a message."""
     return f"{to_json(name):.100}"
-
-
-def is_of_etcd(fields: Fields) -> bool:
-    """Tell whether an object is of etcd, or of the REST API here: both print numbers in quotes."""
-    revision = fields.get("create_revision")
-    return type(revision) is str or (revision is not None and "version" in fields)
 
 
 def written(text: str, name: str) -> str:

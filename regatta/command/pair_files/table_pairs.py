@@ -2,196 +2,314 @@
 
 import csv
 import re
-from collections.abc import Iterator, Sequence
-from itertools import chain
-from typing import NamedTuple
+from collections.abc import Iterator
 
 from regatta.command.formats.json_lines import to_json
 from regatta.command.output.text import counted
 from regatta.command.pair_files.checks import KEY
-from regatta.command.pair_files.checks import TTL
 from regatta.command.pair_files.checks import VALUE
+from regatta.command.pair_files.checks import Ambiguous
 from regatta.command.pair_files.checks import Pair
 from regatta.command.pair_files.checks import Refused
 from regatta.command.pair_files.checks import Wanted
 from regatta.command.pair_files.checks import check
+from regatta.command.pair_files.checks import encoded
 from regatta.command.pair_files.checks import time_left
 from regatta.command.pair_files.notes import SHORTENED
 from regatta.command.pair_files.notes import Notes
+from regatta.command.pair_files.table_layout import ALWAYS_QUOTED
+from regatta.command.pair_files.table_layout import SEPARATORS
+from regatta.command.pair_files.table_layout import Layout
+from regatta.command.pair_files.table_layout import cells_of
+from regatta.command.pair_files.table_layout import find_layout
+from regatta.command.pair_files.table_layout import malformed
+from regatta.command.pair_files.table_rows import Dialect
+from regatta.command.pair_files.table_rows import Line
+from regatta.command.pair_files.table_rows import Lines
+from regatta.command.pair_files.table_rows import Malformed
+from regatta.command.pair_files.table_rows import Quoted
+from regatta.command.pair_files.table_rows import has_bare_quote
+from regatta.command.pair_files.table_rows import is_empty
+from regatta.command.pair_files.table_rows import split
 from regatta.command.pair_files.text import Text
-from regatta.command.pair_files.text import held_max
+from regatta.saved_text import BYTE_ORDER_MARKS
 
-SEPARATORS = {"\t": "tabs", ",": "commas", ";": "semicolons", "|": "bars"}
-SEPARATOR_LINE = re.compile(r'"?sep=(.)"?\n?')  # which Excel writes, and obeys
 # What a spreadsheet shows of a number or a result that it has in full.
 NOT_WHOLE = re.compile(
     r"-?\d([.,]\d+)?E[+-]?\d{2,}|#{3,}|#(REF!|N/A|NAME\?|VALUE!|DIV/0!|NULL!|NUM!)"
 )
-HELP = "`regatta help load` shows what can be read, and docs/migrate.md how other stores print it."
-head_lines_max = 50  # in which the header must be
-
-
-class Table(NamedTuple):
-    """How a table is laid out."""
-
-    separator: str
-    key: int  # columns
-    value: int
-    header: Sequence[str]  # none if the table has no header
-    lines: int  # up to the header
-    is_spaced: bool = False  # a space follows each separator
-    left: int | None = None  # the column with the time that a pair has left
+ESCAPE = re.compile(r"\\[\\tnrN]")  # as PostgreSQL and MySQL write them between tabs
+MARK = "\ufeff"
+END_NAMES = {"\n": "LF", "\r\n": "CR LF", "\r": "CR"}
+MIXED_ENDS = "Rows whose LF or CR LF differs from the first line end (--line-end can make it data)"
+EMPTY_CELLS = "Rows with empty cells beyond the last column, which are left out"
+EXTRA_CELLS = "Rows with cells beyond the last column, which are left out"
+JOINED = "Headers of files that were joined, which are left out"
+LIKE_HEADER = "Rows that look like a header, and are stored as pairs"
+ESCAPES = r"Rows with backslash escapes such as \n, which are stored as written"
+CTRL_Z = "The last row ends with Ctrl-Z, which is read as data."
+QUOTES = "Add --quotes=csv if quotes enclose cells, or --quotes=none if they are data."
+SPACES = "Add --spaces=trim to remove the spaces around cells, or --spaces=keep to store them."
+EXTRA = (
+    "Put quotes around a cell that contains the separator, or add --drop-extra-cells to leave "
+    "such cells out."
+)
 
 
 class TablePairs:
     """Yields the pairs of a text. Raises ValueError, which names the line."""
 
     def __init__(self, text: Text, wanted: Wanted, notes: Notes) -> None:
-        self._lines, self._wanted, self._notes = text.lines(), wanted, notes
-        self.line = 0  # of the pair that came last
+        self._lines = Lines(text.lines(wanted.line_end or "any"))
+        self._wanted, self._notes = wanted, notes
+        self._body: Body | None = None
+
+    @property
+    def line(self) -> int:
+        """The line of the pair that came last."""
+        return self._body.line if self._body else 0
 
     def __iter__(self) -> Iterator[Pair]:
-        head = self._head()
-        if not any(line.strip() for line in head):
-            return
-        table = self._table(head)
-        self._tell(table)
-        lines = chain(head[table.lines :], self._lines)
-        for row in self._rows(lines, table):
-            if any(cell.strip() for cell in row):
-                yield self._pair(row, table)
+        first_end = next(self._lines.ahead(), ("", ""))[1]
+        if layout := find_layout(self._lines, self._wanted):
+            self._notes.say(described(layout, self._lines.count))
+            end = first_end if self._lines.count else ""
+            self._body = Body(self._lines, layout, end, self._wanted, self._notes)
+            yield from self._body
 
-    def _head(self) -> list[str]:
-        """Return the lines that are needed to find the header."""
-        found: list[str] = []
-        for line in self._lines:
-            found.append(line)
-            if len(found) == head_lines_max or header_in(found, self._names()):
-                break
-        return found
 
-    def _names(self) -> tuple[str, ...]:
-        return tuple(name.strip().lower() for name in self._wanted.columns) or (KEY, VALUE)
+class Body:
+    """Yields the pairs below the header, and checks each row against what was guessed before it."""
 
-    def _table(self, head: list[str]) -> Table:
-        names = self._names()
-        if found := header_in(head, names):
-            return found
-        if all(name.isdecimal() for name in names):
-            return without_header(head, [int(name) - 1 for name in names])
-        number = next(number for number, line in enumerate(head, 1) if line.strip())
-        cells = max((row_of(head[number - 1], one) for one in SEPARATORS), key=len)
-        shown = ", ".join(to_json(cell[:30]) for cell in cells[:8])
-        if self._wanted.columns:
-            both = " and ".join(names)
-            raise ValueError(f"line {number}: no header has the columns {both}: {shown}")
-        if len(cells) == 1:
-            problem = "here is neither a JSON object nor a table with the columns key and value"
-            raise Refused(f"line {number}: {problem}: {shown}", HELP)
-        problem = "this table has no header with the columns key and value"
-        raise Refused(f"line {number}: {problem}: {shown}", remedy_for(cells))
+    def __init__(
+        self, lines: Lines, layout: Layout, end: str, wanted: Wanted, notes: Notes
+    ) -> None:
+        """*end* is the end of the lines above, or empty if there are none."""
+        self._lines, self._layout, self._wanted, self._notes = lines, layout, wanted, notes
+        self.line = 0  # in which the row that came last begins
+        self._end = end
+        self._needed = max(layout.key, layout.value) + 1
+        header = layout.header
+        names = [header[column] for column in (layout.key, layout.value) if column < len(header)]
+        self._names = [name.strip().lower() for name in names] or [KEY, VALUE]
+        # Spaces around cells are data, unless a flag or spaces in the header call that in doubt.
+        is_padded = any(type(name) is not Quoted and name != name.strip(" ") for name in names)
+        self._spaces = wanted.spaces or ("" if is_padded or layout.pads_quotes else "keep")
+        self._is_spaced = all(type(name) is Quoted or has_one_space(name) for name in header[1:])
+        self._had_space: bool | None = None
+        is_csv = layout.separator in ALWAYS_QUOTED or any(type(one) is Quoted for one in header)
+        self._quotes = wanted.quotes or ("csv" if is_csv else "")  # empty while it is undecided
+        self._are_quotes_guessed = not self._quotes
+        self._same_until = 0  # up to this line, quotes make no difference to the pairs
+        self._dialect = Dialect(layout.separator, self._quotes != "none", self._spaces != "keep")
+        # The csv module is faster, where it doesn't matter which cells were quoted.
+        self._is_standard = (self._quotes, self._spaces, wanted.line_end) == ("csv", "keep", "")
+        self._standard = csv.reader([], delimiter=layout.separator, strict=True).dialect
 
-    def _tell(self, table: Table) -> None:
-        """Note what was taken for what."""
-        said = [
-            f"A table with {SEPARATORS.get(table.separator, table.separator)} between its cells"
-        ]
-        if table.header:
-            said.append(f"the header is line {table.lines}")
-            others = [
-                to_json(name.strip())
-                for column, name in enumerate(table.header)
-                if column not in (table.key, table.value, table.left) and name.strip()
-            ]
-            if others:
-                said.append(f"left out: {', '.join(others):.200}")
-            if table.is_spaced:
-                said.append("the spaces after the separators are left out")
-        else:
-            said.append("without a header")
-        self._notes.say("; ".join(said) + ".")
+    def __iter__(self) -> Iterator[Pair]:
+        lines = self._lines
+        for line in lines:
+            self.line = lines.count
+            row = self._row(line)
+            if not is_empty(row):
+                yield self._pair(row)
 
-    def _rows(self, lines: Iterator[str], table: Table) -> Iterator[list[str]]:
-        csv.field_size_limit(held_max)
-        reader = csv.reader(
-            lines, delimiter=table.separator, skipinitialspace=table.is_spaced, strict=True
-        )
-        while True:
-            self.line = table.lines + reader.line_num + 1
+    def _row(self, line: Line) -> list[str]:
+        """Return the cells of the row that begins with *line*."""
+        if line[0].startswith(MARK):
+            line = self._without_mark(line[0]), line[1]
+        has_quote = '"' in line[0]
+        if has_quote and not self._quotes and self.line > self._same_until:
+            self._lines.put_back(line)
+            self._decide_quotes()
+            next(self._lines)
+        row, end = self._split(line)
+        if has_quote and self._are_quotes_guessed and self._quotes == "csv" and has_bare_quote(row):
+            problem = "this row has a quote in an unquoted cell, but other cells are in quotes"
+            raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
+        if end != self._end:
+            self._check_end(end, row)
+        return row
+
+    def _split(self, line: Line) -> tuple[list[str], str]:
+        """Return the cells of a row, and its line end. Raises Ambiguous."""
+        text, end = line
+        if self._is_standard and end and '"' in text:
             try:
-                row = next(reader, None)
+                return next(csv.reader([text], self._standard)), end
             except csv.Error:
-                problem = "a cell has a quote that doesn't end, or text behind it"
-                raise ValueError(f"line {self.line}: {problem}: write it twice inside") from None
-            if row is None:
-                return
-            yield row
+                pass  # the row has more lines, a very long cell or a mistake
+        try:
+            return split(line, self._lines, self._dialect)
+        except Malformed:
+            raise malformed(self.line) from None
 
-    def _pair(self, row: list[str], table: Table) -> Pair:
-        last = max(table.key, table.value)
-        if len(row) <= last:
-            problem = f"this row has {counted(len(row), 'cell')}, and the value would be in number"
-            raise ValueError(f"line {self.line}: {problem} {last + 1}: {to_json(row[0][:40])}")
-        for column, cell in enumerate(row[len(table.header) :] if table.header else ()):
-            if cell.strip():
-                number = len(table.header) + column + 1
-                raise ValueError(
-                    f"line {self.line}: cell {number} is beyond the header: {to_json(cell[:40])}. "
-                    "Put quotes around a cell that has the separator"
-                )
-        key, value = row[table.key], row[table.value]
+    def _without_mark(self, text: str) -> str:
+        """Return a line that begins with a byte-order mark, as it is to be read."""
+        encoding = self._wanted.encoding
+        if encoding and encoding not in BYTE_ORDER_MARKS.values():
+            return text
+        if cells_of(text[1:], self._layout.separator, self._wanted) == self._layout.header:
+            self._notes.count(JOINED, self)
+            return ""
+        if encoding or not text[1:]:
+            return text[1:]
+        raise Ambiguous(
+            f"line {self.line}: this row begins with a byte-order mark, as if files were joined",
+            "Add --encoding=utf-8-sig to remove such marks, or --encoding=utf-8 to store them; "
+            "for UTF-16, --encoding=utf-16 or --encoding=utf-16-le.",
+        )
+
+    def _decide_quotes(self) -> None:
+        """Decide from the next rows whether quotes enclose cells. Raises Ambiguous."""
+        as_data = self._dialect._replace(has_quotes=False)
+        quoted, is_malformed = self._lines.sample(self._dialect)
+        literal, _ = self._lines.sample(as_data)
+        is_csv = not is_malformed and not any(map(has_bare_quote, quoted))
+        if not all(map(self._fits, literal)):
+            has_quoted = any(type(cell) is Quoted for row in quoted for cell in row)
+            self._quotes = "csv" if has_quoted else "none"
+        elif not is_csv or not all(map(self._fits, quoted)):
+            self._quotes = "none"
+        elif self._parts_of(quoted) == self._parts_of(literal):
+            self._same_until = self.line + len(literal) - 1
+            return
+        else:
+            problem = "from here on, quotes may enclose cells or be part of them"
+            raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
+        if self._quotes == "none":
+            self._dialect = as_data
+            self._notes.say("Quotes are read as data, as with --quotes=none.")
+        else:
+            self._notes.say("Quotes enclose cells, as with --quotes=csv.")
+
+    def _fits(self, row: list[str]) -> bool:
+        """Tell whether a row has an acceptable number of cells."""
+        is_too_long = any(row[self._layout.width :]) and not self._wanted.drops_extra_cells
+        return len(row) >= self._needed and not is_too_long
+
+    def _parts_of(self, rows: list[list[str]]) -> list[tuple[str, str]]:
+        return [(row[self._layout.key], row[self._layout.value]) for row in rows]
+
+    def _check_end(self, end: str, row: list[str]) -> None:
+        """Handle a row that ends differently from the first. Raises Ambiguous for a stray CR."""
+        if not end:
+            if row[-1].endswith("\x1a") and type(row[-1]) is not Quoted:
+                self._notes.say(CTRL_Z)
+        elif self._wanted.line_end or (end != "\r" and is_empty(row)):
+            return
+        elif not self._end:
+            self._end = end
+        elif "\r" in (end, self._end):
+            usual = END_NAMES[self._end if end == "\r" else end].replace(" ", "").lower()
+            raise Ambiguous(
+                f"line {self.line}: this row ends with {END_NAMES[end]}, but the first with "
+                f"{END_NAMES[self._end]}",
+                f"Add --line-end={usual} if a lone CR is data, or --line-end=any if it ends rows.",
+            )
+        else:
+            self._notes.count(MIXED_ENDS, self)
+
+    def _pair(self, row: list[str]) -> Pair:
+        layout = self._layout
+        if len(row) != layout.width:
+            self._check_width(row)
+        key, value = row[layout.key], row[layout.value]
+        if self._spaces != "keep":
+            key, value = self._trimmed(key, layout.key), self._trimmed(value, layout.value)
         if NOT_WHOLE.fullmatch(value) or NOT_WHOLE.fullmatch(key):
             self._notes.count(SHORTENED, self)
-        left = "" if table.left is None else "".join(row[table.left : table.left + 1]).strip()
+        if key.lower() == self._names[0] and value.lower() == self._names[-1]:
+            self._notes.count(LIKE_HEADER, self)
+        if layout.separator == "\t" and (ESCAPE.search(value) or ESCAPE.search(key)):
+            self._notes.count(ESCAPES, self)
+        left = "" if layout.left is None else "".join(row[layout.left : layout.left + 1]).strip()
         try:
-            pair = key.encode(), value.encode(), time_left(left)
+            pair = encoded(key), encoded(value), time_left(left)
             check(pair)
         except ValueError as error:
+            if not key:  # as a wrong separator or wrong quotes can make it
+                raise self._refusal(str(error), "Complete the row or remove it.") from None
             raise ValueError(f"line {self.line}: {error}") from None
         return pair
 
+    def _check_width(self, row: list[str]) -> None:
+        """Handle a row with more or fewer cells than the table has columns. Raises Refused."""
+        layout, cells = self._layout, counted(len(row), "cell")
+        extra = row[layout.width :]
+        if self._spaces == "trim":
+            extra = [cell.strip(" ") for cell in extra]
+        if len(row) < self._needed:
+            raise self._refusal(
+                f"this row has {cells}, and the pair needs {self._needed}: {to_json(row[0][:40])}",
+                "Complete the row or remove it.",
+            )
+        if self._wanted.drops_extra_cells:
+            if any(extra):
+                self._notes.count(EXTRA_CELLS, self)
+        elif any(extra):
+            number, cell = next(one for one in enumerate(extra, layout.width + 1) if one[1])
+            limit = "the header" if layout.header else f"the {layout.width} cells of other rows"
+            raise self._refusal(f"cell {number} is beyond {limit}: {to_json(cell[:40])}", EXTRA)
+        elif extra:
+            self._notes.count(EMPTY_CELLS, self)
+        elif not layout.header:
+            problem = f"this row has {cells}, but the rows above have {layout.width}"
+            raise Ambiguous(f"line {self.line}: {problem}", EXTRA)
 
-def row_of(line: str, separator: str) -> list[str]:
-    """Return the cells of one line."""
-    return next(csv.reader([line], delimiter=separator), [])
+    def _refusal(self, problem: str, remedy: str) -> Refused:
+        """Return the error for a row that may be wrong, or may show that a guess was."""
+        hints = []
+        if not (self._wanted.separator or self._layout.header):
+            hints.append("--separator names what separates the cells.")
+        if self._are_quotes_guessed and self._quotes:
+            hints.append(QUOTES)
+        kind = Ambiguous if hints else Refused
+        return kind(f"line {self.line}: {problem}", " ".join([remedy, *hints]))
+
+    def _trimmed(self, cell: str, column: int) -> str:
+        """Return a cell without its padding. Raises Ambiguous if spaces may be data.
+
+        Without a flag, the only padding is one space after every separator, as in the header.
+        """
+        if type(cell) is Quoted or not cell:
+            return cell
+        if self._spaces == "trim":
+            return cell.strip(" ")
+        if self._is_spaced and column and not cell.startswith("  "):
+            has_space = cell[0] == " "
+            if self._had_space is None and has_space:
+                self._notes.say("The space after each separator is left out.")
+            if self._had_space in (None, has_space):
+                self._had_space = has_space
+                return cell.removeprefix(" ")
+        elif cell == cell.strip(" "):
+            return cell
+        problem = f"spaces may be padding, as in the header, or data: {to_json(cell[:40])}"
+        raise Ambiguous(f"line {self.line}: {problem}", SPACES)
 
 
-def header_in(lines: list[str], names: tuple[str, ...]) -> Table | None:
-    """Return how a table is laid out if the last of the *lines* is its header."""
-    for separator in separators_of(lines):
-        cells = [cell.strip().lower() for cell in row_of(lines[-1], separator)]
-        if all(name in cells for name in names):
-            if repeated := next((name for name in (*names, TTL) if cells.count(name) > 1), ""):
-                raise ValueError(f"line {len(lines)}: two columns are called {repeated}")
-            key, value = map(cells.index, names)
-            header = row_of(lines[-1], separator)
-            is_spaced = all(cell.startswith(" ") for cell in header[1:])
-            left = cells.index(TTL) if TTL in cells and TTL not in names else None
-            return Table(separator, key, value, header, len(lines), is_spaced, left)
-    return None
+def has_one_space(name: str) -> bool:
+    """Tell whether a name in a header has one space before it, and none after it."""
+    return name == f" {name.strip()}"
 
 
-def without_header(lines: list[str], columns: list[int]) -> Table:
-    """Return how a table without a header is laid out. Raises ValueError if that isn't clear."""
-    begin = 1 if SEPARATOR_LINE.fullmatch(lines[0]) else 0
-    filled = [line for line in lines[begin:] if line.strip()]
-    for separator in separators_of(lines):
-        if all(len(row_of(line, separator)) > max(columns) for line in filled):
-            return Table(separator, columns[0], columns[1], (), begin)
-    raise ValueError(f"line {begin + 1}: the rows have no {max(columns) + 1} cells")
-
-
-def separators_of(lines: list[str]) -> Sequence[str]:
-    """Return what may separate the cells."""
-    named = SEPARATOR_LINE.fullmatch(lines[0])
-    return [named[1]] if named else list(SEPARATORS)
-
-
-def remedy_for(cells: list[str]) -> str:
-    """Return how a table is read whose first row, which may be its header, has these cells."""
-    names = [cell.strip() for cell in cells if cell.strip() and "," not in cell][:2]
-    named = ",".join(names) if len(names) == 2 else "NAME,NAME"
-    return (
-        f"If that is its header, name the columns, as with --columns='{named}'; if it is a pair, "
-        "add --columns=1,2. What `regatta dump` prints needs neither."
-    )
+def described(layout: Layout, lines_above: int) -> str:
+    """Return a note that says how a table is read, and what is left out."""
+    name = SEPARATORS.get(layout.separator)
+    said = [f"A table with {f'{name}s' if name else to_json(layout.separator)} between its cells"]
+    unused = [
+        column
+        for column in range(layout.width)
+        if column not in (layout.key, layout.value, layout.left)
+    ]
+    if layout.header:
+        said.append(f"the header is line {layout.header_line}")
+    else:
+        said.append(f"without a header{', from line 2 on' if lines_above else ''}")
+    names = [cell.strip() for cell in layout.header]
+    names += [""] * (layout.width - len(names))
+    others = [to_json(names[one]) if names[one] else f"column {one + 1}" for one in unused]
+    if others:
+        said.append(f"left out: {', '.join(others):.200}")
+    return "; ".join(said) + "."

@@ -1,8 +1,12 @@
 """A text of any size, of which only what is being read is in memory."""
 
+import re
 from collections.abc import Iterator
 
+from regatta.saved_text import count_line_ends
+
 held_max = 16 << 20  # a value of 2 MiB, with an escape for every byte
+LINE_ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r", "any": "\r\n?|\n"}
 
 
 class Text:
@@ -15,7 +19,7 @@ class Text:
 
     def more(self) -> bool:
         """Read on, and tell whether there was more. Raises ValueError if it is too much at once."""
-        self._dropped_lines += self.held.count("\n", 0, self.at)
+        self._dropped_lines += count_line_ends(self.held, self.at)
         kept = [self.held[self.at :]]
         size = goal = len(kept[0])
         if size > held_max:
@@ -30,18 +34,17 @@ class Text:
 
     def line_of(self, position: int) -> int:
         """Return the number of the line in which a position of what is held is."""
-        return self._dropped_lines + self.held.count("\n", 0, position) + 1
+        return self._dropped_lines + count_line_ends(self.held, position) + 1
 
-    def lines(self) -> Iterator[str]:
-        """Yield the lines from here on, each with its end."""
+    def lines(self, line_end: str) -> Iterator[tuple[str, str]]:
+        """Yield the lines from here on, each with its end, which the last one may lack."""
+        search = re.compile(LINE_ENDS[line_end]).search
         while True:
-            end = self.held.find("\n", self.at) + 1
-            if not end:
-                if self.more():
-                    continue
-                end = len(self.held.removesuffix("\x1a"))  # Ctrl-Z, the end of a file in DOS
-                if end <= self.at:
-                    return
-            line = self.held[self.at : end]
-            self.at = end
-            yield line.removeprefix("\ufeff")  # of files that were joined
+            if found := search(self.held, self.at):
+                line = self.held[self.at : found.start()]
+                self.at = found.end()
+                yield line, found[0]
+            elif not self.more():
+                if self.held not in ("", "\x1a"):  # Ctrl-Z marks the end of a file in DOS
+                    yield self.held, ""
+                return
