@@ -41,6 +41,8 @@ PACKAGES = {
     "Chromium": (browser_path(), "chromium"),
     "npm": (shutil.which("npm"), "npm"),
     "systemd": (shutil.which("systemd-analyze"), "systemd"),
+    "etcdctl": (shutil.which("etcdctl"), "etcd-server etcd-client"),
+    "redis-server": (shutil.which("redis-server"), "redis-server"),
     "mkfs.ext4": (shutil.which("mkfs.ext4"), "e2fsprogs"),
 }
 
