@@ -310,6 +310,7 @@ leader_wait_s = 2.0  # that a write waits for a connection to the leader's clust
 original_slice_entries = 256  # that are converted at once, for or from the original Regatta
 original_entry_bytes_max = 5 * MIB  # its log takes 6 MiB: a larger change comes with a snapshot
 original_poll_s, original_poll_s_max = 0.01, 1.0  # after a change of its table; while that is idle
+original_skipped_keys_max = 1_000  # remembered for each table: keys of it that can't be stored
 original_polls_max = 8  # at once; a response has up to 4 MiB
 original_reading_s_max = 60.0  # that its followers may take to read a response
 original_snapshot_s_max = 3600.0  # for a whole copy; it is silent until it has that in a file

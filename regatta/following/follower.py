@@ -12,7 +12,6 @@ import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from contextlib import suppress
-from functools import partial
 
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
@@ -27,7 +26,6 @@ from regatta.following.copying import TableCopy
 from regatta.following.link import Link
 from regatta.following.offers import IS_OUTDATED
 from regatta.following.original import PATH
-from regatta.following.original.loading import load
 from regatta.following.original.polling import Poller
 from regatta.following.promotion import followed_names
 from regatta.following.promotion import step_down
@@ -256,7 +254,7 @@ class Follower:
     async def _copy(self, replica: Replica, name: bytes) -> None:
         async with self._copies:
             await self.connected.wait()
-            source = partial(load, self.link) if self.follows_original else self.link.copy
+            source = self.poller.copy if self.follows_original else self.link.copy
             copy = TableCopy(self._engine, replica, name, self.path[0])
             await copy.run(source, self._throttle)
         log.info(

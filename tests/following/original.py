@@ -4,10 +4,12 @@
 """
 
 import operator
+import random
 import threading
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from itertools import accumulate
 
 import cramjam
 import grpc
@@ -23,6 +25,33 @@ Pairs = dict[bytes, bytes]
 RELATIONS = operator.eq, operator.gt, operator.lt, operator.ne  # by Compare.CompareResult
 DROPS_AFTER_BYTES = 3 << 20  # of a snapshot: the record that reaches it is lost
 
+# Keys and ends of ranges around the limits of what can be stored here. Transactions take them all.
+ODD_KEYS = [
+    *(b"", b"\0", b"\0\0", b"a", b"k", b"l", b"\xff"),
+    *(letter * size for letter in (b"k", b"\xff") for size in (1024, 1025, 1500)),
+    *(b"k" * 1023 + b"l", b"k" + b"\xff" * 1023, b"k" + b"\xff" * 1024),
+]
+
+
+def odd_transaction(draw: random.Random, written: list[bytes] = ODD_KEYS) -> Command:
+    """Return a transaction with unusual bounds, operators and targets; it puts *written* keys."""
+
+    def bounds() -> dict[str, bytes]:
+        return {"key": draw.choice(ODD_KEYS), "range_end": draw.choice([b""] * 6 + ODD_KEYS)}
+
+    def comparison() -> Compare:
+        value = draw.choice([None, b"", b"0", b"1"])
+        target = draw.choice([Compare.VALUE] * 8 + [1, Compare.CREATE_REVISION])
+        return Compare(**bounds(), result=draw.randrange(5), target=target, value=value)
+
+    def operations(value: bytes) -> list[dict[str, object]]:
+        others = {"request_delete_range": bounds()}, {"request_range": bounds()}, {}
+        return [draw.choice(others), {"request_put": {"key": draw.choice(written), "value": value}}]
+
+    compare = [comparison() for _ in range(draw.choice([0, 1, 1, 1, 2]))]
+    txn = {"compare": compare, "success": operations(b"1"), "failure": operations(b"0")}
+    return Command(type=Command.TXN, txn=txn)
+
 
 def selected(pairs: Pairs, key: bytes, range_end: bytes) -> list[bytes]:
     if not range_end:
@@ -32,23 +61,28 @@ def selected(pairs: Pairs, key: bytes, range_end: bytes) -> list[bytes]:
 
 def holds(pairs: Pairs, compare: Compare) -> bool:
     values = [pairs[key] for key in selected(pairs, compare.key, compare.range_end)]
-    related = (RELATIONS[compare.result](value, compare.value) for value in values)
-    return bool(values) and (not compare.HasField("value") or all(related))
+    is_known = compare.target == Compare.VALUE and 0 <= compare.result < len(RELATIONS)
+    if not (is_known and compare.HasField("value")):
+        return bool(values)
+    return bool(values) and all(RELATIONS[compare.result](one, compare.value) for one in values)
 
 
 def apply(pairs: Pairs, command: Command) -> None:
     if command.type == Command.PUT:
         pairs[command.kv.key] = command.kv.value
     elif command.type == Command.DELETE:
-        for key in selected(pairs, command.kv.key, command.range_end):
-            del pairs[key]
+        if command.range_end or not command.HasField("range_end"):  # else the range is empty
+            for key in selected(pairs, command.kv.key, command.range_end):
+                del pairs[key]
     elif command.type == Command.TXN:
         txn = command.txn
         for one in txn.success if all(holds(pairs, c) for c in txn.compare) else txn.failure:
             put, delete = one.request_put, one.request_delete_range
-            pairs.update({put.key: put.value} if put.key else {})
-            for key in selected(pairs, delete.key, delete.range_end):
-                del pairs[key]
+            if one.HasField("request_put"):  # with any key, even the empty one
+                pairs[put.key] = put.value
+            elif one.HasField("request_delete_range"):
+                for key in selected(pairs, delete.key, delete.range_end):
+                    del pairs[key]
     else:
         assert command.type in (Command.SEQUENCE, Command.DUMMY), "it would panic"
         for one in command.sequence:
@@ -68,6 +102,9 @@ class OriginalLeader:
         self.pairs: Pairs = {}
         self.log = [Command(type=Command.DUMMY)] * 2  # by index, from 0 on
         self.compacted, self.snapshot_count = 0, 0
+        self.response_bytes_max = 4 << 20  # --replication.max-send-message-size-bytes
+        self.has_log_cache = False  # --replication.log-cache-size: it never sends a larger entry
+        self.log_error = ""  # makes Replicate fail
         self.lock = threading.RLock()
         server = grpc.server(ThreadPoolExecutor(4))
         unary, stream = grpc.unary_unary_rpc_method_handler, grpc.unary_stream_rpc_method_handler
@@ -76,6 +113,7 @@ class OriginalLeader:
             ("replication.v1.Snapshot", "Stream", stream, self._snapshot, pb.SnapshotRequest),
             ("replication.v1.Log", "Replicate", stream, self._replicate, pb.ReplicateRequest),
             ("regatta.v1.KV", "Put", unary, self._put, regatta_pb2.PutRequest),
+            ("regatta.v1.KV", "Txn", unary, self._compare, regatta_pb2.TxnRequest),
         ):
             found = kind(handler, request.FromString, lambda answer: answer.SerializeToString())
             server.add_registered_method_handlers(service, {method: found})
@@ -94,32 +132,53 @@ class OriginalLeader:
         revision = self.write(Command(kv=KeyValue(key=request.key, value=request.value)))
         return regatta_pb2.PutResponse(header={"revision": revision})
 
+    @property
+    def applied_index(self) -> int:
+        """The index of the last write; the entry that starts the log doesn't count."""
+        return len(self.log) - 1 if len(self.log) > 2 else 0
+
+    def _compare(self, request, _):
+        assert not [*request.success, *request.failure]
+        with self.lock:
+            succeeded = all(holds(self.pairs, one) for one in request.compare)
+        return regatta_pb2.TxnResponse(succeeded=succeeded)
+
     def _list(self, *_):
         return pb.MetadataResponse(tables=[{"name": "table"}])
 
     def _snapshot(self, *_) -> Iterator[pb.SnapshotChunk]:
         with self.lock:
             self.snapshot_count += 1
-            puts = [Command(kv={"key": k, "value": v}) for k, v in sorted(self.pairs.items())]
-            data = packed([*puts, Command(type=Command.DUMMY, leader_index=len(self.log) - 1)])
+            pairs = sorted(self.pairs.items())
+            puts = [Command(kv={"key": k, "value": v}) for k, v in pairs if k]  # not the empty key
+            data = packed([*puts, Command(type=Command.DUMMY, leader_index=self.applied_index)])
         return (pb.SnapshotChunk(data=data[at : at + 999]) for at in range(0, len(data), 999))
 
     def _replicate(self, request, context) -> Iterator[pb.ReplicateResponse]:
         if context.time_remaining() > 1e6:
             context.abort(grpc.StatusCode.FAILED_PRECONDITION, "deadline not set")
+        if self.log_error:
+            context.abort(grpc.StatusCode.FAILED_PRECONDITION, self.log_error)
         with self.lock:
-            log, compacted = self.log[:], self.compacted
-        if not compacted < request.leader_index <= len(log):
-            error = pb.LEADER_BEHIND if request.leader_index > compacted else pb.USE_SNAPSHOT
+            log, compacted, applied = self.log[:], self.compacted, self.applied_index
+        first = request.leader_index
+        if not compacted < first <= applied + 1:
+            error = pb.LEADER_BEHIND if first > compacted else pb.USE_SNAPSHOT
             yield pb.ReplicateResponse(error_response={"error": error})
             return
-        for first in range(request.leader_index, len(log), 700):
-            numbered = enumerate(log[first : first + 700], first)
-            commands = [{"leader_index": index, "command": one} for index, one in numbered]
+        while entries := self._fitting(log[first : min(first + 700, applied + 1)]):
+            commands = [{"leader_index": i, "command": one} for i, one in enumerate(entries, first)]
             yield pb.ReplicateResponse(
-                commands_response={"commands": commands}, leader_index=len(log) - 1
+                commands_response={"commands": commands}, leader_index=applied
             )
-        yield pb.ReplicateResponse(leader_index=len(log) - 1)
+            first += len(entries)
+        yield pb.ReplicateResponse(leader_index=self.applied_index)
+
+    def _fitting(self, entries: list[Command]) -> list[Command]:
+        """Return the first entries, as many as fit into a response."""
+        sizes = accumulate(one.ByteSize() for one in entries)
+        count = sum(size < self.response_bytes_max for size in sizes)
+        return entries[: count if self.has_log_cache else max(count, 1)]
 
 
 class OriginalFollower:

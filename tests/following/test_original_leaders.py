@@ -7,6 +7,7 @@ import cramjam
 import pytest
 
 from regatta.errors import DataLoss
+from regatta.following.original.keys import SkippedKeys
 from regatta.following.original.loading import SnapshotReader
 from regatta.pb.mvcc_pb2 import Command
 from regatta_client import Client
@@ -17,6 +18,7 @@ from testing.daemon import Daemon
 from testing.nodes import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import content
+from tests.following.clusters import state_of
 from tests.following.clusters import wait_for_state
 from tests.following.original import OriginalLeader
 from tests.following.original import packed
@@ -54,7 +56,8 @@ def follow(site: Site) -> tuple[OriginalLeader, Daemon, Client]:
 
 def wait_for(leader: OriginalLeader, here: Client) -> None:
     def is_equal() -> bool:
-        return {pair.key: pair.value for pair in content(here, "table") or ()} == leader.pairs
+        storable = {key: value for key, value in leader.pairs.items() if 0 < len(key) <= 1024}
+        return {pair.key: pair.value for pair in content(here, "table") or ()} == storable
 
     leader.write(put(b" written", b"%d" % len(leader.log)))
     wait_until(is_equal, "the leader's pairs")
@@ -126,8 +129,87 @@ def test_writes_are_passed_on_unless_the_leader_would_ignore_a_part(site: Site) 
     assert leader.pairs[b"key"] == b"1"
 
 
-def read(data: bytes) -> tuple[list[bytes], int]:
-    reader, keys = SnapshotReader(b"table"), []
+@pytest.mark.long
+def test_entries_that_fill_a_response_each_are_followed(site: Site) -> None:
+    leader, _, here = follow(site)
+    leader.write(*(put(b"%d" % number, bytes(2 << 20)) for number in range(3)))
+    wait_for(leader, here)
+    leader.response_bytes_max = 1
+    leader.write(put(b"a"), put(b"b"))
+    wait_for(leader, here)
+    assert leader.snapshot_count == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("cause", ["the leader's cache", "the size of a message"])
+def test_an_entry_that_does_not_arrive_causes_a_copy(site: Site, cause: str) -> None:
+    leader, node, here = follow(site)
+    if cause == "the leader's cache":
+        leader.has_log_cache, leader.response_bytes_max = True, 1 << 20
+        leader.write(put(b"large", bytes(2 << 20)))
+    else:
+        leader.response_bytes_max = 64 << 20
+        leader.write(*[put(b"large", bytes(2 << 20))] * 17)
+    wait_for(leader, here)
+    node.wait_for_line("is too large for a response of the leader")
+    wait_for(leader, here)
+    assert leader.snapshot_count == 2
+
+
+@pytest.mark.long
+def test_an_unreadable_log_is_reported_and_retried(site: Site) -> None:
+    leader, node, here = follow(site)
+    leader.log_error = "shard not ready"
+    wait_for_state(here, "table", "shard not ready")
+    node.wait_for_line("table table waits: the leader's log can't be read")
+    leader.log_error = ""
+    wait_for(leader, here)
+    wait_until(lambda: state_of(here, "table") == "", "the end of the problem")
+    assert leader.snapshot_count == 1
+
+
+@pytest.mark.long
+def test_a_table_that_was_never_written_is_followed(site: Site) -> None:
+    leader = OriginalLeader(site.stack)
+    site.start(node := site.node("region", f"--replication.leader-address={leader.address}"))
+    here = site.client(node)
+    wait_until(lambda: content(here, "table") == [], "the empty table")
+    node.kill_9()
+    node.start()
+    wait_until(lambda: state_of(here, "table") == "", "the table after a restart")
+    here.table("table").put("key", "1")
+    assert here.table("table")["key"] == b"1"
+    assert leader.snapshot_count == 1
+
+
+@pytest.mark.long
+def test_a_comparison_of_an_unstorable_key_causes_a_copy_only_if_it_may_exist(site: Site) -> None:
+    leader, node, here = follow(site)
+
+    def run(number: int, **compare: bytes) -> None:
+        then, otherwise = (
+            [{"request_put": {"key": b"z%d" % number, "value": one}}] for one in (b"then", b"else")
+        )
+        txn = {"compare": [compare], "success": then, "failure": otherwise}
+        leader.write(Command(type=Command.TXN, txn=txn))
+        wait_for(leader, here)
+
+    run(1, range_end=b"g")
+    run(2, range_end=b" ")
+    run(3, key=b"k" * 2000)
+    assert leader.snapshot_count == 1
+    leader.write(Command(type=Command.TXN, txn={"success": [{"request_put": {"value": b"1"}}]}))
+    run(4, range_end=b" ")
+    node.wait_for_line("depends on a key that can't be stored here")
+    run(5, value=b"1")  # the snapshot has not shown the key
+    assert leader.snapshot_count == 3
+    assert [here.table("table")[f"z{n}"] for n in (1, 2, 3, 4, 5)] == [
+        *(b"then", b"else", b"else", b"then", b"then")
+    ]
+
+
+def read(data: bytes) -> tuple[list[bytes], int | None]:
+    reader, keys = SnapshotReader(SkippedKeys(b"table")), []
     reader.add(data)
     while (pairs := reader.take()) is not None:
         keys += [pair.key for pair in Command.FromString(pairs).batch]

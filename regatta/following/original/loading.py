@@ -14,27 +14,36 @@ from regatta import limits
 from regatta.backups.frames import Unpacker
 from regatta.errors import DataLoss
 from regatta.errors import OutOfRange
+from regatta.errors import RegattaError
 from regatta.following.link import Link
-from regatta.following.original.effects import fits
+from regatta.following.original.keys import SkippedKeys
+from regatta.following.original.keys import is_storable
+from regatta.following.original.log import EMPTY_REVISION
 from regatta.following.original.log import checksum_of
 from regatta.following.original.log import read_from
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.mvcc_pb2 import Compare
+from regatta.pb.regatta_pb2 import TxnRequest
+from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.pb.replication_pb2 import SnapshotRequest
 
 STREAM = "/replication.v1.Snapshot/Stream"
+TXN = "/regatta.v1.KV/Txn"
 SIZE_BYTES = 8  # before each record
 
 
 class SnapshotReader:
     """Reads the records of a snapshot. Its methods may take some milliseconds."""
 
-    def __init__(self, name: bytes) -> None:
-        self.index, self.key_count = 0, 0  # the index is known at the end
-        self._name, self._last_key = name, b""
+    def __init__(self, skipped: SkippedKeys) -> None:
+        """*skipped* receives the keys that can't be stored."""
+        self.index: int | None = None  # known at the end; 0 if the table was never written
+        self.key_count = 0
+        self._skipped, self._last_key = skipped, b""
         self._stream, self._records = Unpacker(), bytearray()
 
     def add(self, data: bytes) -> None:
@@ -67,31 +76,54 @@ class SnapshotReader:
 
     def _add(self, pairs: Command, command: Command) -> None:
         key = command.kv.key
-        if self.index or command.type not in (Command.PUT, Command.DUMMY):
+        if self.index is not None or command.type not in (Command.PUT, Command.DUMMY):
             raise ValueError("it has more than pairs and their index")
         if command.type == Command.DUMMY:
             self.index = command.leader_index
         elif key < self._last_key:
             raise ValueError("its keys are not in order")
-        elif key != self._last_key and fits(self._name, key):
+        elif not is_storable(key):
+            self._skipped.skip(key)
+        elif key != self._last_key:
             pairs.batch.add(key=key, value=command.kv.value, create_revision=1, mod_revision=1)
             self._last_key, self.key_count = key, self.key_count + 1
 
 
-async def load(link: Link, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
-    """Yield the pieces of a table. Raises RegattaError, and OutOfRange if a copy has begun."""
+async def may_have_empty_key(link: Link, name: bytes) -> bool:
+    """Return whether a table may have the empty key, which the leader's snapshots omit."""
+    request = TxnRequest(table=name, compare=[Compare()]).SerializeToString()
+    try:
+        response = await link.call(TXN, request, limits.leader_silence_s_max)
+    except RegattaError:
+        return True
+    return TxnResponse.FromString(response).succeeded
+
+
+async def load(
+    link: Link, request: CopyRequest, skipped: SkippedKeys
+) -> AsyncGenerator[CopyResponse]:
+    """Yield the pieces of a table, and add the keys that can't be stored to *skipped*.
+
+    Raises RegattaError, and OutOfRange if a copy has begun.
+    """
     if request.position.incarnation:
         raise OutOfRange("the leader can't continue the copy, which begins anew")
     name, position = request.position.table, TablePosition(incarnation=os.urandom(16), revision=1)
-    reader, timeout_s = SnapshotReader(name), limits.original_snapshot_s_max
+    reader, timeout_s = SnapshotReader(skipped), limits.original_snapshot_s_max
+    had_empty_key = await may_have_empty_key(link, name)
     chunks = link.stream(STREAM, SnapshotRequest(table=name), SnapshotChunk, timeout_s)
     async with aclosing(chunks):
         async for chunk in chunks:
             reader.add(chunk.data)
             while (pairs := await asyncio.to_thread(reader.take)) is not None:
                 yield CopyResponse(position=position, pairs=pairs)
-    if not 0 < reader.index < 1 << 47:
+    if reader.index is None or reader.index >= 1 << 47 or (reader.key_count and not reader.index):
         raise DataLoss("the leader's snapshot is damaged: its end is missing")
-    entries = (await read_from(link, name, reader.index)).commands_response.commands
-    position.revision, position.checksum = reader.index, checksum_of(entries[0]) if entries else 0
+    position.revision = reader.index or EMPTY_REVISION
+    if reader.index:
+        entries = (await read_from(link, name, reader.index)).commands_response.commands
+        position.checksum = checksum_of(entries[0]) if entries else 0
+    if had_empty_key or await may_have_empty_key(link, name):
+        skipped.add(b"")
+    skipped.complete_at(position.revision)
     yield CopyResponse(position=position, is_last=True, key_count=reader.key_count)

@@ -5,6 +5,7 @@ from contextlib import aclosing
 
 from regatta import limits
 from regatta.errors import DataLoss
+from regatta.errors import ResourceExhausted
 from regatta.errors import Unavailable
 from regatta.following.link import Link
 from regatta.pb.replication_pb2 import ReplicateCommand
@@ -12,15 +13,24 @@ from regatta.pb.replication_pb2 import ReplicateRequest
 from regatta.pb.replication_pb2 import ReplicateResponse
 
 REPLICATE = "/replication.v1.Log/Replicate"
+# A table that was never written has the index 0 there, and a table without a copy has the revision
+# 0 here. The first entry of a log only adds a member, so its index can stand for an empty table.
+EMPTY_REVISION = 1
 
 
 async def read_from(link: Link, name: bytes, index: int) -> ReplicateResponse:
-    """Return the first response with the entries from an index on. Raises RegattaError."""
+    """Return the first response with the entries from an index on. Raises RegattaError.
+
+    It has no entries if the leader has none, or if they are too large to be sent or received.
+    """
     request = ReplicateRequest(table=name, leader_index=index)
     # It refuses a call without a deadline.
     responses = link.stream(REPLICATE, request, ReplicateResponse, limits.leader_silence_s_max)
     async with aclosing(responses):
-        first = await anext(responses, None)
+        try:
+            first = await anext(responses, None)
+        except ResourceExhausted:  # the entries exceed the size limit of a message
+            return ReplicateResponse(leader_index=index)
         if first is None:
             raise Unavailable("the leader can't read its log")
         entries = first.commands_response.commands

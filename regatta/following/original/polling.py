@@ -1,6 +1,7 @@
 """Asks the original Regatta for the changes of its tables, and tells them as our leaders do."""
 
 import asyncio
+import logging
 import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -9,6 +10,7 @@ from dataclasses import dataclass
 
 from regatta import limits
 from regatta.engine import Engine
+from regatta.engine import is_table_name
 from regatta.errors import DataLoss
 from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
@@ -17,15 +19,23 @@ from regatta.errors import Unimplemented
 from regatta.following.link import Link
 from regatta.following.original import PATH
 from regatta.following.original.effects import Converter
+from regatta.following.original.keys import SkippedKeys
+from regatta.following.original.loading import load
+from regatta.following.original.log import EMPTY_REVISION
 from regatta.following.original.log import checksum_of
 from regatta.following.original.log import read_from
 from regatta.history.origin import copied_revision
+from regatta.pb.following_pb2 import CopyRequest
+from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
 from regatta.pb.following_pb2 import TablePosition
 from regatta.pb.replication_pb2 import LEADER_BEHIND
 from regatta.pb.replication_pb2 import MetadataResponse
 from regatta.pb.replication_pb2 import ReplicateResponse
+from regatta.printable import table_name
+
+log = logging.getLogger("regatta.following")
 
 LIST = "/replication.v1.Metadata/Get"
 NO_SERVICE = (
@@ -39,7 +49,10 @@ class Polled:
     """What is known of a table of the leader."""
 
     as_of_s: float  # when it was asked for last
-    revision: int = 1  # the leader has at least that; 0 if it can't read the table
+    skipped: SkippedKeys
+    revision: int = EMPTY_REVISION  # the leader has at least that; 0 if it can't read the table
+    problem: str = ""  # why the last poll has failed
+    is_stuck: bool = False  # the leader has the next entry, and has not sent it
     due_s: float = 0.0
     pause_s: float = limits.original_poll_s
 
@@ -59,6 +72,21 @@ class Poller:
         if table := self._tables.get(name):
             table.due_s, table.pause_s = 0.0, limits.original_poll_s
             self._wake.set()
+
+    def problem_of(self, name: bytes) -> str:
+        """Return why the leader's log of a table can't be read, or "" if it can."""
+        table = self._tables.get(name)
+        return table.problem if table else ""
+
+    async def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
+        """Yield the pieces of a table. Raises RegattaError."""
+        name = request.position.table
+        skipped = SkippedKeys(name)
+        async with aclosing(load(self._link, request, skipped)) as pieces:
+            async for piece in pieces:
+                if piece.is_last and (table := self._tables.get(name)):
+                    table.skipped = skipped
+                yield piece
 
     async def follow(
         self, request: FollowRequest, begun_s: float
@@ -90,7 +118,12 @@ class Poller:
             raise Unavailable(NO_SERVICE) from None
         names = [one.name.encode() for one in MetadataResponse.FromString(found).tables]
         before, self._listed_s = self._tables, asked_s
-        self._tables = {name: before.get(name) or Polled(asked_s) for name in names}
+        self._tables = {
+            name: before.get(name) or Polled(asked_s, SkippedKeys(name)) for name in names
+        }
+        for name in self._tables.keys() - before.keys():
+            if not is_table_name(name):
+                log.warning("table %s is not followed: its name is invalid here", table_name(name))
         return before.keys() - self._tables.keys()
 
     def _beat(self, response: FollowResponse, begun_s: float) -> FollowResponse:
@@ -119,13 +152,21 @@ class Poller:
         revision = position.revision if position else self._stored_revision(name)
         table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
         table.due_s = asked_s + table.pause_s
+        is_behind = table.revision > revision
         try:
-            found = await self._read(name, revision, position, is_behind=table.revision > revision)
-        except RegattaError:
+            found = await self._read(name, revision, position, is_behind=is_behind)
+        except RegattaError as error:
             await self._link.call(LIST, b"", limits.leader_silence_s_max)  # raises if it is away
-            table.as_of_s, table.revision = asked_s, 0
+            problem = f"the leader's log can't be read, and is retried: {error}"
+            if problem != table.problem:
+                log.warning("table %s waits: %s", table_name(name), problem)
+            table.as_of_s, table.revision, table.problem = asked_s, 0, problem
             return None
-        table.as_of_s, table.revision = asked_s, found.leader_index or revision or 1
+        table.as_of_s, table.problem = asked_s, ""
+        table.revision = found.leader_index or revision or EMPTY_REVISION
+        # An entry that was written during the call may be missing once, but not an earlier one.
+        has_entries = bool(found.commands_response.commands)
+        table.is_stuck = is_behind and table.revision > revision and not has_entries
         if position and found.leader_index > revision:
             table.pause_s = limits.original_poll_s
             table.due_s = min(table.due_s, asked_s + table.pause_s)
@@ -138,11 +179,22 @@ class Poller:
         if not revision:
             return ReplicateResponse()
         is_checked = position is not None and position.checksum != 0
+        new = None
         if not (is_checked and is_behind):
-            found = await read_from(self._link, name, revision + 1)
-            if not (is_checked and found.commands_response.commands):
-                return found
-        return await read_from(self._link, name, revision)
+            new = await self._read_after(name, revision)
+            if not (is_checked and new.commands_response.commands):
+                return new
+        assert position is not None
+        checked = await read_from(self._link, name, revision)
+        if end_of(position, checked) or len(checked.commands_response.commands) > 1:
+            return checked
+        # The checked entry has filled the response.
+        return await self._read_after(name, revision) if new is None else new
+
+    async def _read_after(self, name: bytes, revision: int) -> ReplicateResponse:
+        found = await read_from(self._link, name, revision + 1)
+        is_unwritten = revision == EMPTY_REVISION and found.error_response.error == LEADER_BEHIND
+        return ReplicateResponse() if is_unwritten else found
 
     def _stored_revision(self, name: bytes) -> int:
         with suppress(DataLoss), self._engine.snapshot() as snapshot:
@@ -153,13 +205,16 @@ class Poller:
         self, name: bytes, found: ReplicateResponse
     ) -> AsyncGenerator[FollowResponse]:
         """Yield the entries of a response, or that no more follow."""
-        position = self._positions[name]
+        position, table = self._positions[name], self._tables[name]
         end = end_of(position, found)
+        if table.is_stuck and not end:
+            reason = f"revision {position.revision + 1} is too large for a response of the leader"
+            end = FollowResponse.End(table=name, reason=reason)
         entries = found.commands_response.commands
         new = (one for one in entries if one.leader_index > position.revision)
         try:
             async with aclosing(
-                Converter(self._engine, position).batches(() if end else new)
+                Converter(self._engine, position, table.skipped).batches(() if end else new)
             ) as batches:
                 async for batch in batches:
                     yield FollowResponse(batches=[batch])
