@@ -23,6 +23,7 @@ from regatta.kv._access import RIGHTS
 from regatta.kv._access import Access
 from regatta.kv._access import Rights
 from regatta.paced_log import PacedLog
+from regatta.pb.regatta_pb2 import TouchResponse
 from regatta.printable import client_name
 from regatta.printable import printable
 from regatta.printable import table_name
@@ -35,12 +36,19 @@ open_services = ("grpc.health.v1.Health",)  # open to all, since orchestrators h
 log = logging.getLogger("regatta.access")
 
 
+def call_unchanged(method: Method, request: Any, context: Context) -> Any:
+    """Call a method whose response reveals nothing beyond the permission that it requires."""
+    return method.handler(request, context)
+
+
 class Rule(NamedTuple):
     """The rights that a method requires."""
 
     allows: Callable[[Rights, Any], bool]  # takes the caller's rights and the request
     what: str  # what the caller may not do, for the error text
     is_act: bool = False  # administrative, so that each call is logged
+    # Calls the method, and withholds what the caller may not learn from the response.
+    call: Callable[[Method, Any, Context], Any] = call_unchanged
 
 
 def may_read(rights: Rights, request: Any) -> bool:
@@ -96,32 +104,75 @@ def is_known(rights: Rights, request: Any) -> bool:
     return True
 
 
+def may_follow(rights: Rights, request: Any) -> bool:
+    """Check a call that only a follower has a reason to make."""
+    return rights.allows_any_table(READ)
+
+
+# The count of a range would let a caller without read permission list keys by bisection. The write
+# itself is allowed, since clients ask for the count whether or not their caller needs it.
+
+
+def is_unreadable_range(request: Any, context: Context) -> bool:
+    """Return whether a write selects a range of keys that the caller may not read."""
+    rights = context.rights
+    return bool(request.range_end) and rights is not None and not may_read(rights, request)
+
+
+def call_delete(method: Method, request: Any, context: Context) -> Any:
+    """Call DeleteRange, without counting an unreadable range."""
+    if is_unreadable_range(request, context):
+        request.count = False
+    return method.handler(request, context)
+
+
+async def call_touch(method: Method, request: Any, context: Context) -> TouchResponse:
+    """Call Touch, and withhold the count of an unreadable range."""
+    is_withheld = is_unreadable_range(request, context)  # first: the handler changes the request
+    response: TouchResponse = await method.handler(request, context)
+    if is_withheld:
+        response.touched = 0
+    return response
+
+
+def call_txn(method: Method, request: Any, context: Context) -> Any:
+    """Call Txn, without counting the unreadable ranges that it deletes."""
+    if context.rights is not None:
+        message = context.rights.without_unreadable_counts(request.table, request.message)
+        if message is not request.message:
+            request = method.decode(message)
+    return method.handler(request, context)
+
+
 READS = Rule(may_read, "read these keys")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
 WHOLE_AT_POSITION = Rule(
     lambda rights, request: may_back_up(rights, request.position), "read the whole table"
 )
 KNOWN = Rule(is_known, "do this")
+FOLLOWER = Rule(may_follow, "follow, which needs read permission on a whole table")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
 NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
 
-# By the method's path. All other methods have the rule NODE.
+# By the method's path. All other methods have the rule NODE. docs/security.md lists them all.
 RULES = {
     "/regatta.v1.KV/Range": READS,
     "/regatta.v1.KV/IterateRange": READS,
     "/regatta.v1.KV/Put": Rule(may_put, "write this key, or not with prev_kv"),
-    "/regatta.v1.KV/DeleteRange": Rule(may_delete, "delete these keys, or not with prev_kv"),
-    "/regatta.v1.KV/Touch": Rule(may_touch, "write these keys"),
+    "/regatta.v1.KV/DeleteRange": Rule(
+        may_delete, "delete these keys, or not with prev_kv", call=call_delete
+    ),
+    "/regatta.v1.KV/Touch": Rule(may_touch, "write these keys", call=call_touch),
     "/regatta.v1.KV/Increment": Rule(may_increment, "read and write this key"),
-    "/regatta.v1.KV/Txn": Rule(may_run, "read or write all that the transaction does"),
+    "/regatta.v1.KV/Txn": Rule(
+        may_run, "read or write all that the transaction does", call=call_txn
+    ),
     "/regatta.v1.Watch/Watch": Rule(may_watch, "read these keys"),
     "/regatta.v1.Tables/Create": TABLES,
     "/regatta.v1.Tables/Delete": TABLES,
     # Their responses leave out tables on which the caller has no rights.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
-    "/regatta.following.v1.Leader/Follow": KNOWN,
-    "/regatta.following.v1.Leader/Report": KNOWN,
     "/replication.v1.Metadata/Get": KNOWN,
     "/regatta.v1.Replication/Status": KNOWN,
     "/regatta.v1.Cluster/MemberList": KNOWN,
@@ -132,6 +183,8 @@ RULES = {
     "/maintenance.v1.Maintenance/Backup": WHOLE_TABLE,
     "/replication.v1.Log/Replicate": WHOLE_TABLE,
     "/replication.v1.Snapshot/Stream": WHOLE_TABLE,
+    "/regatta.following.v1.Leader/Follow": FOLLOWER,
+    "/regatta.following.v1.Leader/Report": FOLLOWER,
     "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
     "/regatta.following.v1.Leader/Digests": WHOLE_AT_POSITION,
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": KNOWN,
@@ -182,8 +235,8 @@ class Authorizer:
         def handler(request: Any, context: Context) -> Any:
             check(request, context)
             if rule.is_act:
-                log.info("%s calls %s%s", caller_name(context), what, request_text(request))
-            answers = method.handler(request, context)
+                log.info("%s calls %s%s", context.caller_name, what, request_text(request))
+            answers = rule.call(method, request, context)
             return checked(answers, request, context) if is_endless else answers
 
         return replace(method, handler=handler)
@@ -229,12 +282,6 @@ def token_in(header: str) -> str:
     if scheme.lower() != "bearer":
         raise Unauthenticated(NO_TOKEN)
     return token
-
-
-def caller_name(context: Context) -> str:
-    """Return the name of an authorized caller for the log."""
-    client = client_name(context.peer)
-    return client if context.rights is None else f"{context.rights.subject} ({client})"
 
 
 def table_in(request: Any) -> str:

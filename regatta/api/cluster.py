@@ -66,7 +66,7 @@ class Cluster:
         """
         try:
             figures = await asyncio.to_thread(self._engine.status.tables)
-            visible = [table for table in figures if context.may_see(table.name)]
+            visible = visible_tables(figures, context)
             answer = await asyncio.to_thread(status_response, visible)
         except ResourceExhausted as error:
             raise Unavailable(str(error)) from None
@@ -86,6 +86,17 @@ def member_response(member: members_pb2.Member) -> Member:
         peerURLs=[member.address] if member.address else [],
         clientURLs=[member.client_url] if member.client_url else [],
     )
+
+
+def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFigures]:
+    """Return the tables that the caller may see, with 0 for sizes that it may not know."""
+    return [
+        one
+        if context.may_measure(one.name)
+        else one._replace(log_bytes=0, data_bytes=0, key_count=0)
+        for one in tables
+        if context.may_see(one.name)
+    ]
 
 
 def status_response(tables: list[TableFigures]) -> StatusResponse:

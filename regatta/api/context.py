@@ -10,6 +10,7 @@ from regatta.errors import DeadlineExceeded
 from regatta.http2 import Call
 from regatta.kv._access import RIGHTS
 from regatta.kv._access import Rights
+from regatta.printable import client_name
 
 NOBODY = Peer()  # a client without address and certificate
 
@@ -73,6 +74,22 @@ class Context:
         """Whether the caller may administer the node."""
         return self.rights is None or self.rights.allows_all(RIGHTS["admin"])
 
+    @property
+    def reads_everything(self) -> bool:
+        """Whether the caller may read all keys of all tables."""
+        return self.rights is None or self.rights.allows_all(RIGHTS["read"])
+
+    @property
+    def subject(self) -> str:
+        """The caller's name in the ACL file; empty if the node has none."""
+        return "" if self.rights is None else self.rights.subject
+
+    @property
+    def caller_name(self) -> str:
+        """The subject and address of an authorized caller, for the log."""
+        client = client_name(self.peer)
+        return f"{self.subject} ({client})" if self.subject else client
+
     def may_see(self, table: bytes) -> bool:
         """Return whether the caller may know that *table* exists."""
         return self.rights is None or self.rights.concerns(table)
@@ -80,6 +97,13 @@ class Context:
     def may_read(self, table: bytes) -> bool:
         """Return whether the caller may read all of *table*."""
         return self.rights is None or self.rights.allows(RIGHTS["read"], table, b"\0", b"\0")
+
+    def may_measure(self, table: bytes) -> bool:
+        """Return whether the caller may know the size of *table* and the number of its keys."""
+        rights = self.rights
+        if rights is None or self.may_read(table):
+            return True
+        return rights.allows(RIGHTS["admin"], table, b"\0", b"\0")
 
     def expired(self) -> DeadlineExceeded:
         """Return the error for a passed deadline; it says if a write may still take effect."""

@@ -10,6 +10,7 @@ from regatta.command.arguments.parser import Parser
 from regatta.command.client import target
 from regatta.command.client.connection import connected
 from regatta.command.client.connection import exists
+from regatta.command.client.connection import is_counted
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import Misread
 from regatta.command.formats import encoding
@@ -41,6 +42,8 @@ def run(arguments: Sequence[str]) -> int:
             count = sum(table.delete(key) for key in keys)
         elif options.yes or is_confirmed(prompt(table, options)):
             count = table.delete_range(**chosen, everything=options.all)
+            if not count and not is_counted(table, chosen):
+                return SUCCESS
         else:
             count = 0
         if not count and not exists(table):  # for the API, there is nothing to delete there

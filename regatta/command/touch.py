@@ -8,6 +8,7 @@ from regatta.command.arguments.parser import Parser
 from regatta.command.arguments.times import time_to_live
 from regatta.command.client import target
 from regatta.command.client.connection import connected
+from regatta.command.client.connection import is_counted
 from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import Misread
@@ -33,6 +34,8 @@ def run(arguments: Sequence[str]) -> int:
             count = sum(table.touch(key, options.ttl) for key in keys)
         else:
             count = table.touch_range(**chosen, ttl_s=options.ttl)
+            if not count and not is_counted(table, chosen):
+                return SUCCESS
     print_text(str(count))
     return SUCCESS if count else NOT_FOUND
 

@@ -19,6 +19,7 @@ from regatta.admin.rates import Counts
 from regatta.admin.rates import count_calls
 from regatta.admin.rates import kind_of
 from regatta.api import event_stream
+from regatta.api.cluster import visible_tables
 from regatta.api.context import Context
 from regatta.api.event_stream import end_of_prefix
 from regatta.api.json_codec import PLAIN
@@ -241,14 +242,14 @@ class Calls:
             return name > after and text in keys.folded(name.decode(errors="replace"))
 
         def find() -> list[TableFigures]:
-            seen = [one for one in engine.status.tables() if context.may_see(one.name)]
+            seen = visible_tables(engine.status.tables(), context)
             return sorted((one for one in seen if is_wanted(one.name)), key=ORDERS[order])
 
         async with self._all_tables:
             found = await asyncio.to_thread(find)
         rows = []
         for number, one in enumerate(found[:limit], 1):
-            rows.append(self._describe_table(one))
+            rows.append(self._describe_table(one) | {"has_sizes": context.may_measure(one.name)})
             if number % limits.metrics_slice_tables == 0:
                 await asyncio.sleep(0)
         return {"count": len(found), "tables": rows}

@@ -23,6 +23,13 @@ class Rights:
         """Return whether the subject has a right on all keys that a request selects."""
     def allows_txn(self, table: bytes, message: bytes) -> bool:
         """Return whether all comparisons and operations of an encoded TxnRequest are allowed."""
+    def without_unreadable_counts(self, table: bytes, message: bytes) -> bytes:
+        """Clear `count` in a TxnRequest's deletes of ranges that the subject may not read.
+
+        Returns *message* itself if it has no such delete.
+        """
+    def allows_any_table(self, right: int) -> bool:
+        """Return whether the subject has a right on all keys of at least one table."""
     def allows_all(self, right: int) -> bool:
         """Return whether the subject has a right on all keys of all tables."""
     def concerns(self, table: bytes) -> bool:

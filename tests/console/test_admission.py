@@ -80,6 +80,13 @@ def test_strangers_are_asked_for_a_token(guarded: Daemon) -> None:
         assert ask(guarded, route, "wrong", table=b"orders", key=b"eu/1").status == 401
 
 
+def test_sizes_need_read_or_admin_permission_on_the_whole_table(guarded: Daemon) -> None:
+    for token, expected in {"reader": 0, "writer": 0, "keeper": 2, "operator": 2}.items():
+        table = ask(guarded, "tables", token).fields["tables"][-1]
+        assert (table["key_count"], table["has_sizes"]) == (expected, expected > 0)
+        assert bool(table["data_bytes"]) == table["has_sizes"]
+
+
 def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
     orders = {"table": b"orders"}
     assert names(ask(guarded, "tables", "operator")) == [b"orders", b"others", b"tmp"]

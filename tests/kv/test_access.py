@@ -69,7 +69,9 @@ def test_a_range_is_allowed_if_all_its_keys_are(
 
 ranges = st.builds(RequestOp.Range, key=keys, range_end=ends)
 puts = st.builds(RequestOp.Put, key=keys, prev_kv=st.booleans())
-deletes = st.builds(RequestOp.DeleteRange, key=keys, range_end=ends, prev_kv=st.booleans())
+deletes = st.builds(
+    RequestOp.DeleteRange, key=keys, range_end=ends, prev_kv=st.booleans(), count=st.booleans()
+)
 operations = st.one_of(
     st.builds(RequestOp, request_range=ranges),
     st.builds(RequestOp, request_put=puts),
@@ -113,7 +115,36 @@ def test_a_transaction_is_allowed_if_all_its_parts_are(
     expected = rights.concerns(txn.table) and all(
         is_allowed(given_, right, txn.table, key, end) for right, key, end in needed(txn)
     )
+    if RequestOp() in (*txn.success, *txn.failure):  # it makes the transaction a write
+        expected &= Rights("writer", [one for one in given_ if one[0] & WRITE]).concerns(txn.table)
     assert rights.allows_txn(txn.table, txn.SerializeToString()) == expected
+
+
+@settings(max_examples=500)
+@given(st.lists(grants, max_size=4), txns)
+def test_only_counts_of_unreadable_ranges_are_cleared(given_: list[Grant], txn: TxnRequest) -> None:
+    found = Rights("somebody", given_).without_unreadable_counts(txn.table, txn.SerializeToString())
+    for operation in (*txn.success, *txn.failure):
+        one = operation.request_delete_range
+        if one.range_end and not is_allowed(given_, READ, txn.table, one.key, one.range_end):
+            one.count = False
+    assert TxnRequest.FromString(found) == txn
+
+
+def test_a_count_is_cleared_in_any_encoding() -> None:
+    def nested(tag: bytes, content: bytes) -> bytes:
+        return tag + bytes([len(content)]) + content
+
+    bounds = RequestOp.DeleteRange(key=b"a", range_end=b"b").SerializeToString()
+    padded = b"\xa8\x80\x00" + b"\x80\x81\x00"  # a tag and a value with needless bytes
+    # The parts of a message that occurs twice are merged.
+    operation = nested(b"\x1a", b"\x28\x01" + padded) + nested(b"\x1a", bounds)
+    message = nested(b"\x1a", operation)
+    assert TxnRequest.FromString(message).success[0].request_delete_range.count
+    found = Rights("somebody", []).without_unreadable_counts(b"a", message)
+    assert (
+        TxnRequest.FromString(found).success[0].request_delete_range.SerializeToString() == bounds
+    )
 
 
 def test_what_comes_behind_a_prefix() -> None:

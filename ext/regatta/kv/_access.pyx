@@ -1,5 +1,6 @@
 cimport cython
 from cpython.bytes cimport PyBytes_GET_SIZE
+from libc.stdint cimport uint8_t
 from libc.string cimport memcmp
 from libc.stdlib cimport calloc
 from libc.stdlib cimport free
@@ -11,6 +12,7 @@ from regatta.http2._streams cimport Streams
 from regatta.kv._write_request cimport slice_of
 from regatta.store._scan cimport compare_bytes
 from regatta.wire._buffer cimport buffer_append
+from regatta.wire._command cimport OP_DELETE
 from regatta.wire._command cimport OP_NONE
 from regatta.wire._command cimport OP_PUT
 from regatta.wire._command cimport OP_RANGE
@@ -19,14 +21,19 @@ from regatta.wire._command cimport TXN_FAILURE_FIELD
 from regatta.wire._command cimport Comparison
 from regatta.wire._command cimport Operation
 from regatta.wire._command cimport comparison_decode
+from regatta.wire._command cimport next_message
 from regatta.wire._command cimport operation_decode
 from regatta.wire._reader cimport KIND_BYTES
+from regatta.wire._reader cimport KIND_VARINT
 from regatta.wire._reader cimport Field
 from regatta.wire._reader cimport field_next
 
 from regatta import limits
 
 RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN}
+
+cdef enum:
+    COUNT_FIELD = 5             # of RequestOp.DeleteRange
 
 cdef Py_ssize_t authorization_bytes_max = limits.authorization_bytes_max
 cdef bytes zero = b"\0"
@@ -48,6 +55,49 @@ cdef inline bint ends_before(Slice range_end, Slice key) noexcept nogil:
     if range_end.size == 1 and range_end.data[0] == 0:
         return False
     return order(range_end, key) <= 0
+
+
+cdef bint writes_to(Rights rights, Slice table) noexcept nogil:
+    """Return whether a subject may write any key of a table."""
+    cdef size_t i
+    for i in range(rights.count):
+        if rights.grants[i].rights & WRITE and is_about(&rights.grants[i], table):
+            return True
+    return False
+
+
+cdef bint next_unreadable_count(Rights rights, Slice table, Slice *rest,
+                                Slice *found) noexcept nogil:
+    """Find the next operation of a TxnRequest that counts a range which the subject can't read."""
+    cdef Operation operation
+    cdef Field field
+    while field_next(rest, &field) == 1:
+        if (field.kind == KIND_BYTES
+                and TXN_COMPARE_FIELD + 1 < field.number <= TXN_FAILURE_FIELD + 1
+                and operation_decode(field.bytes, &operation) == 0
+                and operation.type == OP_DELETE and operation.count and operation.range_end.size
+                and not rights.allow(READ, table, operation.key, operation.range_end)):
+            found[0] = field.bytes
+            return True
+    return False
+
+
+cdef void clear_count(Slice operation) noexcept nogil:
+    """Set `count` to false in an encoded RequestOp, in place, so that no length changes."""
+    cdef Slice deletion
+    cdef Field field
+    cdef uint8_t *at
+    while next_message(&operation, OP_DELETE, &deletion) == 1:
+        at = <uint8_t *>deletion.data
+        while field_next(&deletion, &field) == 1:
+            if field.number == COUNT_FIELD and field.kind == KIND_VARINT:
+                while at[0] & 0x80:     # skip the tag
+                    at += 1
+                at += 1
+                while at != deletion.data:
+                    at[0] &= 0x80       # keep only the continuation bit
+                    at += 1
+            at = <uint8_t *>deletion.data
 
 
 def end_of(bytes prefix not None):
@@ -119,7 +169,7 @@ cdef class Rights:
         if operation_decode(message, &operation) < 0:
             return False
         if operation.type == OP_NONE:
-            return True
+            return writes_to(self, table)       # it sends the transaction through the log
         range_end = NOTHING if operation.type == OP_PUT else operation.range_end
         if ((operation.type == OP_RANGE or operation.prev_kv)
                 and not self.allow(READ, table, operation.key, range_end)):
@@ -139,6 +189,24 @@ cdef class Rights:
 
     def allows_txn(self, bytes table not None, bytes message not None):
         return self.allow_txn(slice_of(table), slice_of(message))
+
+    def without_unreadable_counts(self, bytes table not None, bytes message not None):
+        cdef Slice name = slice_of(table), rest = slice_of(message), operation
+        cdef bytearray copy
+        if not next_unreadable_count(self, name, &rest, &operation):
+            return message
+        copy = bytearray(message)
+        rest = Slice(<const uint8_t *><char *>copy, <size_t>len(copy))
+        while next_unreadable_count(self, name, &rest, &operation):
+            clear_count(operation)
+        return bytes(copy)
+
+    def allows_any_table(self, int right):
+        cdef size_t i
+        for i in range(self.count):
+            if self.grants[i].rights & right and self.grants[i].begin.size == 0:
+                return True
+        return False
 
     def allows_all(self, int right):
         cdef size_t i
@@ -205,4 +273,7 @@ cdef class Access:
 
     cdef bint allow_txn(self, const Reply *reply, Slice table, Slice message) noexcept nogil:
         cdef void *rights = self.rights_of(reply)
-        return rights != NULL and (<Rights>rights).allow_txn(table, message)
+        cdef Slice operation
+        # The router clears the counts that the client may not see.
+        return (rights != NULL and (<Rights>rights).allow_txn(table, message)
+                and not next_unreadable_count(<Rights>rights, table, &message, &operation))

@@ -4,7 +4,7 @@ import argparse
 import importlib
 import re
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -19,6 +19,7 @@ from regatta.command.exits import WRONG_USAGE
 from regatta.command.exits import CommandError
 from regatta.command.formats.encoding import escape
 from regatta.command.formats.encoding import from_text
+from regatta.command.output.text import print_notice
 from regatta.errors import TABLE_NOT_FOUND
 
 if TYPE_CHECKING:
@@ -147,6 +148,21 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
         return CommandError(problem, f"{remedy.capitalize()}.")
     remedy = as_flags(error.remedy) or REMEDIES.get(error.code, "")
     return CommandError(error.text, remedy, exit_code=EXIT_CODES.get(error.code, FAILED))
+
+
+def is_counted(table: "Table", chosen: Mapping[str, Any]) -> bool:
+    """Return whether the node counts the keys in a range for this caller; print a notice if not."""
+    from regatta_client import PermissionDenied
+    from regatta_client import RegattaError
+
+    try:
+        list(table.scan(**chosen, limit=1, keys_only=True))
+    except PermissionDenied:
+        print_notice("regatta: done, but keys are only counted for callers who may read them")
+        return False
+    except RegattaError:
+        pass
+    return True
 
 
 def exists(table: "Table") -> bool:

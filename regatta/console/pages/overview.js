@@ -156,8 +156,8 @@ function listTables(found) {
   if (!found.tables.length) return note("There are no tables yet.");
   const rows = found.tables.map((one) => [
     h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))),
-    count(one.key_count),
-    size(one.data_bytes),
+    one.has_sizes ? count(one.key_count) : "",
+    one.has_sizes ? size(one.data_bytes) : "",
   ]);
   return table(
     "Largest tables",

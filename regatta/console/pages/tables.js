@@ -20,7 +20,7 @@ export async function listTables(state) {
         "div",
         { class: "row" },
         h("span", { class: "name" }, name(shown[index].key)),
-        h("small", null, count(shown[index].key_count)),
+        h("small", null, shown[index].has_sizes ? count(shown[index].key_count) : ""),
       ),
     onopen: (index) => (location.hash = address(shown[index].key)),
   });
