@@ -59,6 +59,9 @@ class Leader:
             raise ResourceExhausted(f"{self.stream_count} nodes follow it: follow one of those")
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
+        # Only a cluster that can copy every table can take the place of this one.
+        is_trusted = context.reads_everything or context.is_administrator
+        self.offers.note_origin(request.origin, context.caller_name, is_trusted=is_trusted)
         stream = ChangeStream(self._engine, self.offers, request, context.may_read)
         self.stream_count += 1
         try:
@@ -71,7 +74,7 @@ class Leader:
     async def copy(self, request: CopyRequest, context: Context) -> AsyncGenerator[CopyResponse]:
         """Send a table in pieces."""
         check(request)
-        with self.offers.copy_slot():
+        with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             async with aclosing(TableSender(self._engine, self.offers, request).pieces()) as found:
                 async for piece in found:
                     yield piece
@@ -79,11 +82,12 @@ class Leader:
     async def digests(self, request: DigestsRequest, context: Context) -> DigestsResponse:
         """Tell a digest of each of the next pairs of a table."""
         check(request)
-        return await digests(self._engine, self.offers, request)
+        with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
+            return await digests(self._engine, self.offers, request)
 
     async def report(self, request: ReportRequest, context: Context) -> ReportResponse:
         """Take note of how a follower is doing."""
-        self.reports.add(client_name(context.peer), request)
+        self.reports.add(client_name(context.peer), request, context.subject)
         return ReportResponse()
 
 

@@ -76,7 +76,7 @@ class Snapshot(Handlers):
     ) -> AsyncGenerator[SnapshotChunk]:
         """Send the pairs of a table."""
         server = TableServer(self._engine, self._offers, request.table)
-        with self._offers.copy_slot():
+        with self._offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             async with aclosing(server.snapshot()) as chunks:
                 async for chunk in chunks:
                     yield chunk

@@ -73,12 +73,17 @@ async def add_tables(
     for count, (name, table) in enumerate(sorted(follower.tables.items()), 1):
         if context.may_see(name):
             origin, _ = table.origin()
+            waits_for = table.waits_for(origin, is_connected=not follower.problem)
+            if not (follower.problem or table.is_stopped):
+                waits_for = follower.poller.problem_of(name) or waits_for
+            if table.difference and not context.may_read(name):  # the difference names a key
+                waits_for = waits_for.replace(table.difference, "the node's log has the details")
             response.tables.add(
                 name=name.decode(errors="backslashreplace"),
                 revision=origin.revision if origin else 0,
                 leader_revision=table.lag.leader_revision,
                 lag_ms=max(int((now_s - follower.as_of(table)) * 1000), 0),
-                waits_for=table.waits_for(origin, is_connected=not follower.problem),
+                waits_for=waits_for,
             )
         if count % limits.follower_slice_tables == 0:
             await asyncio.sleep(0)

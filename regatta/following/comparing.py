@@ -42,12 +42,11 @@ async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> Di
     """Return the digests of the next pairs, once this node has a revision. Raises RegattaError."""
     position = request.position
     await engine.wait_for_revision(position.table, position.revision)
-    with offers.copy_slot():
-        snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
-        offer = offers.require(snapshot, position.table)
-        if offer.table.incarnation != position.incarnation:
-            raise Aborted(WAS_REPLACED)
-        response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)
+    snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
+    offer = offers.require(snapshot, position.table)
+    if offer.table.incarnation != position.incarnation:
+        raise Aborted(WAS_REPLACED)
+    response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)
     response.revision = offer.revision
     return response
 

@@ -2,6 +2,7 @@
 
 import logging
 import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, Protocol
@@ -19,6 +20,7 @@ from regatta.history.epochs import epoch_of
 from regatta.history.epochs import replaces
 from regatta.history.origin import foreign_part
 from regatta.history.origin import origin_of
+from regatta.paced_log import PacedLog
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
 
@@ -27,6 +29,11 @@ log = logging.getLogger("regatta.following")
 HAS_SUCCESSOR = (
     "a follower was promoted in the place of this cluster, and what is written here doesn't reach "
     "it: start all nodes here with its address as --replication.leader-address"
+)
+UNTRUSTED_SUCCESSOR = (
+    "%s claims that another cluster has replaced this one, and is ignored: only a subject with "
+    "read or admin permission on all tables can announce that. Check `regatta replication status` "
+    "at the caller"
 )
 IS_OUTDATED = "it has the tables of a cluster that a promoted one has replaced"
 
@@ -68,7 +75,9 @@ class Offers:
         """*bytes_per_s* limits what all followers get together; 0 is no limit."""
         self._engine, self._follower = engine, follower
         self.throttle = Throttle(bytes_per_s)
-        self._renewed_count = self._copy_count = 0
+        self._renewed_count = 0
+        self._copies: Counter[str] = Counter()  # in progress, by subject
+        self._claims = PacedLog(log, 1, limits.follower_report_kept_s)
         self._successor = b""  # a cluster that a follower has named, which has replaced this one
 
     @property
@@ -98,15 +107,19 @@ class Offers:
         return self._upstream.lack if self._upstream else ""
 
     @contextmanager
-    def copy_slot(self) -> Iterator[None]:
-        """Count a copy that is sent in this block. Raises ResourceExhausted for one too many."""
-        if self._copy_count >= limits.follower_copies_max:
-            raise ResourceExhausted(f"it sends {self._copy_count} copies to others first")
-        self._copy_count += 1
+    def copy_slot(self, subject: str, *, may_take_all: bool) -> Iterator[None]:
+        """Count a copy that is sent in this block. Raises ResourceExhausted for one too many.
+
+        Unless it *may_take_all* slots, a subject leaves one to the followers of other tables.
+        """
+        count, count_max = self._copies.total(), limits.follower_copies_max
+        if count >= count_max or (not may_take_all and self._copies[subject] >= count_max - 1):
+            raise ResourceExhausted(f"it sends {count} copies to others first")
+        self._copies[subject] += 1
         try:
             yield
         finally:
-            self._copy_count -= 1
+            self._copies[subject] -= 1
 
     def renew(self) -> None:
         """Have all followers ask anew, since their rights may be others."""
@@ -137,14 +150,22 @@ class Offers:
         if follower in path:
             raise FailedPrecondition("it has its tables from the cluster that asks for them")
         if replaces(origin, path[0]):
-            self._note_successor(origin)
             raise FailedPrecondition(IS_OUTDATED)
         return path
 
-    def _note_successor(self, cluster: bytes) -> None:
-        was_known, self._successor = bool(self.notice), cluster
-        if self.notice and not was_known:
-            log.error(self.notice)
+    def note_origin(self, origin: bytes, caller: str, *, is_trusted: bool) -> None:
+        """Record the origin of a follower's tables if that cluster has replaced this one.
+
+        The claim can't be verified, so it is only logged unless the caller *is_trusted*.
+        """
+        if not replaces(origin, self._engine.tables.cluster_id) or self.notice:
+            return
+        if is_trusted:
+            self._successor = origin
+            if self.notice:
+                log.error("%s (reported by %s)", self.notice, caller)
+        elif self._upstream is None:
+            self._claims.warning(UNTRUSTED_SUCCESSOR, caller)
 
     def is_listed(self, name: bytes) -> bool:
         """Return whether followers are to have a table of this node, if only later."""

@@ -2,12 +2,13 @@
 
 import time
 import zlib
+from collections import Counter
 from collections.abc import Iterator
-from itertools import islice
 
 from regatta import limits
 from regatta.pb.following_pb2 import ReportRequest
 from regatta.pb.regatta_pb2 import ReplicationStatusResponse
+from regatta.printable import printable
 
 Line = ReplicationStatusResponse.Follower
 client_characters_max = 100
@@ -18,27 +19,53 @@ def label_of(cluster: bytes) -> str:
     return f"{zlib.crc32(cluster):08x}"
 
 
+def fair_shares(wanted: Counter[str], total: int) -> dict[str, int]:
+    """Divide *total* evenly among subjects; what one doesn't want goes to the others."""
+    shares = {}
+    for done, (subject, count) in enumerate(reversed(wanted.most_common())):
+        shares[subject] = min(count, total // (len(wanted) - done))
+        total -= shares[subject]
+    return shares
+
+
 class Reports:
-    """The last report of each node that follows this one, for the event loop's thread."""
+    """The last report of each node that follows this one, for the event loop's thread.
+
+    A subject can neither replace the reports of another subject nor crowd them out.
+    """
 
     def __init__(self) -> None:
-        # By cluster and node, oldest first: when it came, from where, and the encoded report.
-        self._newest: dict[tuple[str, int], tuple[float, str, bytes]] = {}
+        # By cluster, node and subject, oldest first: when it came, from where, and the report.
+        self._newest: dict[tuple[str, int, str], tuple[float, str, bytes]] = {}
 
-    def add(self, client: str, report: ReportRequest) -> None:
+    def add(self, client: str, report: ReportRequest, subject: str = "") -> None:
         """Keep a report in the place of the node's last one."""
-        key = report.own.cluster[:8], report.node
+        key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
         self._newest[key] = time.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
-            del self._newest[next(iter(self._newest))]
+            [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
+            del self._newest[next(one for one in self._newest if one[2] == busiest)]
 
     def lines(self) -> list[Line]:
         """Return a line for each node, followed by the lines of those below it."""
-        return list(islice(self._lines(), limits.follower_lines_max))
+        reports, wanted = list(self._current()), Counter[str]()
+        for subject, report in reports:
+            wanted[subject] += len(report.below)
+        shares = fair_shares(wanted, limits.follower_lines_max - len(reports))
+        lines: list[Line] = []
+        for subject, report in reports:
+            below = report.below[: shares[subject]]
+            shares[subject] -= len(below)
+            lines += report.own, *below
+        for line in lines:
+            line.client = printable(line.client[:client_characters_max])[:client_characters_max]
+            line.cluster = printable(line.cluster[:8])[:8]
+            line.depth = min(line.depth + 1, limits.follower_lines_max)
+        return lines
 
-    def _lines(self) -> Iterator[Line]:
-        for _, (came_s, client, encoded) in sorted(self._newest.items()):
+    def _current(self) -> Iterator[tuple[str, ReportRequest]]:
+        for (_, _, subject), (came_s, client, encoded) in sorted(self._newest.items()):
             age_s, report = time.monotonic() - came_s, ReportRequest.FromString(encoded)
             if age_s > limits.follower_report_kept_s:
                 continue
@@ -46,7 +73,4 @@ class Reports:
                 report.own.silent_ms = int(age_s * 1000)
                 del report.below[:]
             report.own.client, report.own.depth = client, 0
-            for line in (report.own, *report.below):
-                line.client, line.cluster = line.client[:client_characters_max], line.cluster[:8]
-                line.depth = min(line.depth + 1, limits.follower_lines_max)
-                yield line
+            yield subject, report

@@ -34,3 +34,14 @@ def test_lines_are_limited_in_number_and_size() -> None:
     reports.add("address", report(0, *[huge] * 1000))
     assert len(lines := reports.lines()) == limits.follower_lines_max
     assert report(0, *lines).ByteSize() < limits.follower_report_bytes_max
+
+
+def test_a_subject_cannot_replace_or_crowd_out_the_reports_of_another() -> None:
+    reports = Reports()
+    reports.add("honest", report(900, Line(client="edge", depth=1)), "region")
+    for node in range(1000):
+        reports.add("flood", report(node, *[Line(client="\x1b[2J")] * 10), "other")
+    clients = [one.client for one in reports.lines()]
+    assert clients[clients.index("honest") + 1] == "edge"
+    assert len(clients) == limits.follower_lines_max
+    assert all(one.isprintable() for one in clients)

@@ -11,6 +11,7 @@ from regatta_client import FailedPrecondition
 from regatta_client import Unavailable
 from testing.daemon import Daemon
 from testing.nodes import wait_until
+from tests.access import files
 from tests.cluster.scrape import fetch
 from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
@@ -134,6 +135,22 @@ def test_a_difference_before_equal_entries_is_found_by_comparing(two: Two, tmp_p
     two.here.tables.delete("table")
     wait_until_equal(two.there(), two.here, "table")
     assert two.keys() == [b"first", b"other", b"same"]
+
+
+def test_a_differing_key_is_named_only_to_readers_of_the_table(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("secret", "same")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other", "same")
+    subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}
+    two.follower.flags += (f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}",)
+    two.follower.start()
+    wait_for_state(two.site.client(two.follower, token="read"), "table", "the key secret")
+    [table] = two.site.client(two.follower, token="write").replication().tables
+    assert "differs from the leader's" in table.waits_for
+    assert "secret" not in table.waits_for
 
 
 def test_a_difference_that_the_log_has_forgotten_stops_the_copy(two: Two, tmp_path: Path) -> None:
