@@ -23,7 +23,6 @@ from regatta.kv._access import RIGHTS
 from regatta.kv._access import Access
 from regatta.kv._access import Rights
 from regatta.paced_log import PacedLog
-from regatta.pb.regatta_pb2 import TouchResponse
 from regatta.printable import client_name
 from regatta.printable import printable
 from regatta.printable import table_name
@@ -126,10 +125,10 @@ def call_delete(method: Method, request: Any, context: Context) -> Any:
     return method.handler(request, context)
 
 
-async def call_touch(method: Method, request: Any, context: Context) -> TouchResponse:
+async def call_touch(method: Method, request: Any, context: Context) -> Any:
     """Call Touch, and withhold the count of an unreadable range."""
     is_withheld = is_unreadable_range(request, context)  # first: the handler changes the request
-    response: TouchResponse = await method.handler(request, context)
+    response = await method.handler(request, context)
     if is_withheld:
         response.touched = 0
     return response

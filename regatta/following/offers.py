@@ -20,7 +20,6 @@ from regatta.history.epochs import epoch_of
 from regatta.history.epochs import replaces
 from regatta.history.origin import foreign_part
 from regatta.history.origin import origin_of
-from regatta.paced_log import PacedLog
 from regatta.store import ReadSnapshot
 from regatta.store import TableState
 
@@ -36,6 +35,7 @@ UNTRUSTED_SUCCESSOR = (
     "at the caller"
 )
 IS_OUTDATED = "it has the tables of a cluster that a promoted one has replaced"
+claim_warning_interval_s = 600.0  # a refused follower retries every second
 
 
 class Upstream(Protocol):
@@ -77,7 +77,7 @@ class Offers:
         self.throttle = Throttle(bytes_per_s)
         self._renewed_count = 0
         self._copies: Counter[str] = Counter()  # in progress, by subject
-        self._claims = PacedLog(log, 1, limits.follower_report_kept_s)
+        self._next_warning_s = 0.0  # about an untrusted claim, on the monotonic clock
         self._successor = b""  # a cluster that a follower has named, which has replaced this one
 
     @property
@@ -164,8 +164,9 @@ class Offers:
             self._successor = origin
             if self.notice:
                 log.error("%s (reported by %s)", self.notice, caller)
-        elif self._upstream is None:
-            self._claims.warning(UNTRUSTED_SUCCESSOR, caller)
+        elif self._upstream is None and time.monotonic() >= self._next_warning_s:
+            self._next_warning_s = time.monotonic() + claim_warning_interval_s
+            log.warning(UNTRUSTED_SUCCESSOR, caller)
 
     def is_listed(self, name: bytes) -> bool:
         """Return whether followers are to have a table of this node, if only later."""
