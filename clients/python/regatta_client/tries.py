@@ -14,6 +14,7 @@ from regatta_client.errors import RegattaError
 from regatta_client.errors import ResourceExhausted
 from regatta_client.errors import RevisionMissing
 from regatta_client.errors import Unavailable
+from regatta_client.errors import Unimplemented
 from regatta_client.errors import error_of
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import endless_s
@@ -36,14 +37,21 @@ class Node:
         self.is_apart = is_apart  # its connection is not shared with other clients
         self.connection: Connection | None = None  # opened with the first call
         self.avoided_until_s = 0.0
+        self.is_current = False  # it had version 0.7 or later when it was last probed
+        self.probed_s = -math.inf
 
 
 class Tries:
-    """The tries of one call. Only reads and renewals may be sent twice."""
+    """The tries of one call. Only reads and renewals may be sent twice.
+
+    Any call goes on to the next node after UNIMPLEMENTED, since nothing was done.
+    """
 
     _failed = 0
     _missing: RevisionMissing | None = None  # what a node has said
     _reason: Unavailable | None = None  # why the last try failed that ended in time
+    _lacking: frozenset[Node] = frozenset()  # nodes without the method, which are not asked again
+    _error: RegattaError | None = None  # the last error of any other node
 
     def __init__(
         self, nodes: Sequence[Node], timeout_s: float, is_read: bool, is_renewal: bool = False
@@ -67,27 +75,45 @@ class Tries:
     def wait_s(self, failure: Any) -> float:
         """Return how long to wait until the next try. Raises what is wrong if there is none."""
         error = error_at(self.node, failure)
-        if not isinstance(error, Unavailable | DeadlineExceeded):
+        is_unsent = isinstance(error, NoConnection | Unimplemented)
+        if isinstance(error, Unimplemented):
+            self._lacking |= {self.node}
+            if len(self._lacking) == len(self._nodes):
+                raise error from None
+            error = self._error or error  # a node that has failed may have the method
+        elif isinstance(error, Unavailable | DeadlineExceeded):
+            self._error = error
+            self.node.avoided_until_s = time.monotonic() + avoid_s
+            self.node.probed_s = -math.inf  # another version may take its place
+        else:
             raise error from None
-        self.node.avoided_until_s = time.monotonic() + avoid_s
-        self._failed += 1
-        rounds, others = divmod(self._failed, len(self._nodes))
-        self.node = self._nodes[others]
+        rounds_before = self._failed // len(self._nodes)
+        self._advance()
+        rounds = self._failed // len(self._nodes)
+        is_same_round = rounds == rounds_before
         if isinstance(error, Unavailable):
             self._reason = error
         if isinstance(error, RevisionMissing):
             self._missing = error
         if self._missing and rounds:  # it has waited long enough
             raise self._missing from None
-        # Without a connection nothing was sent: a write may go to nodes that are not yet asked.
-        may_go_on = self._may_repeat or (isinstance(error, NoConnection) and others)
-        wait_s = 0.0 if others else jitter(first_wait_s * 2 ** (rounds - 1))
+        # A write that had no effect may go to nodes that are not yet asked.
+        may_go_on = self._may_repeat or (is_unsent and is_same_round)
+        wait_s = 0.0 if is_same_round else jitter(first_wait_s * 2 ** (rounds - 1))
         if not may_go_on or rounds == rounds_max or wait_s >= self.left_s():
             # A second round may begin with hardly any time left, which says nothing.
             raise (self._reason if self._failed > len(self._nodes) else None) or error from None
         shares = max(self._enough - self._failed, 1)
         self.until_s = self._deadline_s - (self.left_s() - wait_s) * (shares - 1) / shares
         return wait_s
+
+    def _advance(self) -> None:
+        """Go to the next node that may have the method."""
+        while True:
+            self._failed += 1
+            self.node = self._nodes[self._failed % len(self._nodes)]
+            if self.node not in self._lacking:
+                return
 
 
 class EndlessTries:
@@ -101,6 +127,7 @@ class EndlessTries:
         self._tried = 0
         self._failed = 0  # since a try that has lasted
         self._has_begun = False
+        self._lacking_count = 0  # consecutive tries at nodes without the method
 
     @property
     def node(self) -> Node:
@@ -116,6 +143,8 @@ class EndlessTries:
         """Return why a try has ended, and go to the next node. Raises it if no try mends that."""
         error, now_s = error_at(self.node, failure), time.monotonic()
         passes = isinstance(error, PASSING) or (self._has_begun and isinstance(error, FULL))
+        self._lacking_count = self._lacking_count + 1 if isinstance(error, Unimplemented) else 0
+        passes = passes or 0 < self._lacking_count < len(self._nodes)
         if not passes or not (self._has_begun or now_s < self._deadline_s):
             raise error from None
         self.node.avoided_until_s = now_s + avoid_s

@@ -10,12 +10,14 @@ from typing import Any
 from google.protobuf.message import Message
 
 from regatta_client.address import Address
+from regatta_client.aio.probe import require
 from regatta_client.connection import Connection
 from regatta_client.endless import EndlessCall
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
 from regatta_client.errors import error_of
+from regatta_client.features import Feature
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
@@ -56,12 +58,19 @@ class AsyncChannels:
             raise error_of(error, node.address.url, proxy_variable(node.address)) from None
 
     async def stream(
-        self, tries: Tries, path: str, request: Message, answer: type[Answer], needs: Metadata
+        self,
+        tries: Tries,
+        path: str,
+        request: Message,
+        answer: type[Answer],
+        needs: Metadata,
+        feature: Feature | None,
     ) -> AsyncIterator[Answer]:
         """Yield what a node answers to a read. It is tried again only before the first answer."""
         metadata = [*self._metadata, *needs]
         has_begun = False
         while True:
+            await self._find_node(tries, feature)
             connection = self._connection(tries.node)
             method = connection.method("unary_stream", path, answer)
             call = method(request, timeout=tries.left_s(), metadata=metadata)
@@ -140,9 +149,11 @@ class AsyncChannels:
         path: str,
         requests: Callable[[], Iterator[Message]],
         answer: type[Answer],
+        feature: Feature | None,
     ) -> Answer:
         """Return what a node answers to a stream, which is sent once, as writes are."""
         while True:
+            await self._find_node(tries, feature)
             connection = self._connection(tries.node)
             method = connection.method("stream_unary", path, answer)
             try:
@@ -152,6 +163,15 @@ class AsyncChannels:
                     )
                 return found
             except grpc.RpcError as error:
+                wait_s = tries.wait_s(error)
+            await asyncio.sleep(wait_s)
+
+    async def _find_node(self, tries: Tries, feature: Feature | None) -> None:
+        """Advance *tries* to a node that supports *feature*, if any. Raises RegattaError."""
+        while feature is not None:
+            try:
+                return await require(feature, tries, self.call)
+            except RegattaError as error:
                 wait_s = tries.wait_s(error)
             await asyncio.sleep(wait_s)
 

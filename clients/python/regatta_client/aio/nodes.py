@@ -11,10 +11,13 @@ from google.protobuf.message import Message
 from regatta_client import compiled
 from regatta_client import forks
 from regatta_client.address import Address
+from regatta_client.aio.probe import require
 from regatta_client.arguments import check_seconds
 from regatta_client.endless import EndlessCall
 from regatta_client.endless import EndlessCalls
 from regatta_client.errors import RegattaError
+from regatta_client.features import Feature
+from regatta_client.features import explained
 from regatta_client.messages import Answer
 from regatta_client.messages import decode
 from regatta_client.proxies import proxy_variable
@@ -35,6 +38,8 @@ class AsyncNodes:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._turns = itertools.count()
+        # Tables on which this client may write but not compare, so that its writes have no guard.
+        self.unreadable_until_s: dict[bytes, float] = {}
         self._begin()
         forks.tell(self)
 
@@ -62,15 +67,20 @@ class AsyncNodes:
         is_read: bool = False,
         is_renewal: bool = False,
         needs: Metadata = (),
+        feature: Feature | None = None,
         timeout_s: float | None = None,
     ) -> Answer:
-        """Return what a node answers; *needs* say how new that must be. Raises RegattaError."""
+        """Return a node's response. Raises RegattaError.
+
+        *needs* is the call's metadata. The request goes only to a node that supports *feature*.
+        """
         found = await self.exchange(
             path,
             request.SerializeToString(),
             is_read=is_read,
             is_renewal=is_renewal,
             needs=needs,
+            feature=feature,
             timeout_s=timeout_s,
         )
         return decode(found, answer)
@@ -83,6 +93,7 @@ class AsyncNodes:
         is_read: bool = False,
         is_renewal: bool = False,
         needs: Metadata = (),
+        feature: Feature | None = None,
         timeout_s: float | None = None,
     ) -> bytes:
         """Do the same with encoded messages."""
@@ -93,6 +104,9 @@ class AsyncNodes:
         while True:
             node = tries.node
             try:
+                if feature is not None:
+                    await require(feature, tries, self._send)
+                # The same as _send(), which would cost every read and write one more call.
                 direct, found = self._directs[node], None
                 if direct is not None:
                     found = await direct.call(path, request, tries.until_s, needs)
@@ -100,8 +114,18 @@ class AsyncNodes:
                     found = await self._grpc().call(node, path, request, tries.until_s, needs)
                 return found
             except RegattaError as error:
-                wait_s = tries.wait_s(error)
+                wait_s = tries.wait_s(explained(error, feature))
             await asyncio.sleep(wait_s)
+
+    async def _send(
+        self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
+    ) -> bytes:
+        """Return the response of one node. Raises RegattaError."""
+        direct = self._directs[node]
+        found = None if direct is None else await direct.call(path, request, until_s, needs)
+        if found is None:
+            found = await self._grpc().call(node, path, request, until_s, needs)
+        return found
 
     def stream(
         self,
@@ -110,11 +134,13 @@ class AsyncNodes:
         answer: type[Answer],
         *,
         needs: Metadata = (),
+        feature: Feature | None = None,
         timeout_s: float,
     ) -> AsyncIterator[Answer]:
         """Yield what a node answers to a read. It is tried again only before the first answer."""
         channels = self._grpc()
-        return channels.stream(self._tries(timeout_s, is_read=True), path, request, answer, needs)
+        tries = self._tries(timeout_s, is_read=True)
+        return channels.stream(tries, path, request, answer, needs, feature)
 
     def follow(
         self, path: str, request: Message, answer: type[Answer], endless: EndlessCall
@@ -134,11 +160,13 @@ class AsyncNodes:
         requests: Callable[[], Iterator[Message]],
         answer: type[Answer],
         *,
+        feature: Feature | None = None,
         timeout_s: float,
     ) -> Answer:
         """Return what a node answers to a stream, which is sent once, as writes are."""
         channels = self._grpc()
-        return await channels.upload(self._tries(timeout_s, is_read=False), path, requests, answer)
+        tries = self._tries(timeout_s, is_read=False)
+        return await channels.upload(tries, path, requests, answer, feature)
 
     async def close(self, *, is_interrupted: bool = False) -> None:
         """Close all connections; a later call opens them anew. After Ctrl-C it doesn't wait."""

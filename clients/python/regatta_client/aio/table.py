@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeVar, overload
 from google.protobuf.message import Message
 
 from regatta_client import compiled
+from regatta_client import features
 from regatta_client import pb
 from regatta_client.aio.batch import AsyncBatch
 from regatta_client.aio.nodes import AsyncNodes
@@ -24,8 +25,11 @@ from regatta_client.blocking_only import blocking_only
 from regatta_client.errors import Aborted
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import KeyNotFound
+from regatta_client.errors import PermissionDenied
 from regatta_client.errors import RegattaError
 from regatta_client.errors import RevisionMissing
+from regatta_client.errors import Unimplemented
+from regatta_client.features import Feature
 from regatta_client.messages import decode
 from regatta_client.operations import Condition
 from regatta_client.operations import Delete
@@ -41,6 +45,7 @@ from regatta_client.operations import written_ranges
 from regatta_client.revisions import Revisions
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
+from regatta_client.settings import answer_bytes_max
 from regatta_client.values import ZERO
 from regatta_client.values import Pair
 from regatta_client.values import Pairs
@@ -69,12 +74,16 @@ READ, SCAN, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/IterateRange", "/regat
 MIN_REVISION, MAX_AGE = "regatta-min-revision", "regatta-max-age"
 # Behind an encoded request these make it linearizable, since the last value of a field counts.
 LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
+PUT = "/regatta.v1.KV/Put"
+# Tells nodes that a transaction that writes may return more than gRPC's default of 4 MiB.
+LARGE_RESPONSES = (("regatta-max-response-bytes", str(answer_bytes_max)),)
 MISSING = object()  # no default
 page_pairs = 4096
 # Of a read's time limit: to wait for a revision, and to find out whether it is gone.
 waiting_share, looking_share = 0.7, 0.15
 scan_timeout_s = 600.0
 delete_timeout_s = 60.0  # of a range
+unguarded_s = 600.0  # until a guard is tried again on a table where it was denied
 progress_s = 10.0  # between signs of life from a watch
 
 
@@ -204,12 +213,15 @@ class AsyncTable:
         request.linearizable, needs = self._recency(linearizable, max_age_s)
         stream = partial(self._nodes.stream, SCAN, request, pb.RangeResponse, timeout_s=timeout_s)
         try:
-            async for page in stream(needs=needs):
+            async for page in stream(needs=needs, feature=feature_of(needs)):
                 for pair in page.kvs:
                     yield to_pair(pair)
             return
         except RevisionMissing as error:  # before the first page
             await self._look_for_revision(key, error)
+        except Unimplemented:  # likewise; a linearizable read meets any maximum age
+            if feature_of(needs) is None:
+                raise
         request.linearizable = True
         async for page in stream():
             for pair in page.kvs:
@@ -337,15 +349,22 @@ class AsyncTable:
 
     async def _read(self, path: str, request: bytes, key: bytes, needs: Metadata) -> bytes:
         """Return the answer to a read that begins at *key*."""
-        if not needs or needs[0][0] != MIN_REVISION:
-            return await self._nodes.exchange(path, request, is_read=True, needs=needs)
+        if not needs:
+            return await self._nodes.exchange(path, request, is_read=True)
         call = partial(self._nodes.exchange, path, is_read=True)
+        feature, has_revision = feature_of(needs), needs[0][0] == MIN_REVISION
         timeout_s = self._settings.timeout_s
         until_s = time.monotonic() + timeout_s
         try:
-            return await call(request, needs=needs, timeout_s=timeout_s * waiting_share)
+            first_s = timeout_s * waiting_share if has_revision else None
+            return await call(request, needs=needs, feature=feature, timeout_s=first_s)
         except (RevisionMissing, DeadlineExceeded) as error:
+            if not has_revision:
+                raise
             await self._look_for_revision(key, error)
+        except Unimplemented:  # a linearizable read meets any maximum age
+            if feature is None:
+                raise
         return await call(request + LINEARIZABLE[path], timeout_s=until_s - time.monotonic())
 
     async def _look_for_revision(self, key: bytes, error: RegattaError) -> None:
@@ -416,7 +435,25 @@ class AsyncTable:
             ttl_ms=to_ttl_ms(ttl_s),
             keep_ttl=keep_ttl,
         )
-        answer = await self._write("/regatta.v1.KV/Put", request, pb.PutResponse)
+        if ttl_s is not None or keep_ttl:
+            return await self._put_with_ttl(request)
+        answer = await self._write(PUT, request, pb.PutResponse)
+        return Written(answer.header.revision, previous_of(answer))
+
+    async def _put_with_ttl(self, request: pb.PutRequest) -> Written:
+        """Store a pair with a TTL, in a transaction if possible: a Put cannot have a guard."""
+        put = pb.RequestOp.Put(
+            key=request.key,
+            value=request.value,
+            prev_kv=request.prev_kv,
+            ttl_ms=request.ttl_ms,
+            keep_ttl=request.keep_ttl,
+        )
+        txn = pb.TxnRequest(table=self.name, success=[pb.RequestOp(request_put=put)])
+        feature = features.KEEP_TTL if put.keep_ttl else features.TTL
+        if (done := await self._write_guarded(txn, put.key, feature)) is not None:
+            return Written(done.header.revision, to_result(done.responses[0]).pair)
+        answer = await self._write(PUT, request, pb.PutResponse, feature=feature)
         return Written(answer.header.revision, previous_of(answer))
 
     async def put_many(self, pairs: Pairs) -> int:
@@ -567,9 +604,50 @@ class AsyncTable:
         )
         operations = [*request.success, *request.failure]
         is_read = all(one.HasField("request_range") for one in operations)
-        answer = await self._write(TXN, request, pb.TxnResponse, is_read=is_read)
+        answer = await self._txn(request, is_read=is_read)
         results = [to_result(response) for response in answer.responses]
         return TxnResult(answer.succeeded, results, answer.header.revision)
+
+    async def _txn(self, request: pb.TxnRequest, *, is_read: bool) -> pb.TxnResponse:
+        """Run a transaction at a node that supports all its fields."""
+        feature = None
+        if put := features.first_ttl_put(request):
+            feature = features.KEEP_TTL if put.keep_ttl else features.TTL
+        if features.compares_revisions(request):
+            feature = features.guarded(feature or features.REVISIONS)
+        elif put and feature:
+            # The caller may read the keys that it compares.
+            key = request.compare[0].key if request.compare else put.key
+            if (answer := await self._write_guarded(request, key, feature)) is not None:
+                return answer
+        return await self._write(
+            TXN, request, pb.TxnResponse, is_read=is_read, needs=LARGE_RESPONSES, feature=feature
+        )
+
+    async def _write_guarded(
+        self, request: pb.TxnRequest, key: bytes, feature: Feature
+    ) -> pb.TxnResponse | None:
+        """Run a transaction with a guard on *key*, so that no old node can apply it.
+
+        Return None if nothing was written and the write has to be sent without a guard.
+        """
+        unreadable = self._nodes.unreadable_until_s
+        if time.monotonic() < unreadable.get(self.name, 0.0):
+            return None
+        if request.ByteSize() > features.guarded_bytes_max:
+            return None
+        try:
+            return await self._write(
+                *(TXN, features.with_guard(request, key), pb.TxnResponse),
+                needs=LARGE_RESPONSES,
+                feature=features.guarded(feature),
+            )
+        except RegattaError as error:
+            if not features.may_be_due_to_guard(error):
+                raise
+            if isinstance(error, PermissionDenied):  # nodes log each denial
+                unreadable[self.name] = time.monotonic() + unguarded_s
+            return None
 
     async def _write_many(self, writes: Sequence[Write]) -> pb.TxnResponse:
         if not writes:
@@ -584,10 +662,20 @@ class AsyncTable:
         answer: type[Answer],
         *,
         is_read: bool = False,
+        needs: Metadata = (),
+        feature: Feature | None = None,
         timeout_s: float | None = None,
     ) -> Answer:
         known = self.revision
-        found = await self._nodes.call(path, request, answer, is_read=is_read, timeout_s=timeout_s)
+        found = await self._nodes.call(
+            path,
+            request,
+            answer,
+            is_read=is_read,
+            needs=needs,
+            feature=feature,
+            timeout_s=timeout_s,
+        )
         revision = found.header.revision
         self._revisions.note(self.name, revision, known)
         if self._settings.read_your_writes and revision:
@@ -611,6 +699,11 @@ class AsyncTable:
     def __bool__(self) -> bool:
         """A table is something, also when it is empty: asking for that would take a call."""
         return True
+
+
+def feature_of(needs: Metadata) -> Feature | None:
+    """Return what a node must support to serve a read with this metadata."""
+    return features.MAX_AGE_READS if needs and needs[-1][0] == MAX_AGE else None
 
 
 def not_found(key: Text) -> KeyNotFound:

@@ -10,12 +10,14 @@ from typing import Any
 from google.protobuf.message import Message
 
 from regatta_client.address import Address
+from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
 from regatta_client.endless import EndlessCall
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
 from regatta_client.errors import error_of
+from regatta_client.features import Feature
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
@@ -54,12 +56,19 @@ class Channels:
             raise error_of(error, node.address.url, proxy_variable(node.address)) from None
 
     def stream(
-        self, tries: Tries, path: str, request: Message, answer: type[Answer], needs: Metadata
+        self,
+        tries: Tries,
+        path: str,
+        request: Message,
+        answer: type[Answer],
+        needs: Metadata,
+        feature: Feature | None,
     ) -> Iterator[Answer]:
         """Yield what a node answers to a read. It is tried again only before the first answer."""
         metadata = [*self._metadata, *needs]
         has_begun = False
         while True:
+            self._find_node(tries, feature)
             connection = self._connection(tries.node)
             method = connection.method("unary_stream", path, answer)
             call = method(request, timeout=tries.left_s(), metadata=metadata)
@@ -138,9 +147,11 @@ class Channels:
         path: str,
         requests: Callable[[], Iterator[Message]],
         answer: type[Answer],
+        feature: Feature | None,
     ) -> Answer:
         """Return what a node answers to a stream, which is sent once, as writes are."""
         while True:
+            self._find_node(tries, feature)
             connection = self._connection(tries.node)
             method = connection.method("stream_unary", path, answer)
             try:
@@ -150,6 +161,15 @@ class Channels:
                     )
                 return found
             except grpc.RpcError as error:
+                wait_s = tries.wait_s(error)
+            time.sleep(wait_s)
+
+    def _find_node(self, tries: Tries, feature: Feature | None) -> None:
+        """Advance *tries* to a node that supports *feature*, if any. Raises RegattaError."""
+        while feature is not None:
+            try:
+                return require(feature, tries, self.call)
+            except RegattaError as error:
                 wait_s = tries.wait_s(error)
             time.sleep(wait_s)
 

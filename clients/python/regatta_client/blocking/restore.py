@@ -13,7 +13,9 @@ from regatta_client.backup_files import name_of
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import Unavailable
+from regatta_client.errors import Unimplemented
 from regatta_client.errors import about
+from regatta_client.features import RESTORED_TTLS
 from regatta_client.frames import place_of
 from regatta_client.listener import BackupListener
 from regatta_client.listener import CopiedTable
@@ -21,6 +23,7 @@ from regatta_client.pb.maintenance_pb2 import RestoreInfo
 from regatta_client.pb.maintenance_pb2 import RestoreMessage
 from regatta_client.pb.maintenance_pb2 import RestoreResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
+from regatta_client.records import has_ttls
 from regatta_client.settings import endless_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
@@ -72,7 +75,15 @@ class Restore:
 
     def _send(self, table: SavedTable, position: int) -> RestoreResponse:
         requests = partial(messages, self._directory, table, position, self._listener)
-        return self._nodes.upload(METHOD, requests, RestoreResponse, timeout_s=endless_s)
+        upload = partial(self._nodes.upload, METHOD, requests, RestoreResponse, timeout_s=endless_s)
+        try:
+            return upload(feature=RESTORED_TTLS)
+        except Unimplemented:
+            # Old nodes would drop TTLs. Reading the backup is slow, so it is done only for them.
+            files = [self._directory / file.file_name for file in table.files]
+            if has_ttls(files):
+                raise
+        return upload()
 
 
 def give_up(nodes: Nodes, table: str) -> None:

@@ -1,0 +1,62 @@
+# Made from aio/probe.py by `make python-client`: change that.
+"""Finds out whether a node supports the request fields of version 0.7, before they are sent."""
+
+import time
+from typing import Protocol
+
+from regatta_client.errors import Cancelled
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import InvalidArgument
+from regatta_client.errors import NoConnection
+from regatta_client.errors import PermissionDenied
+from regatta_client.errors import RegattaError
+from regatta_client.errors import Unimplemented
+from regatta_client.features import Feature
+from regatta_client.settings import Metadata
+from regatta_client.tries import Node
+from regatta_client.tries import Tries
+
+HEALTH, TOUCH = "/grpc.health.v1.Health/Check", "/regatta.v1.KV/Touch"
+WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service that came with 0.7
+
+
+class Send(Protocol):
+    """Makes one unary call to one node."""
+
+    def __call__(
+        self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
+    ) -> bytes:
+        """Return the encoded response. Raises RegattaError."""
+
+
+def require(feature: Feature, tries: Tries, send: Send) -> None:
+    """Raise Unimplemented unless the current node of *tries* supports *feature*."""
+    node, now_s = tries.node, time.monotonic()
+    is_supported = node.is_current
+    if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):
+        is_supported = is_current(node, tries.until_s, send)
+        node.is_current, node.probed_s = is_supported, now_s
+    if not is_supported:
+        raise feature.missing_at(node.address.url)
+
+
+def is_current(node: Node, until_s: float, send: Send) -> bool:
+    """Return whether a node has version 0.7 or later. Raises RegattaError.
+
+    The health check comes first, since it needs no permission and is not counted as an error. A
+    proxy may not pass it on, so an empty Touch, which changes nothing, has the last word.
+    """
+    try:
+        send(node, HEALTH, WATCH_HEALTH, until_s, ())
+        return True
+    except (NoConnection, DeadlineExceeded, Cancelled):
+        raise
+    except RegattaError:
+        pass
+    try:
+        send(node, TOUCH, b"", until_s, ())
+    except Unimplemented:
+        return False
+    except (InvalidArgument, PermissionDenied):
+        pass  # the node has the method
+    return True

@@ -1,0 +1,89 @@
+"""Request fields that nodes before version 0.7 would ignore, and how requests are protected."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from regatta_client import pb
+from regatta_client.errors import FailedPrecondition
+from regatta_client.errors import InvalidArgument
+from regatta_client.errors import PermissionDenied
+from regatta_client.errors import RegattaError
+from regatta_client.errors import Unimplemented
+from regatta_client.settings import MIB
+
+guarded_bytes_max = 4 * MIB - 2048  # a larger request has no room for a guard with a long key
+UNKNOWN_TARGET = "compare.target"  # in the error of a node that cannot compare revisions
+
+
+class Feature(NamedTuple):
+    """Something that a request relies on. The request goes only to nodes that support it."""
+
+    name: str  # for errors
+    supported_s: float = 0.0  # for how long a successful probe of a node is trusted
+    missing_s: float = 0.0  # likewise, a probe that found an old node
+
+    def missing_at(self, address: str) -> Unimplemented:
+        """Return the error for a node that does not support the feature."""
+        return Unimplemented(
+            f"the node does not support {self.name}; nothing was written",
+            address,
+            "Upgrade all nodes of the cluster to version 0.7 or later.",
+        )
+
+
+TTL = Feature("a TTL (ttl_ms)")
+KEEP_TTL = Feature("keeping a TTL (keep_ttl)")
+REVISIONS = Feature("conditions on revisions (mod_revision, create_revision)")
+RESTORED_TTLS = Feature("the TTLs of the keys in this backup")
+MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=1.0, missing_s=1.0)
+
+
+def guarded(feature: Feature) -> Feature:
+    """Return *feature* for a request that compares revisions, which needs few probes.
+
+    Version 0.6 refuses such a request by itself. The original Regatta does not.
+    """
+    return feature._replace(supported_s=60.0)
+
+
+def compares_revisions(request: pb.TxnRequest) -> bool:
+    """Return whether a transaction has a condition on a revision."""
+    return any(compare.target for compare in request.compare)
+
+
+def first_ttl_put(request: pb.TxnRequest) -> pb.RequestOp.Put | None:
+    """Return the first put of either branch that sets or keeps a TTL."""
+    puts = (one.request_put for branch in (request.success, request.failure) for one in branch)
+    return next((put for put in puts if put.ttl_ms or put.keep_ttl), None)
+
+
+def with_guard(request: pb.TxnRequest, key: bytes) -> pb.TxnRequest:
+    """Return a copy of a transaction with one more condition, which is always true.
+
+    Version 0.6 ignores unknown fields, but refuses a condition on a revision before it writes. So
+    the guard also works if a proxy sends the probe and the write to different nodes.
+    """
+    copy = pb.TxnRequest()
+    copy.CopyFrom(request)
+    copy.compare.add(key=key, result="NOT_EQUAL", target="MOD_REVISION", mod_revision=-1)
+    return copy
+
+
+def may_be_due_to_guard(error: RegattaError) -> bool:
+    """Return whether a node that refused a guarded write may accept it without the guard.
+
+    The guard needs the permission to read its key, and counts as an operation. Followers of the
+    original Regatta refuse both forms, but should name the caller's field.
+    """
+    return (
+        isinstance(error, PermissionDenied)
+        or (isinstance(error, InvalidArgument) and "--txn.max-operations" in error.text)
+        or (isinstance(error, FailedPrecondition) and UNKNOWN_TARGET in error.text)
+    )
+
+
+def explained(error: RegattaError, feature: Feature | None) -> RegattaError:
+    """Return *error*, or Unimplemented if it is the refusal of an old node to compare revisions."""
+    is_old = isinstance(error, InvalidArgument) and UNKNOWN_TARGET in error.text
+    return feature.missing_at(error.address) if feature and is_old else error
