@@ -39,6 +39,7 @@ CHANNEL_OPTIONS = (
     ("grpc.enable_retries", 0),
     ("grpc.max_receive_message_length", -1),
     ("grpc.use_local_subchannel_pool", 1),
+    ("grpc.primary_user_agent", "tests"),  # so that nodes treat it as any gRPC client, not as ours
 )
 
 

@@ -4,10 +4,37 @@
 """
 
 from regatta import limits
+from regatta.api.context import Context
 from regatta.engine import TxnBytes
+from regatta.errors import InvalidArgument
 from regatta.pb import regatta_pb2
 
 pair_bytes_max = limits.key_bytes_max + limits.value_bytes_max
+max_response_header = "regatta-max-response-bytes"
+size_digits_max = 19
+
+
+def accepts_large(context: Context) -> bool:
+    """Return whether the caller can receive the largest response to a transaction.
+
+    Raises InvalidArgument.
+    """
+    text = context.metadata(max_response_header)
+    if text is None:
+        # Released versions of our client accept 32 MiB without saying so. They always set a
+        # deadline, and have the user agent of gRPC for Python, or none.
+        agent = context.metadata("user-agent")
+        has_deadline = context.metadata("grpc-timeout") is not None
+        return has_deadline and (agent is None or agent.startswith("grpc-python"))
+    if not (text.isascii() and text.isdigit() and len(text) <= size_digits_max):
+        raise InvalidArgument(f"{max_response_header} must be a number of bytes, got {text!r:.40}")
+    return int(text) > limits.txn_answer_bytes_max
+
+
+def forwarded_limit(context: Context) -> tuple[str, str]:
+    """Return the metadata that tells the leader's cluster what a follower's caller can receive."""
+    size = 2 * limits.txn_answer_bytes_max if accepts_large(context) else limits.page_bytes_max
+    return max_response_header, str(size)
 
 
 def of_range(request: regatta_pb2.RangeRequest) -> int:

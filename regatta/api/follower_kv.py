@@ -4,6 +4,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from regatta import limits
+from regatta.api import answer_sizes
 from regatta.api.context import Context
 from regatta.api.kv import KV
 from regatta.api.kv import SingleRequest
@@ -74,6 +75,7 @@ class FollowerKV(KV):
         left_s = limits.write_timeout_s
         if context.deadline_s is not None:
             left_s = context.deadline_s - asyncio.get_running_loop().time()
+        metadata = [answer_sizes.forwarded_limit(context)] if method == "Txn" else []
         context.proposed = True
         path = f"/{self.descriptor.full_name}/{method}"
-        return await self._forwarder.write(path, request.table, encoded, left_s)
+        return await self._forwarder.write(path, request.table, encoded, left_s, metadata)

@@ -233,7 +233,7 @@ class KV:
         request.check()
         if request.reads_only:
             return await self._read_only_txn(request, context)
-        if self._engine.peers.all_have(ANSWER_BOUNDS):
+        if not answer_sizes.accepts_large(context) and self._engine.peers.all_have(ANSWER_BOUNDS):
             request.bound_answer(limits.page_bytes_max)
         try:
             group, applied = await self._write(request.table, request, context)

@@ -1,6 +1,7 @@
 """Passes writes on to the leader's cluster, and waits until they have come back."""
 
 import asyncio
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from regatta import limits
@@ -47,14 +48,21 @@ class Forwarder:
         table = self._follower.tables.get(name)
         return (table and table.origin()[0]) or Origin(b"", 0)
 
-    async def write(self, path: str, name: bytes, request: bytes, left_s: float) -> bytes:
+    async def write(
+        self,
+        path: str,
+        name: bytes,
+        request: bytes,
+        left_s: float,
+        metadata: Sequence[tuple[str, str]],
+    ) -> bytes:
         """Return the leader's response to a write, once this node has applied it, too."""
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
         if self._follower.follows_original:
             check_known(path, request)
         try:
-            response = await self._follower.link.call(path, request, time_share * left_s)
+            response = await self._follower.link.call(path, request, time_share * left_s, metadata)
         except RegattaError as error:
             code = error.code.name.title().replace("_", "")
             raise type(error)(f"leader error: rpc error: code = {code} desc = {error}") from None

@@ -2,7 +2,7 @@
 
 import asyncio
 import os
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
@@ -109,11 +109,15 @@ class Link:
         finally:
             call.cancel()
 
-    async def call(self, path: str, request: bytes, timeout_s: float) -> bytes:
+    async def call(
+        self, path: str, request: bytes, timeout_s: float, metadata: Sequence[tuple[str, str]] = ()
+    ) -> bytes:
         """Return the encoded response to a call of any method. Raises RegattaError."""
         begin: Any = (await self._open()).unary_unary(path)
         try:
-            response: bytes = await begin(request, timeout=timeout_s, metadata=self._metadata)
+            response: bytes = await begin(
+                request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
+            )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
             raise self._error_of(failure) from None
         return response
