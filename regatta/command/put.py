@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import stat
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -16,6 +17,7 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import CommandError
 from regatta.command.exits import Misread
 from regatta.command.formats import encoding
+from regatta.command.formats import standard_input
 from regatta.command.output.pairs import VALUE
 from regatta.command.output.pairs import add_format_flag
 from regatta.command.output.pairs import print_pairs
@@ -30,11 +32,12 @@ bytes_max = 4 << 20  # more is never sent: a request has no room for it
 
 AT_SIGN = r"A value that begins with @ is written \x40… with --in=escaped."
 
-USAGE = "TABLE KEY VALUE | @FILE | - [--ttl TIME] [--if-absent | --if-value V] [flags]"
+USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl TIME] [--if-absent | --if-value V] [flags]"
 DESCRIPTION = """\
 Store a value, in place of the old one if there is one. The first put to a table makes it. With - as
 its value, that is what comes from standard input, and with @FILE the content of a file: both are
-stored byte for byte."""
+stored byte for byte. Without a value, it is read from a pipe or a redirected file, unless a loop
+of the shell reads from that."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -44,7 +47,8 @@ def run(arguments: Sequence[str]) -> int:
     key, value = decode(options.pair_key), value_of(options.value, decode)
     expected = None if options.if_value is None else decode(options.if_value)
     if options.encoding == "text":
-        warn_of_leftovers(key, value if decode(options.value) == value else b"")
+        is_typed = options.value is not None and decode(options.value) == value
+        warn_of_leftovers(key, value if is_typed else b"")
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
         if options.if_absent or expected is not None or options.if_revision is not None:
@@ -106,10 +110,9 @@ def put_if(
 
 def value_of(word: str | None, decode: encoding.Decode) -> bytes:
     """Return the value that a word of the command line stands for. Raises StartError."""
-    if word is None:  # standard input may be the list that a loop reads
-        remedy = "Give a value, @FILE, or - for what comes from standard input."
-        raise Misread("there is no value", remedy)
-    if word == "-":
+    if word is None:
+        check_standard_input()
+    if word is None or word == "-":
         found = sys.stdin.buffer.read(bytes_max + 1)
     elif word == "@":
         raise StartError("there is no name of a file behind @", AT_SIGN, usage=True)
@@ -125,6 +128,19 @@ def value_of(word: str | None, decode: encoding.Decode) -> bytes:
     if len(found) > bytes_max:
         raise StartError("the value is too large: 2 MiB are the most", usage=True)
     return found
+
+
+def check_standard_input() -> None:
+    """Raise StartError unless a missing value can be read from standard input."""
+    remedy = "Give a value, @FILE, or - for what comes from standard input."
+    if sys.stdin is None or sys.stdin.isatty():
+        raise Misread("there is no value", remedy)
+    # xargs and cron connect /dev/null, so that a forgotten value would erase the old one.
+    if stat.S_ISCHR(os.fstat(0).st_mode):
+        raise StartError("there is no value", remedy, usage=True)
+    if standard_input.is_shared():
+        problem = "there is no value, and the shell also reads from standard input"
+        raise StartError(problem, remedy, usage=True)
 
 
 def parser() -> Parser:

@@ -5,6 +5,7 @@ import pytest
 from regatta.command.exits import CONDITION_FALSE
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
+from regatta_client import Table
 from tests.command.user import User
 
 
@@ -23,20 +24,60 @@ def test_a_put_may_have_a_condition(user: User, table: str) -> None:
     assert user.run("get", table, "a", "c").out == b"a\t1\nc\t6\n"
 
 
-def test_a_value_comes_from_standard_input_only_when_it_is_asked_for(
-    user: User, table: str
-) -> None:
+def test_a_terminal_is_read_only_when_it_is_asked_for(user: User, table: str) -> None:
     code, seen = user.see("put", table, "key")
     assert (code, seen.splitlines()[0]) == (WRONG_USAGE, "regatta: there is no value")
     assert user.see("put", table, "key", "-", typed="typed\n\x04")[0] == SUCCESS
     assert user.run("get", table, "key").out == b"typed\n"
 
 
-def test_a_row_without_a_value_does_not_take_the_rows_behind_it(user: User, table: str) -> None:
-    (user.home / "rows").write_text("c 4\nd\ne 5\n")
-    done = user.shell(f"while read k v; do regatta put {table} $k $v; echo $?; done <rows")
-    assert done.out == b"0\n2\n0\n"
-    assert user.run("scan", table, "--from=c").out == b"c\t4\ne\t5\n"
+@pytest.mark.parametrize(
+    "script",
+    [
+        "echo x | regatta put $t k",
+        "regatta put $t k <value",
+        "regatta put $t k <<<x",
+        "echo x | timeout 60 regatta put $t k",
+        "echo x | sh put.sh $t",
+        "read v <value; echo x | { regatta put $t k; true; }",
+        "cat value | while read v; do echo $v | regatta put $t k; done",
+    ],
+    ids=["pipe", "file", "string", "wrapper", "script", "group", "loop"],
+)
+def test_a_missing_value_is_read_from_a_pipe_or_a_file(
+    user: User, users: Table, script: str
+) -> None:
+    (user.home / "value").write_text("x\n")
+    (user.home / "put.sh").write_text('regatta put "$1" k\ntrue\n')
+    done = user.shell(f"set -f; t={users.name.decode()}; {script}")
+    assert (done, users["k"]) == ((SUCCESS, b"", ""), b"x\n")
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "while read k v; do regatta put $t $k $v; echo $?; done <rows",
+        "cat rows | while read k v; do regatta put $t $k $v; echo $?; done",
+        "while read k v; do timeout 60 regatta put $t $k $v; echo $?; done < <(cat rows)",
+        "cat rows | sh loop.sh",
+        "cat rows | . ./loop.sh",
+    ],
+    ids=["file", "pipe", "substitution", "script", "sourced"],
+)
+def test_a_row_without_a_value_does_not_take_the_rows_behind_it(
+    user: User, users: Table, script: str
+) -> None:
+    (user.home / "rows").write_text("d\ne 5\nf\n")
+    (user.home / "loop.sh").write_text("while read k v; do regatta put $t $k $v; echo $?; done")
+    done = user.shell(f"set -f; export t={users.name.decode()}; {script}")
+    assert done.out == b"2\n0\n2\n"
+    assert "- for what comes from standard input" in done.err
+    assert dict(users.items()) == {b"e": b"5"}
+
+
+def test_a_missing_value_is_not_read_from_the_null_device(user: User, table: str) -> None:
+    assert user.shell(f"regatta put {table} a </dev/null").code == WRONG_USAGE
+    assert user.run("get", table, "a").out == b"1"
 
 
 @pytest.mark.parametrize(
