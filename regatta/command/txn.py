@@ -53,7 +53,7 @@ def run(arguments: Sequence[str]) -> int:
         if file.isatty():
             print_notice("Write lines such as `then put KEY VALUE`. Ctrl-D ends them.")
         try:
-            asked = txn_language.parse(lines_of(file), encoding.DECODERS[options.encoding])
+            asked = read_txn(file, encoding.DECODERS[options.encoding])
         except ValueError as error:
             remedy = "`regatta txn --help` shows the lines that there are."
             raise StartError(str(error), remedy, usage=True) from None
@@ -68,18 +68,26 @@ def run(arguments: Sequence[str]) -> int:
     return SUCCESS if done.succeeded else CONDITION_FALSE
 
 
-def lines_of(file: BinaryIO) -> list[str]:
-    """Return the lines of a file as editors save it, or with bytes that are no text.
+def read_txn(file: BinaryIO, decode: encoding.Decode) -> txn_language.Txn:
+    """Return the transaction in a file as editors save it, or in one with any bytes.
 
-    Raises ValueError if they are too many.
+    Raises ValueError.
     """
     data = file.read(file_bytes_max + 1)
     if len(data) > file_bytes_max:
         raise ValueError(f"a transaction has {file_bytes_max >> 20} MiB at most")
+    raw = data.decode("utf-8", "surrogateescape")
     try:
-        return saved_text.decode(data).split("\n")
+        text = saved_text.decode(data)
     except saved_text.NotText:
-        return data.decode("utf-8", "surrogateescape").split("\n")
+        text = raw
+    try:
+        return txn_language.parse(text.split("\n"), decode)
+    except ValueError as error:
+        try:  # a carriage return in quotes is part of the word
+            return txn_language.parse(raw.split("\n"), decode)
+        except ValueError:
+            raise error from None
 
 
 def condition(asked: Comparison) -> "Condition":

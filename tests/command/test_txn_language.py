@@ -1,5 +1,7 @@
 """What the lines of `regatta txn` mean."""
 
+import io
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as some
@@ -10,6 +12,7 @@ from regatta.command.formats.txn_language import Comparison
 from regatta.command.formats.txn_language import Operation
 from regatta.command.formats.txn_language import Txn
 from regatta.command.formats.txn_language import parse
+from regatta.command.txn import read_txn
 
 
 @pytest.mark.parametrize(
@@ -80,6 +83,39 @@ def test_lines_are_understood(lines: list[str], encoding: str, expected: Txn) ->
     assert parse(lines, DECODERS[encoding]) == expected
 
 
+@pytest.mark.parametrize(
+    "word",
+    [
+        "'90s",
+        "'",
+        "'a'b",
+        "\u201ca",
+        "a\u201d",
+        "{\u201ca\u201d:1}",
+        "\u2019tis",
+        "`a`",
+        "\xab\\q\xbb",
+    ],
+)
+def test_a_word_that_is_no_quotation_is_taken_as_it_is(word: str) -> None:
+    lines = [f"if {word} != 1", f'then put "a b" {word}', "then put 'c d' 1"]
+    assert parse(lines, DECODERS["text"]) == Txn(
+        [Comparison(word.encode(), "!=", b"1")],
+        [Operation("put", b"a b", word.encode()), Operation("put", b"c d", b"1")],
+        [],
+    )
+
+
+def test_apostrophes_of_two_words_are_no_quotation_if_a_word_would_be_missing() -> None:
+    found = parse(["then put 'tis dogs'"], DECODERS["text"])
+    assert found.then == [Operation("put", b"'tis", b"dogs'")]
+
+
+def test_a_carriage_return_in_quotes_is_kept() -> None:
+    found = read_txn(io.BytesIO(b'then put a "b\rc"\r\n'), DECODERS["text"])
+    assert found.then == [Operation("put", b"a", b"b\rc")]
+
+
 @given(some.binary(), some.binary())
 def test_any_bytes_can_be_said_in_quotes(key: bytes, value: bytes) -> None:
     words = [escape(data).replace('"', '\\"') for data in (key, value)]
@@ -102,9 +138,9 @@ def test_any_bytes_can_be_said_in_quotes(key: bytes, value: bytes) -> None:
         (['then get "a"b'], "text", "line 1: a quote has no end, or no space behind it"),
         *(
             ([f"then put a {wrong}"], "text", "line 1: a quote has no end, or no space behind it")
-            for wrong in ("'tis", "'a'b", "\u201ca", "a\u201d", "{\u201ca\u201d:1}", "\u2018a")
+            for wrong in ("'b c", "'b c'd", "\u201cb c", "b c\u201d", "\u2018b c")
         ),
-        (["then get `a`"], "text", "line 1: ` is an accent: put the word in quotes"),
+        (["then get `a` b"], "text", "line 1: ` is an accent: put the word in quotes"),
         (["then get xy"], "hex", "line 1: hex has two digits"),
     ],
 )

@@ -8,6 +8,9 @@
 
 A word that has spaces stands in quotes: in double ones a backslash works as in the escaped form, in
 single ones all stays as it is. Editors and chats make typographic quotes of both.
+
+A line that makes no sense in this way is read as in version 0.6, where only straight double quotes
+are special. So `then put decade '90s` stores the apostrophe.
 """
 
 import re
@@ -30,6 +33,8 @@ WORD = re.compile(
     )(?=\s|$)""",
     re.VERBOSE,
 )
+PLAIN_WORD = re.compile(r'\s*(?:"((?:[^"\\]|\\.)*)"(?=\s|$)|([^\s"]\S*))')  # as in version 0.6
+UNCLOSED = "a quote has no end, or no space behind it"
 
 
 def unspaced(text: str) -> bytes:
@@ -88,7 +93,21 @@ def parse(lines: Iterable[str], decode: Decode) -> Txn:
 
 def parse_line(line: str, decode: Decode, found: Txn) -> None:
     """Add what a line means. Raises ValueError."""
-    plain = [] if line.lstrip().startswith("#") else list(words(line))
+    if line.lstrip().startswith("#"):
+        return
+    try:
+        add_line(list(words(line)), decode, found)
+    except ValueError as error:
+        try:
+            plain = list(plain_words(line))
+            if not plain[0][0].startswith("#"):
+                add_line(plain, decode, found)
+        except ValueError:
+            raise error from None
+
+
+def add_line(plain: list[Word], decode: Decode, found: Txn) -> None:
+    """Add what the words of a line mean. Raises ValueError, and adds nothing then."""
     if not plain:
         return
     first = plain.pop(0)[0]
@@ -110,9 +129,20 @@ def words(line: str) -> Iterator[Word]:
         if match and (accent := match[0].strip()[:1]) in "`\xb4" and match[0].endswith(accent):
             raise ValueError(f"{accent} is an accent: put the word in quotes")
         if match is None:
-            raise ValueError("a quote has no end, or no space behind it")
+            raise ValueError(UNCLOSED)
         group = match.lastindex or 0
         yield match[group], READ_BY[group - 1]
+        position = match.end()
+
+
+def plain_words(line: str) -> Iterator[Word]:
+    """Yield each word as words() does, but with only straight double quotes as quotes."""
+    position, end = 0, len(line.rstrip())
+    while position < end:
+        match = PLAIN_WORD.match(line, position)
+        if match is None:
+            raise ValueError(UNCLOSED)
+        yield (match[2], None) if match[1] is None else (match[1], unescape)
         position = match.end()
 
 
