@@ -2,8 +2,8 @@
 
 The mapping is protobuf's JSON mapping with these differences. Output has the field names of the
 schema, except for PRINTED_NAMES. Input may have either. Base64 may be URL-safe or unpadded. Unknown
-fields are skipped, unless one looks like a typo for a field that is missing. Beside each field of
-bytes there is one for text: `key_text` for `key`.
+fields are skipped, unless one looks like a typo for a field that is missing, or `field_hints` lists
+it. Beside each field of bytes there is one for text: `key_text` for `key`.
 
 Only what the REST routes need is supported: no maps, no floating point and no well-known types but
 google.protobuf.Struct, an object whose content is ignored.
@@ -15,7 +15,7 @@ import functools
 import json
 import re
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from decimal import Decimal
 from decimal import InvalidOperation
 from operator import attrgetter
@@ -29,6 +29,7 @@ from google.protobuf.message import Message
 from google.protobuf.struct_pb2 import Struct
 
 from regatta import limits
+from regatta.api import field_hints
 from regatta.errors import InvalidArgument
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import Change
@@ -63,6 +64,7 @@ TEXT = "_text"  # suffix of the text form of a field of bytes
 typo_similarity = 0.7  # from 0 for any name to 1 for the exact name
 typo_names_max = 2
 typo_characters_max = 24
+query_names_max = 100  # parameters in the URL of a POST that are checked
 
 FORM_OPTIONS = ("text", "defaults")  # parameters of a URL that choose a Form
 BOOLEANS = {"true": True, "1": True, "false": False, "0": False}  # in a URL
@@ -158,6 +160,24 @@ def decode_texts(message: Message, fields: dict[str, str]) -> str:
         elif names[name].field.type == FieldDescriptor.TYPE_BYTES:
             value[name] = text.replace(" ", "+")  # which an unescaped + stands for
     return _decode(message, value)
+
+
+def check_query(message: Message, query: str) -> None:
+    """Raise InvalidArgument if the URL of a POST has a field that its body, *message*, lacks."""
+    names = _names(message.DESCRIPTOR)
+    given = {field.name for field, _ in message.ListFields()}
+    first = "&".join(query.split("&")[:query_names_max])
+    for name, written in parse_qsl(first, keep_blank_values=True, errors="replace"):
+        text = written or "true"  # as in ?recurse
+        if name in FORM_OPTIONS:
+            continue
+        if name not in names:
+            problem = _problem_with(message.DESCRIPTOR, name, text, given)
+        else:
+            is_lost = names[name].field.name not in given and text not in field_hints.UNSET
+            problem = f"{name} is in the URL" if is_lost else ""
+        if problem:
+            raise InvalidArgument(f"the fields of a POST belong in its JSON body; {problem}")
 
 
 def _decode(message: Message, value: Any) -> str:
@@ -326,9 +346,39 @@ def _fill(message: Message, value: Any, where: str) -> None:
             raise _wrong(path, f"given twice, as {seen[field.name]} and {name}")
         seen[field.name] = name
         _set(message, field, _text(item, path + TEXT) if named.as_text else item, path)
+    for name in unknown:
+        if problem := _problem_with(message.DESCRIPTOR, name, value[name], seen):
+            raise InvalidArgument(f"{where}: {problem}" if where else problem)
     if unknown and not where:
         left_out = [name for name, named in names.items() if named.field.name not in seen]
         _refuse_typos(unknown, [name for name in left_out if name.islower()])
+
+
+def _problem_with(descriptor: Descriptor, name: str, item: Any, given: Container[str]) -> str:
+    """Return why an unknown name must not be ignored beside the fields *given*, or ""."""
+    if len(name) > field_hints.name_characters_max:
+        return ""
+    hint = field_hints.hint_for(descriptor.full_name, name, item)
+    if hint is None:
+        # A field in another spelling, such as TTL-MS.
+        field = _spellings(descriptor).get(name.lower().replace("-", "").replace("_", ""))
+        if field is None or item in field_hints.UNSET:
+            return ""
+        hint = field_hints.Hint(name, field)
+    if hint.field in given:
+        return ""
+    shown = name if name.isprintable() else _quoted(name)
+    if hint.field and hint.field not in descriptor.fields_by_name:
+        return f"there is no field {shown}: an operation of a transaction has no {hint.field}"
+    as_text = f" (base64) or {hint.field}{TEXT}" if hint.field + TEXT in _names(descriptor) else ""
+    return f"there is no field {shown}: {hint.advice or f'do you mean {hint.field}{as_text}?'}"
+
+
+@functools.cache
+def _spellings(descriptor: Descriptor) -> dict[str, str]:
+    """Return the field of each accepted name, which is in lower case and without underscores."""
+    names = _names(descriptor)
+    return {name.lower().replace("_", ""): named.field.name for name, named in names.items()}
 
 
 def _refuse_typos(unknown: list[str], left_out: list[str]) -> None:

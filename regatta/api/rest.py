@@ -181,9 +181,7 @@ class Rest:
         if method != "POST":
             return _refusal(method, 405, Code.UNIMPLEMENTED, USE_POST, ("Allow", "POST"))
         try:
-            answer = await self._answer(
-                *found, form_of(query), headers, body, peer, client, reserve
-            )
+            answer = await self._answer(*found, query, headers, body, peer, client, reserve)
         except Exception as error:
             return self.error(*explain(error, path))
         return 200, [("Content-Type", "application/json")], answer
@@ -198,7 +196,7 @@ class Rest:
         self,
         route: Route,
         method: Method,
-        form: Form,
+        query: str,
         headers: Mapping[str, str],
         body: bytes,
         peer: Peer,
@@ -206,8 +204,11 @@ class Rest:
         reserve: Reserve,
     ) -> bytes:
         context, timeout_s = _context(method, headers, peer, client)
+        form = form_of(query)
         async with self._wheel.limit(timeout_s, context.expired):
             request, context.hint = await self._decoded(method, body, reserve)
+            if query:
+                json_codec.check_query(request, query)
             route.prepare(request)
             reserved_bytes = json_size_factor * method.policy.answer_bytes_max(request)
             if reserved_bytes == 0 and len(body) > limits.slice_bytes_max:

@@ -213,15 +213,68 @@ def test_a_slip_for_a_field_that_is_left_out_is_refused(sent, meant):
     )
 
 
-@pytest.mark.parametrize("more", ['"val":""', '"lease":"7"', '"ignore_value":true', '"x":[1]'])
+@pytest.mark.parametrize(
+    "more",
+    [
+        '"val":""',
+        '"lease":"0"',
+        '"ignore_value":false',
+        '"x":[1]',
+        '"request_id":7',
+        '"throttle":1',
+    ],
+)
 def test_other_unknown_fields_are_skipped(more):
     body = f'{{"table":"YQ==","value_text":"b",{more}}}'
     assert decoded(regatta_pb2.PutRequest, body) == regatta_pb2.PutRequest(table=b"a", value=b"b")
 
 
+@pytest.mark.parametrize(
+    ("kind", "names", "advice"),
+    [
+        ("Put", "ttl TTL ttl_s ttlSeconds TTL-MS expires_in expiration EX px lease", "ttl_ms"),
+        ("Put", "keepttl KEEP_TTL ignore_lease", "keep_ttl"),
+        ("Put", "if_absent ifRevision if-value nx cas prevExist mod_revision", "transaction"),
+        ("Put", "previous show_previous", "prev_kv"),
+        ("Put", "ignore_value", "replaces the value"),
+        ("Touch", "ttl ttl_s seconds", "ttl_ms"),
+        ("Increment", "delta amount value step incrBy points", "by?"),
+        ("Increment", "ttl ttl_ms", "cannot set a TTL"),
+        ("Range", "prefix prefix_text recurse end to", "range_end"),
+        ("Range", "revision", "current revision"),
+        ("Range", "max_age_s", "regatta-max-age"),
+        ("Range", "consistent", "linearizable"),
+        ("DeleteRange", "if_value cas", "transaction"),
+        ("DeleteRange", "dry_run", "would take effect"),
+        ("Watch", "since start_revision rev waitIndex lastEventId from", "since_revision"),
+        ("Reset", "table table_text tables", "empties all tables"),
+    ],
+)
+def test_names_from_other_interfaces_are_refused(kind, names, advice):
+    others = {f"x{number}": 0 for number in range(json_codec.typo_names_max)}
+    for name in names.split():
+        problem = refusal(getattr(regatta_pb2, f"{kind}Request"), json.dumps(others | {name: 5}))
+        assert problem.startswith(f"there is no field {name}: ")
+        assert advice in problem
+
+
+def test_a_revision_of_zero_is_a_condition():
+    assert "transaction" in refusal(regatta_pb2.PutRequest, '{"if_revision":0}')
+
+
+def test_names_from_other_interfaces_are_refused_in_operations():
+    problem = refusal(regatta_pb2.TxnRequest, '{"failure":[{"request_put":{"ttl":5}}]}')
+    assert problem.startswith("failure[0].request_put: there is no field ttl: do you mean ttl_ms")
+
+
+def test_names_from_other_interfaces_are_refused_in_a_query():
+    with pytest.raises(InvalidArgument, match="no field since: do you mean since_revision"):
+        json_codec.decode_texts(regatta_pb2.WatchRequest(), {"_": "1", "since": "5"})
+
+
 def test_only_the_first_short_unknown_names_are_looked_at():
     many = {f"x{number}": 0 for number in range(json_codec.typo_names_max)}
-    for body in (many | {"val": ""}, {"value" * 1000: ""}):
+    for body in (many | {"valu": ""}, {"value" * 1000: ""}):
         assert decoded(regatta_pb2.PutRequest, json.dumps(body)) == regatta_pb2.PutRequest()
 
 

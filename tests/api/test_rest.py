@@ -71,6 +71,18 @@ async def test_what_was_put_is_read(node):
     )
 
 
+@pytest.mark.parametrize("query", ["ttl=30", "text=1&ttl_ms=30", "cas=0", "nx", "value_text=a"])
+async def test_a_field_in_the_url_of_a_post_is_refused(node, query):
+    status, answer = await node.post(f"/v1/kv/put?{query}", PAIR)
+    assert (status, node.store.tables) == (400, {})
+    assert answer["message"].startswith("the fields of a POST belong in its JSON body; ")
+
+
+@pytest.mark.parametrize("query", ["trace=1", "defaults=0", "table=table_1"])
+async def test_other_parameters_in_the_url_of_a_post_are_ignored(node, query):
+    assert await node.post(f"/v1/kv/put?{query}", PAIR) == (200, {"header": HEADER})
+
+
 async def test_a_missing_key_is_not_found(node):
     node.store.tables[b"table_1"] = {}
     assert await node.post("/v1/kv/range", PAIR) == failure(Code.NOT_FOUND, "key not found")

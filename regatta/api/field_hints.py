@@ -1,0 +1,204 @@
+"""Names that REST requests do not have, but that would change the result if they were ignored.
+
+They come from the command line, the Python client, etcd, Consul, Redis and other stores.
+"""
+
+import functools
+import re
+from typing import Any, NamedTuple
+
+name_characters_max = 40
+# The words of a name in snake case, camel case or with dashes.
+WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
+# Last words that do not change which field is meant.
+SUFFIXES = frozenset(
+    ("text", "s", "sec", "secs", "second", "seconds", "ms", "millis", "milliseconds")
+)
+UNSET = (False, "", "0", "false")  # False equals 0
+
+
+class Hint(NamedTuple):
+    """What to use in place of some names."""
+
+    names: str  # separated by spaces; `ttl*` matches any name with a word that begins with ttl
+    field: str = ""  # that does the same; the names are ignored if the request has it
+    advice: str = ""  # in place of "do you mean FIELD?"
+    ignored: tuple[Any, ...] = UNSET  # values that ask for nothing
+
+
+TTL_NAMES = (
+    "ttl* expir* ex px exat pxat exptime lease lease_id deadline lifetime lifespan time_to_live "
+    "timeout duration max_age valid_for valid_until seconds ms"
+)
+IN_TXN = "conditions need a transaction: use regatta.v1.KV/Txn over gRPC, or `regatta txn`"
+
+TABLE = Hint("tables table_name bucket namespace collection db database", "table")
+KEY = Hint("k key_name name path", "key")
+TTL = Hint(TTL_NAMES, "ttl_ms", "do you mean ttl_ms, the TTL in milliseconds?")
+PREVIOUS = Hint(
+    "prev previous show_previous prev_kvs return_previous return_old return_values get", "prev_kv"
+)
+CONDITIONS = (
+    Hint("nx xx absent not_exists only_if_absent create_only if_absent if_exists", advice=IN_TXN),
+    # For these, 0 or false is a condition, too.
+    Hint(
+        "if if* cas when compare condition* expect* prev_exist prev_value prev_index revision rev "
+        "mod_revision create_revision version acquire release overwrite",
+        advice=IN_TXN,
+        ignored=(),
+    ),
+)
+PREFIX_NAMES = "prefix* recurse recursive pattern match"
+PREFIX_ADVICE = "set key to the prefix, and range_end to the prefix with its last byte plus 1"
+BOUNDS = (
+    Hint("start from begin start_key", "key"),
+    Hint("end to stop until end_key key_end", "range_end"),
+    Hint(
+        "all everything from_key",
+        "range_end",
+        "a range_end of one zero byte (AA==) selects all keys from key on",
+    ),
+)
+RANGE = (Hint(PREFIX_NAMES, "range_end", PREFIX_ADVICE, ignored=(False, "false")), *BOUNDS)
+KEYS_ONLY = Hint("keys only_keys no_values", "keys_only")
+LINEARIZABLE = (
+    Hint("consistent consistent_read quorum strong", "linearizable"),
+    Hint("consistency", "linearizable", ignored=("", "s", "stale", "serializable")),
+    Hint("serializable", "linearizable", ignored=(True, "1", "true")),
+)
+DRY_RUN = Hint("dry_run", advice="the request would take effect; leave it out to go ahead")
+
+PUT = (
+    *(TABLE, KEY, PREVIOUS, DRY_RUN),
+    Hint("keep_ttl keepttl preserve_ttl ignore_lease", "keep_ttl"),
+    TTL,
+    Hint("v val data content body payload", "value"),
+    Hint("ignore_value", advice="a put replaces the value; /v1/kv/touch renews a key without it"),
+    *CONDITIONS,
+)
+GET = (
+    *(TABLE, KEY, *RANGE, KEYS_ONLY, *LINEARIZABLE),
+    Hint("count only_count", "count_only"),
+    Hint("n max max_keys max_results page_size size first top", "limit"),
+    Hint("since* after_revision", "min_mod_revision"),
+    Hint("revision rev at_revision as_of", advice="a read returns the current revision"),
+    Hint("max_age", advice="send the header regatta-max-age, in seconds", ignored=()),
+    Hint("min_revision", advice="send the header regatta-min-revision"),
+    Hint(
+        "sort sort_order sort_target order reverse desc descending",
+        advice="keys are returned in ascending order",
+        ignored=(*UNSET, "NONE", "ASCEND", "KEY", "asc", 1),
+    ),
+    Hint("offset skip cursor after start_after", advice="to continue, set key to the next key"),
+)
+DELETE = (
+    *(TABLE, KEY, *RANGE, PREVIOUS, DRY_RUN, *CONDITIONS),
+    Hint("value", advice=IN_TXN),
+    Hint("limit", advice="a delete removes the whole range; choose a range_end"),
+)
+INCREMENT = "regatta.v1.IncrementRequest"
+BY = Hint("delta amount value step add inc incr*", "by")
+ALL_TABLES = "a reset empties all tables; to empty one, use /v1/kv/deleterange"
+
+# By the full name of the request. The first hint that matches counts.
+HINTS: dict[str, tuple[Hint, ...]] = {
+    "regatta.v1.PutRequest": PUT,
+    "mvcc.v1.RequestOp.Put": PUT,
+    "regatta.v1.RangeRequest": GET,
+    "mvcc.v1.RequestOp.Range": GET,
+    "regatta.v1.DeleteRangeRequest": DELETE,
+    "mvcc.v1.RequestOp.DeleteRange": DELETE,
+    "regatta.v1.TouchRequest": (
+        *(TABLE, KEY, TTL, *RANGE),
+        Hint("token", "create_revision"),
+        *CONDITIONS,
+    ),
+    INCREMENT: (
+        *(TABLE, KEY),
+        BY,
+        Hint("dec decr* subtract", advice="use a negative number for by"),
+        Hint(TTL_NAMES, advice="an increment cannot set a TTL; put the key with ttl_ms first"),
+        Hint("initial default", advice="a missing key counts as 0"),
+        *CONDITIONS,
+    ),
+    "regatta.v1.WatchRequest": (
+        Hint(
+            "since* after after_revision start_revision from_revision revision rev index "
+            "wait_index position cursor offset last_event_id resume*",
+            "since_revision",
+        ),
+        Hint("from start", advice="use since_revision for a revision, or key for the first key"),
+        Hint(
+            PREFIX_NAMES,
+            "range_end",
+            "use prefix (base64) or prefix_text in place of key",
+            (False, "false"),
+        ),
+        *(TABLE, KEY, *BOUNDS, KEYS_ONLY, *LINEARIZABLE),
+        Hint("initial initial_state snapshot send_initial_events with_state", "state"),
+        Hint("newest latest latest_only", "newest_only"),
+        Hint("progress progress_notify progress_interval heartbeat", "progress_interval_ms"),
+        Hint("prev_kv previous", advice="events do not include previous values"),
+        Hint("filter filters", advice="a watch sends all changes of the selected keys"),
+    ),
+    "regatta.v1.TxnRequest": (
+        TABLE,
+        Hint("if when compares comparisons condition conditions", "compare"),
+        Hint("then ops operations", "success"),
+        Hint("else otherwise", "failure"),
+    ),
+    "mvcc.v1.RequestOp": (
+        Hint("put set", "request_put"),
+        Hint("get range scan", "request_range"),
+        Hint("del delete delete_range", "request_delete_range"),
+    ),
+    "mvcc.v1.Compare": (
+        *(KEY, *RANGE),
+        Hint("revision rev version", "mod_revision", ignored=()),
+        Hint("op operator how", "result"),
+    ),
+    "regatta.v1.CreateTableRequest": (Hint("table table_name", "name"),),
+    "regatta.v1.DeleteTableRequest": (Hint("table table_name", "name"), DRY_RUN),
+    "regatta.v1.HashRequest": (TABLE, Hint("name", "table")),
+    "regatta.v1.ResetRequest": (
+        Hint(f"table name key prefix {TABLE.names}", advice=ALL_TABLES),
+        Hint("member node node_id id", "member_id"),
+        DRY_RUN,
+    ),
+}
+
+
+def hint_for(request: str, name: str, value: Any) -> Hint | None:
+    """Return the hint for an unknown *name* in a *request*, or None if it can be ignored."""
+    if len(name) > name_characters_max:
+        return None
+    words = words_of(name)
+    if _matches(words, _all_names(request)):
+        hint = next(hint for hint in HINTS[request] if _matches(words, hint.names))
+        return None if value in hint.ignored else hint
+    # Without `by` an increment adds 0, so any other number is probably meant for it.
+    is_number = isinstance(value, int | str) and str(value).lstrip("-").isdecimal()
+    return BY if request == INCREMENT and is_number and value not in UNSET else None
+
+
+def words_of(name: str) -> list[str]:
+    """Return the words of a name in lower case, without a unit or `text` at the end."""
+    words = [word.lower() for word in WORD.findall(name)]
+    return words[:-1] if len(words) > 1 and words[-1] in SUFFIXES else words
+
+
+def _matches(words: list[str], names: str) -> bool:
+    whole, stems = _patterns(names)
+    return "".join(words) in whole or any(word.startswith(stems) for word in words)
+
+
+@functools.cache
+def _all_names(request: str) -> str:
+    return " ".join(hint.names for hint in HINTS.get(request, ()))
+
+
+@functools.cache
+def _patterns(names: str) -> tuple[frozenset[str], tuple[str, ...]]:
+    """Return the whole names without underscores, and the beginnings of words."""
+    listed = names.replace("_", "").split()
+    return frozenset(listed), tuple(name[:-1] for name in listed if name.endswith("*"))
