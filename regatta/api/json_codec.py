@@ -354,7 +354,7 @@ def _fill(message: Message, value: Any, where: str) -> None:
         _refuse_typos(unknown, [name for name in left_out if name.islower()])
 
 
-def _problem_with(descriptor: Descriptor, name: str, item: Any, given: Container[str]) -> str:
+def _problem_with(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
     """Return why an unknown name must not be ignored beside the fields *given*, or ""."""
     if len(name) > field_hints.name_characters_max:
         return ""
