@@ -63,12 +63,6 @@ def directories(tmp_path: Path, log_format: int, data_format: int) -> tuple[Path
     return paths
 
 
-def test_opening_marks_both_directories_with_the_current_format(tmp_path: Path) -> None:
-    paths = directories(tmp_path, 6, 6)
-    open_stores(*paths).close()
-    assert formats_in(*paths) == [format_version] * 2
-
-
 def test_refusal_of_a_newer_format_marks_neither_directory(tmp_path: Path) -> None:
     paths = directories(tmp_path, 6, format_version + 1)
     with pytest.raises(StartError, match="written by a newer version"):

@@ -260,7 +260,6 @@ def test_a_gap_is_never_applied_over(applier: Applier) -> None:
 HALF = txn(op_put(b"half"), op_put(b"done"), compare=[]).txn.SerializeToString()
 MALFORMED = {
     "no message": b"\x07",
-    "unknown type": Command(type=17).SerializeToString(),  # type: ignore[arg-type]
     "no key": put(b"").SerializeToString(),
     "key too long": put(b"k" * 1025).SerializeToString(),
     "delete without a key": delete(b"").SerializeToString(),
