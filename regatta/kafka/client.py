@@ -2,12 +2,14 @@
 
 librdkafka removes brokers that are missing in a metadata response. If all are missing, for example
 because the only broker was paused, the client waits for ever, since it has no broker to ask. So
-each request has a new client, and clients that stay are checked with check_brokers().
+every client is checked with check_brokers(), and replaced in that case.
 """
 
 import asyncio
+import json
 import logging
 import threading
+import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
@@ -28,6 +30,8 @@ from regatta.pem import PemFile
 setup_timeout_ms_min, setup_timeout_ms_max = 1_000, 2**31 - 1  # librdkafka's limits
 ask_interval_s = 5.0  # between requests for missing topics
 ask_timeout_s_min, ask_timeout_s_max = 2.0, 30.0  # for one response
+silent_s_max = 600.0  # without a response, before the admin client is replaced
+admin_statistics_ms = 1_000
 
 # Defaults that --kafka.property can change.
 DEFAULTS = {
@@ -179,32 +183,30 @@ class TopicSearch:
         # Short at first, to report soon why there is no response, then longer for slow brokers.
         self._timeout_s = ask_timeout_s_min
         self._problem = ""
-        self._properties = properties
+        self._admin = Admin(properties)
 
     def ask(self) -> None:
         """Ask the brokers for the missing topics; blocks up to 30 s."""
-        self._problem = ""
-        client = Consumer({**self._properties, **QUIET}, logger=SILENT, error_cb=self._on_error)
+        client = self._admin.client()
         try:
             self.missing = [one for one in self.missing if not self._has_partition(client, one)]
         except KafkaException as error:
-            reason = error.args[0].str()
-            client.poll(0)  # calls _on_error, which may get a better reason
-            self._problem = self._problem or reason
+            client.poll(0)  # may report a better reason
+            self._problem = self._admin.last_error or error.args[0].str()
             self._timeout_s = min(2 * self._timeout_s, ask_timeout_s_max)
-        finally:
-            client.close()
+        else:
+            self._problem = ""
+            self._admin.note_response()
+        if not self.missing:
+            self._admin.close()
 
     def describe(self) -> str:
         """Return one line about what is missing."""
         found = f"waiting for a partition of {', '.join(self.missing)}"
         return f"{found}: {self._problem}" if self._problem else found
 
-    def _has_partition(self, client: Consumer, topic: str) -> bool:
+    def _has_partition(self, client: AdminClient, topic: str) -> bool:
         return bool(client.list_topics(topic, self._timeout_s).topics[topic].partitions)
-
-    def _on_error(self, error: KafkaError) -> None:
-        self._problem = error.str()
 
 
 async def in_daemon_thread(work: Callable[[], None]) -> None:
@@ -223,9 +225,71 @@ async def in_daemon_thread(work: Callable[[], None]) -> None:
     await asyncio.wrap_future(done)
 
 
-def admin_client(properties: Mapping[str, str]) -> AdminClient:
-    """Return an admin client that connects like the consumer with these *properties*."""
-    return AdminClient({**properties, **QUIET}, logger=SILENT)
+class Admin:
+    """An admin client that is kept between requests, for any thread.
+
+    Each new client authenticates again, and with OAUTHBEARER fetches a token of its own.
+    """
+
+    def __init__(self, properties: Mapping[str, str]) -> None:
+        """Connect like the consumer with these *properties*, when the first request is made."""
+        self._properties = properties
+        self._lock = threading.Lock()
+        self._client: AdminClient | None = None
+        self._reports = Reports()
+        self._response_s = 0.0
+
+    def client(self) -> AdminClient:
+        """Return the client, or a new one if it can't recover by itself."""
+        with self._lock:
+            if self._client is None or not self._is_usable(self._client):
+                self._reports, self._response_s = Reports(), time.monotonic()
+                self._client = AdminClient(
+                    {**self._properties, **QUIET, "statistics.interval.ms": admin_statistics_ms},
+                    logger=SILENT,
+                    error_cb=self._reports.on_error,
+                    stats_cb=self._reports.on_statistics,
+                )
+            return self._client
+
+    def _is_usable(self, client: AdminClient) -> bool:
+        try:
+            client.poll(0)
+            check_brokers(json.loads(self._reports.statistics))
+        except (KafkaException, Unavailable):
+            return False
+        # Only a new client reads renewed TLS files.
+        return time.monotonic() - self._response_s < silent_s_max
+
+    @property
+    def last_error(self) -> str:
+        """The last error that the client has reported since the last response, or ""."""
+        return self._reports.error
+
+    def note_response(self) -> None:
+        """Record that a broker has responded to the client."""
+        self._response_s, self._reports.error = time.monotonic(), ""
+
+    def close(self) -> None:
+        """Release the client. It disconnects when no request uses it any more."""
+        with self._lock:
+            self._client = None
+
+
+class Reports:
+    """The last reports of a client. They are kept apart, so that no cycle keeps it alive."""
+
+    def __init__(self) -> None:
+        self.error, self.statistics = "", "{}"
+
+    def on_error(self, error: KafkaError) -> None:
+        """Store an error, unless it only sums up earlier ones."""
+        if not self.error or error.code() != KafkaError._ALL_BROKERS_DOWN:
+            self.error = error.str()
+
+    def on_statistics(self, text: str) -> None:
+        """Store the statistics as JSON."""
+        self.statistics = text
 
 
 def check_brokers(statistics: Mapping[str, Any]) -> None:

@@ -22,7 +22,7 @@ from confluent_kafka.admin._config import ConfigResource
 from confluent_kafka.admin._listoffsets import OffsetSpec
 from confluent_kafka.admin._topic import TopicDescription
 
-from regatta.kafka.client import admin_client
+from regatta.kafka.client import Admin
 
 interval_s = 30.0  # between requests
 timeout_s = 5.0
@@ -34,11 +34,11 @@ class Description(NamedTuple):
     """A broker's description of a topic."""
 
     id: bytes = b""  # differs from that of an earlier topic with the same name; b"" if unknown
-    # How long markers of deleted keys (tombstones) are kept; infinite unless the topic is
-    # compacted, None if unknown.
+    # How long markers of deleted keys (tombstones) are kept; infinite if they are never removed or
+    # the topic is not compacted, None if unknown.
     markers_s: float | None = None
     asked_ms: int = 0  # Unix time of the request for its ends
-    ends: Mapping[int, int] = {}  # by partition, if markers are removed; for all partitions or none
+    ends: Mapping[int, int] = {}  # by partition, if it is compacted; for all partitions or none
 
 
 class Descriptions:
@@ -72,23 +72,26 @@ class Descriptions:
         if now_s >= self._ask_at_s:
             self._ask_at_s, self._is_asking = now_s + interval_s, True
             # In a thread, since a response may take seconds.
-            threading.Thread(
-                target=lambda: self._answers.put(self.get()),
-                name="regatta-kafka-ids",
-                daemon=True,
-            ).start()
+            threading.Thread(target=self._request, name="regatta-kafka-ids", daemon=True).start()
         return {}
 
+    def _request(self) -> None:
+        found: dict[str, Description] = {}
+        try:
+            found = self.get()
+        finally:  # otherwise an unexpected error would end all requests
+            self._answers.put(found)
 
-def describe(
-    properties: Mapping[str, str], topics: Sequence[str], timeout_s: float
-) -> dict[str, Description]:
-    """Request the descriptions of *topics*, with a new client that has these *properties*; blocks.
+
+def describe(admin: Admin, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
+    """Request the descriptions of *topics*; blocks.
 
     The description of a missing topic is empty, and so are all if no broker answers.
     """
-    with admin_client(properties) as admin:
-        return ask_for(admin, topics, timeout_s)
+    found = ask_for(admin.client(), topics, timeout_s)
+    if any(description != Description() for description in found.values()):
+        admin.note_response()
+    return found
 
 
 def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
@@ -99,14 +102,9 @@ def ask_for(admin: AdminClient, topics: Sequence[str], timeout_s: float) -> dict
     found: dict[str, Description] = {}
     for topic in topics:
         description = result_of(answers[topic], timeout_s)
-        markers_s = markers_s_of(result_of(configs[resources[topic]], timeout_s))
-        found[topic] = Description(id_of(description), markers_s)
-        if (
-            description is not None
-            and description.partitions
-            and markers_s is not None
-            and markers_s < math.inf
-        ):
+        config = result_of(configs[resources[topic]], timeout_s)
+        found[topic] = Description(id_of(description), markers_s_of(config))
+        if description is not None and description.partitions and is_only_compacted(config):
             topic_partitions = [TopicPartition(topic, one.id) for one in description.partitions]
             asked_ms = unix_ms()
             ends = ends_of(admin, topic_partitions, timeout_s)
@@ -148,11 +146,28 @@ def markers_s_of(config: Mapping[str, Any] | None) -> float | None:
     If the topic also removes old records, the answer is infinite, since the table keeps more than
     the topic anyway.
     """
-    if config is None:
+    if not setting_of(config, "cleanup.policy"):
         return None
-    if config["cleanup.policy"].value != "compact":
+    if not is_only_compacted(config):
         return math.inf
-    return int(config["delete.retention.ms"].value) / 1000
+    try:
+        retention_ms = int(setting_of(config, "delete.retention.ms"))
+    except ValueError:
+        return None
+    # Redpanda reports -1 for no limit, and Kafka's users write the largest 64-bit integer.
+    return retention_ms / 1000 if 0 <= retention_ms < 2**63 - 1 else math.inf
+
+
+def is_only_compacted(config: Mapping[str, Any] | None) -> bool:
+    """Return whether compaction is the only cleanup policy of a topic."""
+    policies = setting_of(config, "cleanup.policy").lower().replace(",", " ").split()
+    return set(policies) == {"compact"}
+
+
+def setting_of(config: Mapping[str, Any] | None, name: str) -> str:
+    """Return a setting of a topic, or "" if the broker reports none."""
+    entry = (config or {}).get(name)
+    return "" if entry is None or entry.value is None else str(entry.value)
 
 
 def ends_of(

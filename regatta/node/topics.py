@@ -7,6 +7,7 @@ import sys
 from regatta.admin import NodeStatus
 from regatta.config import KafkaSettings
 from regatta.engine import Engine
+from regatta.kafka.client import Admin
 from regatta.kafka.client import check_client
 from regatta.kafka.client import client_properties
 from regatta.kafka.client import wait_for_topics
@@ -48,12 +49,13 @@ class Topics:
         """Begin to consume, in a thread beside the event loop."""
         # The thread runs Python: the event loop waits up to this long for the GIL.
         sys.setswitchinterval(switch_interval_s)
+        admin = Admin(self._properties)
         consumer = Consumer(
             self._properties,
             self._names,
             engine,
             asyncio.get_running_loop(),
-            lambda timeout_s: describe(self._properties, self._names, timeout_s),
+            lambda timeout_s: describe(admin, self._names, timeout_s),
             self._ttls_ms,
         )
         consumer.start()

@@ -12,6 +12,7 @@ from confluent_kafka import Uuid
 from confluent_kafka.admin import ConfigEntry
 from confluent_kafka.admin import TopicDescription
 
+from regatta.kafka.client import Admin
 from regatta.kafka.descriptions import Description
 from regatta.kafka.descriptions import describe
 from regatta.kafka.descriptions import id_of
@@ -23,7 +24,7 @@ from tests.kafka.test_client import properties
 
 
 def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) -> None:
-    given = properties(broker.address)
+    given = Admin(properties(broker.address))
     broker.create_topic(topic, 3)
     first = describe(given, [topic], 10.0)[topic]
     assert len(first.id) == 16
@@ -44,7 +45,7 @@ def test_a_compacted_topic_tells_where_it_ends(broker: Broker, topic: str, write
     broker.create_topic(topic, 2, settings)
     writer.send_all(topic, 1, [(b"key", b"value"), (b"key", None)])
     before_ms = 1000 * time.time()
-    found = describe(properties(broker.address), [topic], 10.0)[topic]
+    found = describe(Admin(properties(broker.address)), [topic], 10.0)[topic]
     assert (found.markers_s, found.ends) == (7.0, {0: 0, 1: 2})
     assert before_ms - 1 <= found.asked_ms <= 1000 * time.time() + 1
 
@@ -73,7 +74,7 @@ def test_what_a_broker_refuses_is_unknown() -> None:
 
 def test_brokers_that_are_away_tell_nothing_within_the_limit() -> None:
     begin_s = time.monotonic()
-    found = describe(properties(), ["a", "b"], 0.5)
+    found = describe(Admin(properties()), ["a", "b"], 0.5)
     assert found == {"a": Description(), "b": Description()}
     assert 0.4 < time.monotonic() - begin_s < 5
 
@@ -89,3 +90,34 @@ def test_markers_go_where_keys_go_by_them_alone(policy: str, markers_s: float) -
     }
     assert markers_s_of(config) == markers_s
     assert markers_s_of(None) is None
+
+
+@pytest.mark.parametrize(
+    ("settings", "markers_s"),
+    [
+        ({"cleanup.policy": "compact", "delete.retention.ms": "-1"}, math.inf),
+        ({"cleanup.policy": "compact", "delete.retention.ms": str(2**63 - 1)}, math.inf),
+        ({"cleanup.policy": "compact", "delete.retention.ms": "0"}, 0.0),
+        ({"cleanup.policy": " Compact, compact", "delete.retention.ms": "7000"}, 7.0),
+        ({"cleanup.policy": "compact", "delete.retention.ms": ""}, None),
+        ({"cleanup.policy": "compact", "delete.retention.ms": None}, None),
+        ({"cleanup.policy": "compact"}, None),
+        ({"cleanup.policy": "delete"}, math.inf),
+        ({"cleanup.policy": None}, None),
+        ({}, None),
+    ],
+)
+def test_unlimited_and_missing_settings(
+    settings: dict[str, str | None], markers_s: float | None
+) -> None:
+    config = {name: ConfigEntry(name, value) for name, value in settings.items()}
+    assert markers_s_of(config) == markers_s
+
+
+def test_a_compacted_topic_without_a_retention_limit_reports_its_ends(
+    broker: Broker, topic: str
+) -> None:
+    settings = {"cleanup.policy": "compact", "delete.retention.ms": str(2**63 - 1)}
+    broker.create_topic(topic, 1, settings)
+    found = describe(Admin(properties(broker.address)), [topic], 10.0)[topic]
+    assert (found.markers_s, found.ends) == (math.inf, {0: 0})

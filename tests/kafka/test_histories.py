@@ -11,6 +11,7 @@ import regatta.kafka.consumer
 import regatta.kafka.descriptions
 import regatta.kafka.topic
 from regatta.engine import Engine
+from regatta.kafka.client import Admin
 from regatta.kafka.client import client_properties
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
@@ -79,9 +80,10 @@ class Node:
 
     async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
         async with engine_in(self._directory) as engine:
+            admin = Admin(self._properties)
             consumer = Consumer(
                 *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
-                lambda timeout_s: describe(self._properties, [self._topic], timeout_s),
+                lambda timeout_s: describe(admin, [self._topic], timeout_s),
             )
             consumer.start()
             try:
