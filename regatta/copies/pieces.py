@@ -198,6 +198,7 @@ def encode_positions(positions: Iterable[Position], *, in_turn: bool = False) ->
                 topic_id=one.topic_id,
                 leader_epoch=one.leader_epoch if one.leader_epoch >= 0 else None,
                 complete_ms=one.complete_ms,
+                ttl_ms=one.ttl_ms,
             ),
         )
         for one in positions

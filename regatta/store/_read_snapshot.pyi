@@ -29,6 +29,7 @@ class Position(NamedTuple):
     topic_id: bytes  # the last one known; empty if unknown
     leader_epoch: int = -1  # of the last record that is applied; -1 if unknown
     complete_ms: int = 0  # when the table had all records, in Unix time; 0 if unknown
+    ttl_ms: int = 0  # of the applied records; -1 for none, -2 for several, 0 if unknown
 
 class HistoryState(NamedTuple):
     """Which entries of a table's log tell what they did: those after these indexes."""

@@ -176,6 +176,17 @@ def test_the_time_at_which_a_table_was_complete_never_goes_back(applier: Applier
     assert told == [0, 5_000, 5_000, 5_000, 6_000]
 
 
+def test_the_ttl_stays_unless_a_source_has_one(applier: Applier) -> None:
+    stored = []
+    for offset, ttl_ms in enumerate([0, -1, 0, 2**40, -2]):
+        where = source(offset, offset + 1, topic_id=b"identity")
+        where.ttl_ms = ttl_ms
+        applier.apply(sequence(source=where))
+        stored.append(positions(applier)[0].ttl_ms)
+    assert stored == [0, -1, -1, 2**40, -2]
+    assert positions(applier) == [Position("topic", 0, 5, 0, 0, b"identity", ttl_ms=-2)]
+
+
 def test_a_position_may_be_moved_back(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a"), source=source(0, 1000)))
     assert applier.apply(sequence(source=source(1000, 0))) == [DONE]

@@ -34,6 +34,7 @@ cdef struct SourcePosition:
     uint8_t[TOPIC_ID_SIZE_MAX] topic_id
     int32_t leader_epoch        # of the last record that is applied; -1 if unknown
     int64_t complete_ms         # when the table had all records of the partition; 0 if unknown
+    int64_t ttl_ms              # of the applied records, as in Command.Source; 0 if unknown
 
 # Load the stored position of *source* in the table of *group*, and check that the batch continues
 # it. Otherwise *status* is set: ABORTED if *source* begins elsewhere, DATA_LOSS if the position is

@@ -42,12 +42,14 @@ cdef struct PositionRecord:     # little-endian; the topic's id follows, and an 
     uint64_t applied
     uint64_t skipped
 
-cdef packed struct End:         # of the part that is applied; missing while both are unknown
+cdef packed struct End:         # of the part that is applied; missing while all are unknown
     int64_t complete_ms
     int32_t leader_epoch
+    int64_t ttl_ms              # missing while it is unknown
 
 cdef enum:
-    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 12
+    SHORT_END_SIZE = 12         # of an End without its TTL
+    RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 20
 
 
 # Checks and changes.
@@ -78,6 +80,8 @@ cdef int position_advance(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Sour
     position.leader_epoch = source.leader_epoch
     # A proposer that doesn't know the newest time yet may send an earlier one.
     position.complete_ms = max(position.complete_ms, source.complete_ms)
+    if source.ttl_ms:
+        position.ttl_ms = source.ttl_ms
     return _store(txn, meta, group, position)
 
 
@@ -181,8 +185,12 @@ cdef int _store(MDB_txn *txn, MDB_dbi meta, uint64_t group,
     cdef MDB_val key, value
     _key(room, group, position, &key)
     end.complete_ms, end.leader_epoch = position.complete_ms, position.leader_epoch
+    end.ttl_ms = position.ttl_ms
     record.checksum = 0
-    record.end_size = sizeof(end) if end.complete_ms or end.leader_epoch >= 0 else 0
+    if end.ttl_ms:
+        record.end_size = sizeof(end)
+    else:
+        record.end_size = SHORT_END_SIZE if end.complete_ms or end.leader_epoch >= 0 else 0
     record.rest_size = <uint16_t>(position.topic_id_size + record.end_size)
     record.next, record.applied = position.next, position.applied
     record.skipped = position.skipped
@@ -210,7 +218,8 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     if value.mv_size < sizeof(record) or not checksum_matches(key, value):
         return CATALOGUE_DAMAGED
     memcpy(&record, value.mv_data, sizeof(record))
-    if (record.end_size not in (0, sizeof(end)) or record.rest_size < record.end_size
+    if (record.end_size not in (0, SHORT_END_SIZE, sizeof(end))
+            or record.rest_size < record.end_size
             or record.rest_size - record.end_size > TOPIC_ID_SIZE_MAX
             or value.mv_size != sizeof(record) + record.rest_size):
         return CATALOGUE_DAMAGED
@@ -223,9 +232,10 @@ cdef int position_parse(const MDB_val *key, const MDB_val *value, uint64_t group
     memcpy(position.topic, key_bytes + HEAD_KEY_SIZE, position.topic_size)
     position.topic_id_size = record.rest_size - record.end_size
     memcpy(position.topic_id, rest, position.topic_id_size)
-    end.complete_ms, end.leader_epoch = 0, -1
+    end.complete_ms, end.leader_epoch, end.ttl_ms = 0, -1, 0
     memcpy(&end, rest + position.topic_id_size, record.end_size)
     position.complete_ms, position.leader_epoch = end.complete_ms, end.leader_epoch
+    position.ttl_ms = end.ttl_ms
     return 0
 
 

@@ -111,6 +111,7 @@ class Position(NamedTuple):
     topic_id: bytes
     leader_epoch: int = -1
     complete_ms: int = 0
+    ttl_ms: int = 0
 
 
 class RestoreState(NamedTuple):
@@ -344,7 +345,8 @@ cdef object _position(const SourcePosition *position):
     topic = PyBytes_FromStringAndSize(<char *>position.topic, position.topic_size)
     topic_id = PyBytes_FromStringAndSize(<char *>position.topic_id, position.topic_id_size)
     return Position(topic.decode("ascii"), position.partition, position.next, position.applied,
-                    position.skipped, topic_id, position.leader_epoch, position.complete_ms)
+                    position.skipped, topic_id, position.leader_epoch, position.complete_ms,
+                    position.ttl_ms)
 
 
 @cython.final

@@ -69,6 +69,7 @@ cdef struct Source:             # the source of a topic batch; the numbers may b
     Slice topic_id              # empty if unknown
     int32_t leader_epoch        # of the last record; -1 if unknown
     int64_t complete_ms         # when the table had all records; 0 if unknown
+    int64_t ttl_ms              # of the applied records, as in mvcc.proto; 0 if unknown
 
 cdef struct Restore:            # a part of a restore
     Slice id                    # of the restore; empty to cancel the present one

@@ -116,6 +116,8 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.leader_epoch = <int32_t>field.value
             elif field.number == 8:
                 source.complete_ms = <int64_t>field.value
+            elif field.number == 9:
+                source.ttl_ms = <int64_t>field.value
         elif field.kind == KIND_BYTES:
             if field.number == 1:
                 source.topic = field.bytes

@@ -50,7 +50,7 @@ class Command(_message.Message):
     INCREMENT: Command.CommandType
     REPLICATED: Command.CommandType
     class Source(_message.Message):
-        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms")
+        __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms")
         TOPIC_FIELD_NUMBER: _ClassVar[int]
         PARTITION_FIELD_NUMBER: _ClassVar[int]
         PREVIOUS_FIELD_NUMBER: _ClassVar[int]
@@ -59,6 +59,7 @@ class Command(_message.Message):
         TOPIC_ID_FIELD_NUMBER: _ClassVar[int]
         LEADER_EPOCH_FIELD_NUMBER: _ClassVar[int]
         COMPLETE_MS_FIELD_NUMBER: _ClassVar[int]
+        TTL_MS_FIELD_NUMBER: _ClassVar[int]
         topic: str
         partition: int
         previous: int
@@ -67,7 +68,8 @@ class Command(_message.Message):
         topic_id: bytes
         leader_epoch: int
         complete_ms: int
-        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ...) -> None: ...
+        ttl_ms: int
+        def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., previous: _Optional[int] = ..., next: _Optional[int] = ..., skipped: _Optional[int] = ..., topic_id: _Optional[bytes] = ..., leader_epoch: _Optional[int] = ..., complete_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
     class Restore(_message.Message):
         __slots__ = ("id", "previous", "next", "incarnation")
         ID_FIELD_NUMBER: _ClassVar[int]
