@@ -66,6 +66,14 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
     for topic in reading.topics:
         refills.add_metric((topic.topic,), topic.refill_count)
     yield refills
+    mismatch = GaugeMetricFamily(
+        "regatta_kafka_ttl_mismatch",
+        "1 if the table has records that were stored with another TTL than --kafka.ttl.",
+        labels=("topic",),
+    )
+    for topic in reading.topics:
+        mismatch.add_metric((topic.topic,), topic.ttl_differs)
+    yield mismatch
 
 
 def position_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:

@@ -38,7 +38,7 @@ def warnings_of(status: NodeStatus, node: NodeParts) -> list[str]:
     """Return what is wrong although the node is ready."""
     consumer, notice = node.consumer, status.notice()
     found = notice.split("; ") if notice else []
-    if consumer is not None and not consumer.notice and not consumer.metrics.broker_count:
+    if consumer is not None and not consumer.is_cut_off and not consumer.metrics.broker_count:
         found.append(NO_BROKER)
     return found
 

@@ -21,6 +21,7 @@ from regatta.store import Position
 from regatta.store import RangeScan
 from regatta.store import ReadSnapshot
 from regatta.store import ReadTxn
+from regatta.store._due import due_keys
 
 __all__ = [
     "META_GROUP",
@@ -40,6 +41,7 @@ __all__ = [
     "check_fields",
     "check_table_name",
     "delete_answer",
+    "due_keys",
     "is_table_name",
     "patience_s",
     "readable",

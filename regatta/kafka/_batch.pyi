@@ -1,3 +1,4 @@
+from collections.abc import Set
 from typing import final
 
 from confluent_kafka import Message
@@ -14,6 +15,7 @@ class Cursor:
     leader_epoch: int  # of the last proposed record; -1 if unknown
     complete_ms: int  # when the table had all records, for the next batches; 0 if unknown
     ttl_ms: int  # of the records, from their timestamps on; 0 for no deadlines
+    stored_ttl_ms: int  # what the next batches store as Position.ttl_ms; 0 to leave it unchanged
     def __init__(
         self, topic: str, partition: int, position: int = 0, topic_id: bytes = b""
     ) -> None: ...
@@ -38,6 +40,9 @@ class TopicBatch:
     @property
     def skipped_count(self) -> int:
         """The number of records that can't be stored, and are skipped."""
+    @property
+    def superseded_count(self) -> int:
+        """The number of records that are left out because their keys have newer ones."""
     @property
     def has_deadlines(self) -> bool:
         """Whether some pairs have deadlines."""
@@ -78,11 +83,16 @@ def deadline_of(message: Message, ttl_ms: int) -> int:
     That is so with a *ttl_ms* of 0, and if the record has no timestamp.
     """
 
+def time_of(message: Message) -> int:
+    """Return the timestamp of a record in milliseconds, or -1 if it has none."""
+
 def encode(
     messages: list[Message],
     cursors: dict[str, dict[int, Cursor]],
     batch_bytes_max: int,
     with_epochs: bool = True,
+    now_ms: int = 0,
+    superseded: Set[tuple[int, int]] = ...,
 ) -> Polled:
     """Convert records to commands, and move the cursors behind them.
 
@@ -93,6 +103,9 @@ def encode(
     record is larger. For each partition it contains a Command with a source, which has the
     positions before and after its records. The source also has the leader epoch of the last record,
     unless *with_epochs* is False.
+
+    A record that has expired by *now_ms* deletes its key. *superseded* has the partitions and
+    offsets of records that only advance the position; it requires messages of a single topic.
 
     The GIL is released while keys and values are copied. Raises TypeError if a key or a value is
     not bytes; then no cursor has moved.

@@ -7,10 +7,12 @@ import random
 import re
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
+from contextlib import suppress
 from typing import Any
 
 from confluent_kafka import OFFSET_BEGINNING
+from confluent_kafka import OFFSET_END
 from confluent_kafka import Consumer as Client
 from confluent_kafka import KafkaError
 from confluent_kafka import KafkaException
@@ -20,11 +22,16 @@ from confluent_kafka import TopicPartition
 from regatta.engine import Engine
 from regatta.engine import Position
 from regatta.errors import Aborted
+from regatta.errors import DataLoss
 from regatta.errors import RegattaError
 from regatta.errors import Unavailable
+from regatta.kafka import backlog
+from regatta.kafka import ordering
 from regatta.kafka._batch import Cursor
 from regatta.kafka._batch import Skip
 from regatta.kafka._batch import encode
+from regatta.kafka._order import RecentKeys
+from regatta.kafka.backlog import Backlog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
 from regatta.kafka.catch_up import unknown
@@ -38,8 +45,13 @@ from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.feed import Feed
 from regatta.kafka.metrics import fetch_settings
 from regatta.kafka.metrics import measure
+from regatta.kafka.ordering import Ordering
+from regatta.kafka.ordering import is_failure
 from regatta.kafka.refill import Refill
 from regatta.kafka.topic import Topic
+from regatta.kafka.ttl import expiry_time_ms
+from regatta.kafka.ttl import mismatch_warning
+from regatta.kafka.ttl import stored_ttls
 from regatta.pb.members_pb2 import TOPIC_ENDS
 
 log = logging.getLogger("regatta.consumer")
@@ -58,6 +70,9 @@ settle_s = 5.0  # for batches in flight when partitions are revoked or the node 
 skip_lines_max = 100  # of one poll
 seek_s_max, seek_retry_s = 2.0, 0.002  # until an assigned partition is being fetched
 refill_pause_s = 300.0  # between two refills of a table
+ordered_lag_min = 10_000  # records; a topic that falls further behind is read in timestamp order
+outage_failures_min = 6  # in a row; a change of leader causes fewer, and leaves no backlog
+ordering_shares_max = 16  # into which the topics divide the memory for that
 # librdkafka reports only in its error text that a broker has lost records, and from which offset
 # on.
 truncation, truncated_at = "truncation", re.compile(r"broker end offset is (\d+)")
@@ -100,8 +115,10 @@ class Consumer:
             name: Topic(name, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
             for name in topics
         }
+        self._has_ttls = any(ttls_ms.values())
         self._reached_s = begin_s  # time of the last connection to a broker
         self._flowing: dict[str, dict[int, Cursor]] = {}  # the cursors of topics that are not held
+        self._orderings: dict[str, tuple[Ordering, RecentKeys]] = {}  # of topics that catch up
         self._statistics: dict[str, Any] = {}
         self._rebalance_count = 0
         self.metrics = measure(self._topics.values(), {}, 0)  # replaced every second
@@ -125,10 +142,21 @@ class Consumer:
 
     @property
     def notice(self) -> str:
-        """Return a problem for /readyz in one line, or "". Any thread may call this."""
-        if time.monotonic() - self._reached_s < unreached_s_max:
-            return ""
-        return "no Kafka broker can be reached, and the tables of topics grow old: see the log"
+        """Return problems for /readyz in one line, or "". Any thread may call this."""
+        found = []
+        if self.is_cut_off:
+            found.append(
+                "no Kafka broker can be reached, and the tables of topics grow old: see the log"
+            )
+        if count := sum(topic.ttl_differs for topic in self._topics.values()):
+            tables = "1 table has" if count == 1 else f"{count} tables have"
+            found.append(f"{tables} keys stored with another TTL than --kafka.ttl: see the log")
+        return "; ".join(found)
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether no broker has been connected for a while. Any thread may call this."""
+        return time.monotonic() - self._reached_s >= unreached_s_max
 
     @property
     def _knows_ends(self) -> bool:
@@ -185,6 +213,7 @@ class Consumer:
         # consume() alone would wait for the full number of records.
         first = client.poll(poll_s)
         if first is None:
+            self._submit_ordered(client, [])
             return False
         generation = self._generation
         others = client.consume(records_max - 1, 0)
@@ -193,17 +222,66 @@ class Consumer:
             # before, so that others before them would be missed.
             self._assign(client)
             return False
-        polled = encode([first, *others], self._flowing, batch_bytes_max, self._knows_ends)
+        self._submit(client, self._submit_ordered(client, [first, *others]))
+        return True
+
+    def _submit_ordered(self, client: Client, messages: list[Message]) -> list[Message]:
+        """Pass records through the orderings of their topics, and return all other messages."""
+        if not self._orderings:
+            return messages
+        others: list[Message] = []
+        by_topic: dict[str | None, list[Message]] = {name: [] for name in self._orderings}
+        for message in messages:
+            (others if is_failure(message) else by_topic.get(message.topic(), others)).append(
+                message
+            )
+        for name, (order, keys) in list(self._orderings.items()):
+            order.add(by_topic[name])
+            for partition in order.overdue(time.monotonic(), backlog.stall_s_max):
+                order.stop_waiting(partition)
+                self._warn(
+                    f"topic {name}: partition {partition} delivers no records, so the others "
+                    "continue without it: check its broker. A key that has moved out of this "
+                    "partition may get an older value"
+                )
+            for chunk in order.chunks():
+                self._submit(client, chunk, keys.superseded(chunk))
+            if order.is_over:
+                self._orderings.pop(name, None)
+        return others
+
+    def _submit(
+        self,
+        client: Client,
+        messages: list[Message],
+        superseded: Set[tuple[int, int]] = frozenset(),
+    ) -> None:
+        now_ms = self._expiry_time_ms(client, messages)
+        polled = encode(
+            messages, self._flowing, batch_bytes_max, self._knows_ends, now_ms, superseded
+        )
         for batch in polled.batches:
             topic = self._topics[batch.topic]
             topic.in_flight += 1
-            topic.record_count += batch.record_count + batch.skipped_count
+            topic.record_count += batch.record_count + batch.skipped_count + batch.superseded_count
             topic.byte_count += len(batch.command)
             self._feed.submit(batch)
         self._note_skips(polled.skips)
         for event in polled.events:
             self._on_event(client, event)
-        return True
+
+    def _expiry_time_ms(self, client: Client, messages: list[Message]) -> int:
+        """Return the time up to which records have expired; hold topics that need it in vain."""
+        if not self._has_ttls:
+            return 0
+        try:
+            return expiry_time_ms(self._engine)
+        except RegattaError as error:
+            names = {message.topic() for message in messages if message.error() is None}
+            for topic in self._topics.values():
+                if topic.ttl_ms and topic.name in names and not topic.held:
+                    self._hold(client, topic, error)
+            return 0
 
     def _note_skips(self, skips: Sequence[Skip]) -> None:
         for skip in skips:
@@ -234,11 +312,17 @@ class Consumer:
                 self._hold(client, topic, outcome.error)
 
     def _hold(self, client: Client, topic: Topic, error: RegattaError) -> None:
-        wait_s = topic.fail(time.monotonic(), retry_at_once=isinstance(error, Aborted))
-        self._flowing.pop(topic.name, None)
+        is_conflict = isinstance(error, Aborted)
+        wait_s = topic.fail(time.monotonic(), retry_at_once=is_conflict)
+        topic.may_have_backlog |= topic.failures >= outage_failures_min and not is_conflict
+        self._stop_flow(topic)
         self._pause(client, topic)
         level = logging.WARNING if topic.failures > 1 or wait_s else logging.INFO
         log.log(level, "topic %s: %s; going on in %.1f s", topic.name, error, wait_s)
+
+    def _stop_flow(self, topic: Topic) -> None:
+        self._flowing.pop(topic.name, None)
+        self._orderings.pop(topic.name, None)
 
     def _pause(self, client: Client, topic: Topic) -> None:
         try:
@@ -254,11 +338,19 @@ class Consumer:
 
     def _resume(self, client: Client, topic: Topic) -> None:
         """Continue reading from the stored positions."""
-        stored = {position.partition: position for position in self._positions(topic)}
+        self._feed.resume(topic.name)
+        topic.note_stored(self._positions(topic))
+        before = set(topic.cursors)
+        if topic.may_have_backlog:
+            self._plan_backlog(client, topic)
+        self._set_cursors(topic, list(topic.cursors))
         try:
-            for partition in topic.cursors:
-                self._set_cursor(topic, partition, stored.get(partition))
-                client.seek(target(topic.cursors[partition]))
+            if topic.cursors.keys() != before:
+                self._assign(client)
+            if topic.is_waiting:
+                return
+            for cursor in topic.cursors.values():
+                seek(client, target(cursor))
             client.resume(partitions_of(topic))
         except KafkaException as error:  # the partition is revoked, or not fetched yet
             wait_s = topic.fail(time.monotonic(), retry_at_once=False)
@@ -267,19 +359,74 @@ class Consumer:
             return
         topic.held = False
         self._flowing[topic.name] = topic.cursors
+        self._begin_ordering(client, topic)
 
     def _positions(self, topic: Topic) -> list[Position]:
         found = self._engine.positions(topic.name.encode())
         return [position for position in found if position.topic == topic.name]
 
-    def _set_cursor(self, topic: Topic, partition: int, stored: Position | None) -> None:
-        topic.set_cursor(partition, stored)
-        if topic.is_of_another(stored):
-            log.warning(
-                "topic %s was made anew: partition %d is read from its beginning, on top of what "
-                "the table holds",
-                *(topic.name, partition),
-            )
+    def _set_cursors(self, topic: Topic, partitions: Sequence[int]) -> None:
+        stored = {position.partition: position for position in self._positions(topic)}
+        ttls = stored_ttls(self._engine, topic.name, topic.ttl_ms)
+        for partition in partitions:
+            cursor = topic.set_cursor(partition, stored.get(partition))
+            cursor.stored_ttl_ms = ttls.after_records(partition)
+            if topic.is_of_another(stored.get(partition)):
+                log.warning(
+                    "topic %s was made anew: partition %d is read from its beginning, on top of "
+                    "what the table holds",
+                    *(topic.name, partition),
+                )
+
+    # The order of partitions.
+
+    def _begin_ordering(self, client: Client, topic: Topic) -> Ordering | None:
+        """Read a topic in timestamp order from its cursors on, until it has caught up."""
+        self._orderings.pop(topic.name, None)
+        if topic.held or len(topic.cursors) < 2:
+            return None
+        shares = min(len(self._topics), ordering_shares_max)
+        positions = {partition: cursor.position for partition, cursor in topic.cursors.items()}
+        order = Ordering(client, topic.name, positions, ordering.queued_bytes_max // shares)
+        self._orderings[topic.name] = order, RecentKeys(ordering.keys_bytes_max // shares)
+        return order
+
+    def _order_if_behind(self, client: Client, topic: Topic) -> None:
+        if topic.lag < ordered_lag_min or topic.name in self._orderings:
+            return
+        if order := self._begin_ordering(client, topic):
+            for partition, cursor in topic.cursors.items():
+                if topic.ends.get(partition, -1) >= cursor.position:  # reported only once
+                    order.stop_waiting(partition)
+
+    def _plan_backlog(self, client: Client, topic: Topic) -> None:
+        """Borrow the partitions of other nodes to read a backlog, or wait for the one that does."""
+        topic.end_backlog()
+        topic.may_have_backlog = False
+        if self._engine.peers.is_alone or not topic.cursors:
+            return
+        try:
+            found = Backlog(ends_of(client, topic), topic.cursors, time.monotonic())
+        except KafkaException as error:
+            self._warn(f"topic {topic.name}: can't look for a backlog in all partitions: {error}")
+            return
+        if not found.needs_one_reader(topic.starts(self._positions(topic))):
+            return
+        topic.backlog = found
+        if found.is_reader:
+            log.info("topic %s: reading the backlog of all partitions", topic.name)
+            self._set_cursors(topic, found.borrowed)
+        else:
+            log.info("topic %s: waiting for another node to read the backlog", topic.name)
+            topic.held = True
+
+    def _check_backlog(self, client: Client, topic: Topic, now_s: float) -> None:
+        if topic.backlog is None:
+            return
+        stored = self._positions(topic)
+        topic.note_stored(stored)
+        if topic.backlog.is_over(topic.starts(stored), now_s) and topic.end_backlog():
+            self._assign(client)
 
     # The group.
 
@@ -290,10 +437,9 @@ class Consumer:
         for topic in self._topics.values():
             if topic.name in description:
                 topic.id = description[topic.name].id or topic.id
-            stored = {position.partition: position for position in self._positions(topic)}
-            for found in partitions:
-                if found.topic == topic.name:
-                    self._set_cursor(topic, found.partition, stored.get(found.partition))
+            self._set_cursors(topic, [p.partition for p in partitions if p.topic == topic.name])
+            topic.note_stored(self._positions(topic))
+            self._plan_backlog(client, topic)
         self._assign(client)
         for topic in self._topics.values():
             if not topic.held:
@@ -315,6 +461,7 @@ class Consumer:
             if topic_partition.leader_epoch is not None:
                 seek(client, topic_partition)
         for topic in topics:
+            self._begin_ordering(client, topic)
             if topic.held:
                 self._pause(client, topic)
             else:
@@ -334,6 +481,7 @@ class Consumer:
     def _drop_partitions(self) -> None:
         self._generation += 1
         self._flowing.clear()
+        self._orderings.clear()
         for topic in self._topics.values():
             topic.drop_partitions()
 
@@ -397,7 +545,7 @@ class Consumer:
                 topic.move(cursor, position)
             self._assign(client)
         except KafkaException as error:
-            self._flowing.pop(topic.name, None)
+            self._stop_flow(topic)
             wait_s = topic.fail(time.monotonic(), retry_at_once=False)
             self._warn(f"topic {topic.name}: {error}; going on in {wait_s:.1f} s")
 
@@ -424,16 +572,21 @@ class Consumer:
 
     def _do_upkeep(self, client: Client, now_s: float) -> None:
         for topic in self._topics.values():
-            if topic.held and not topic.in_flight and now_s >= topic.resume_at_s:
+            is_due = not (topic.in_flight or topic.is_waiting) and now_s >= topic.resume_at_s
+            if topic.held and is_due:
                 self._resume(client, topic)
         if now_s >= self._upkeep_at_s:
             self._upkeep_at_s = now_s + upkeep_s
             self._commit(client, asynchronous=True)
             self._propose_positions()
             self._measure(client, now_s)
+            for topic in self._topics.values():
+                self._check_backlog(client, topic, now_s)
+                self._order_if_behind(client, topic)
         if now_s >= self._compare_at_s:
             self._compare_at_s = now_s + compare_s
             self._compare(client)
+            self._compare_ttls()
         for name, description in self._descriptions.take(now_s).items():
             self._process_description(client, self._topics[name], description)
 
@@ -459,14 +612,29 @@ class Consumer:
     def _compare(self, client: Client) -> None:
         """Hold topics whose stored positions others have changed, to continue from the new ones."""
         for topic in self._topics.values():
-            if topic.held or topic.in_flight or not topic.cursors:
+            if topic.held or not topic.cursors:
                 continue
-            stored = {position.partition: position.next for position in self._positions(topic)}
+            positions = self._positions(topic)
+            topic.note_stored(positions)
+            if topic.may_have_backlog and not self._engine.peers.is_alone:
+                self._hold(client, topic, Aborted("the stored positions have gone back"))
+            if topic.in_flight:
+                continue
+            stored = {position.partition: position.next for position in positions}
             for partition, cursor in topic.cursors.items():
                 found = stored.get(partition, 0)
                 if found != cursor.previous and not topic.held:
                     reason = f"the position of partition {partition} is {found} now"
                     self._hold(client, topic, Aborted(reason))
+
+    def _compare_ttls(self) -> None:
+        """Report tables with records that were stored with another TTL than the configured one."""
+        for topic in self._topics.values():
+            with suppress(DataLoss):  # reported when the table is used
+                differs = stored_ttls(self._engine, topic.name, topic.ttl_ms).differs
+                if differs and not topic.ttl_differs:
+                    log.warning("%s", mismatch_warning(topic.name, topic.ttl_ms))
+                topic.ttl_differs = differs
 
     def _process_description(self, client: Client, topic: Topic, description: Description) -> None:
         """Process a description: the topic may be a new one, or its table may lack deletes."""
@@ -477,8 +645,8 @@ class Consumer:
             if description.id and topic.name not in self._undescribed:
                 self._undescribed.add(topic.name)
                 log.warning(
-                    "topic %s: the brokers don't tell its configuration, and so nobody will know "
-                    "whether its table misses deletes: allow DescribeConfigs",
+                    "topic %s: the brokers don't report its cleanup.policy or delete.retention.ms, "
+                    "so missed deletes can't be detected: allow DescribeConfigs, and set both",
                     topic.name,
                 )
             return
@@ -506,12 +674,13 @@ class Consumer:
         log.warning(
             "topic %s: its table is filled anew, beside the old one: %s", topic.name, reason
         )
-        topic.has_lost = False
         topic.refill_count += 1
         refill = Refill(
             *(self._engine, self._loop, self._properties, stored, topic.id),
             *(topic.incomplete_ms_max, topic.ttl_ms),
+            has_lost=topic.has_lost,
         )
+        topic.has_lost = False
         self._refills[topic.name] = now_s, refill
 
 
@@ -553,6 +722,19 @@ def check_coordinator(statistics: Mapping[str, Any]) -> None:
 def partitions_of(topic: Topic) -> list[TopicPartition]:
     """Return this node's partitions of *topic*."""
     return [TopicPartition(topic.name, partition) for partition in topic.cursors]
+
+
+def ends_of(client: Client, topic: Topic) -> dict[int, int]:
+    """Return the ends of all partitions of *topic*, or {} if this node has all of them.
+
+    Raises KafkaException if the brokers don't respond in time.
+    """
+    metadata = client.list_topics(topic.name, watermark_timeout_s).topics[topic.name]
+    if metadata.partitions.keys() <= topic.cursors.keys():
+        return {}
+    places = [TopicPartition(topic.name, one, OFFSET_END) for one in metadata.partitions]
+    found = client.offsets_for_times(places, watermark_timeout_s)
+    return {place.partition: place.offset for place in found}
 
 
 def target(cursor: Cursor) -> TopicPartition:

@@ -9,6 +9,9 @@ from confluent_kafka import Message
 from regatta import limits
 from regatta.engine import Position
 from regatta.kafka._batch import deadline_of
+from regatta.kafka._order import RecentKeys
+from regatta.kafka.old_table import OldTable
+from regatta.kafka.ordering import keys_bytes_max
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 
@@ -17,29 +20,56 @@ class Contents:
     """Commands for the records of some partitions from their beginnings on, and their positions."""
 
     def __init__(
-        self, topic: str, partitions: Sequence[int], topic_id: bytes, ttl_ms: int = 0
+        self,
+        topic: str,
+        partitions: Sequence[int],
+        topic_id: bytes,
+        ttl_ms: int = 0,
+        old_table: OldTable | None = None,
     ) -> None:
-        """Begin before the first record of each partition. For *ttl_ms* see Topic."""
-        self._ttl_ms = ttl_ms
+        """Begin before the first record of each partition. For *ttl_ms* see Topic.
+
+        Records that *old_table* has applied must be added before all others.
+        """
+        self._ttl_ms, self._old_table = ttl_ms, old_table
+        self._applied_below = old_table.positions if old_table else {}
+        self._keys = RecentKeys(keys_bytes_max)
         # By partition, the position behind the converted records.
         self.positions = {one: Position(topic, one, 0, 0, 0, topic_id) for one in partitions}
 
-    def add(self, messages: Sequence[Message]) -> list[Command]:
+    def add(self, messages: Sequence[Message], now_ms: int = 0) -> list[Command]:
         """Return commands with the changes of *messages*, each with the size of a restore's entry.
 
-        Raises KafkaException if a message is an error.
+        Pairs that have expired by *now_ms* are deleted. Raises KafkaException if a message is an
+        error.
         """
-        last: dict[bytes, Message] = {}  # the newest one of each key
-        for message in messages:
-            if self._take(message):
-                last[message.key() or b""] = message
-        puts = [
-            KeyValue(key=key, value=found.value(), deadline_ms=deadline_of(found, self._ttl_ms))
-            for key, found in last.items()
-            if found.value() is not None
-        ]
-        deletes = [KeyValue(key=key) for key, found in last.items() if found.value() is None]
+        applied_keys: set[bytes] = set()
+        records = []
+        for message in filter(self._take, messages):
+            if (message.offset() or 0) >= self._applied_below.get(message.partition() or 0, 0):
+                records.append(message)
+            elif message.value() is not None:
+                applied_keys.add(message.key() or b"")
+        last: dict[bytes, KeyValue | None] = {}  # None deletes the key
+        if self._old_table:
+            last |= self._old_table.pairs(applied_keys)
+        superseded = self._keys.superseded(records)
+        for record in records:
+            if (record.partition(), record.offset()) not in superseded:
+                last[record.key() or b""] = self._pair_of(record)
+        puts, deletes = [], []
+        for key, pair in last.items():
+            if pair is None or 0 < pair.deadline_ms <= now_ms:
+                deletes.append(KeyValue(key=key))
+            else:
+                puts.append(pair)
         return [*commands(Command.PUT_BATCH, puts), *commands(Command.DELETE_BATCH, deletes)]
+
+    def _pair_of(self, record: Message) -> KeyValue | None:
+        if record.value() is None:
+            return None
+        deadline_ms = deadline_of(record, self._ttl_ms)
+        return KeyValue(key=record.key(), value=record.value(), deadline_ms=deadline_ms)
 
     def _take(self, message: Message) -> bool:
         """Move the position behind a record or to a partition's end; return whether to store it."""

@@ -42,6 +42,7 @@ class Feed:
         # them.
         self._waiting: deque[TopicBatch] = deque()
         self._proposing: asyncio.Task[None] | None = None
+        self._refused: dict[str, RegattaError] = {}  # by topic, until it is resumed
         self._count = 0
         self._bytes = 0
 
@@ -63,6 +64,10 @@ class Feed:
             self._loop.call_soon_threadsafe(self._begin, batch)
         except RuntimeError:  # the loop is closed
             self._outcomes.put(Outcome(batch, Unavailable("the node has stopped")))
+
+    def resume(self, topic: str) -> None:
+        """Accept batches of a topic again after an error. None of them may be in flight."""
+        self._refused.pop(topic, None)
 
     def take(self, wait_s: float) -> list[Outcome]:
         """Return all present outcomes; wait up to *wait_s* for the first one."""
@@ -90,11 +95,16 @@ class Feed:
         # One after the other, so that a batch can't overtake another while their table is created.
         while self._waiting:
             batch = self._waiting.popleft()
+            if batch.topic in self._refused:
+                # Its records must not overtake those of other partitions in the refused batch.
+                self._outcomes.put(Outcome(batch, self._refused[batch.topic]))
+                continue
             try:
                 applied = await self._engine.propose_batch(
                     batch.topic.encode(), batch.command, has_deadlines=batch.has_deadlines
                 )
             except RegattaError as error:
+                self._refused[batch.topic] = error
                 self._outcomes.put(Outcome(batch, error))
             except Exception as fault:
                 self._outcomes.put(Outcome(batch, error_of_fault(batch, fault)))

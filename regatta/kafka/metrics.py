@@ -20,6 +20,7 @@ class TopicMetrics:
     lag: int  # unread records in this node's partitions, or `unknown`
     queue_length: int  # records fetched and not yet polled
     refill_count: int = 0  # number of refills of the table
+    ttl_differs: bool = False  # the table has records that were stored with another TTL
 
 
 @dataclass(frozen=True)
@@ -79,6 +80,7 @@ def measure_topic(topic: Topic, statistics: Mapping[str, Any]) -> TopicMetrics:
         skipped_count=topic.skipped_count,
         error_count=topic.error_count,
         refill_count=topic.refill_count,
+        ttl_differs=topic.ttl_differs,
         offset=sum(topic.applied.values()),
         lag=topic.lag,
         queue_length=sum(partition["fetchq_cnt"] for partition in partitions.values()),

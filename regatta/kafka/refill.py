@@ -33,6 +33,11 @@ from regatta.kafka.catch_up import duration
 from regatta.kafka.client import check_brokers
 from regatta.kafka.contents import Contents
 from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.old_table import OldTable
+from regatta.kafka.ordering import Ordering
+from regatta.kafka.ordering import is_failure
+from regatta.kafka.ttl import expiry_time_ms
+from regatta.kafka.ttl import stored_ttls
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
 
@@ -60,19 +65,28 @@ class Refill:
         topic_id: bytes,
         incomplete_ms_max: float,
         ttl_ms: int = 0,
+        *,
+        has_lost: bool = False,
     ) -> None:
         """Start to read the partitions in *positions*, with a client with these *properties*.
 
         *incomplete_ms_max* is how long the topic keeps markers of deleted keys. For *ttl_ms* see
-        Topic.
+        Topic. *has_lost* says that the old table has values which the brokers have lost.
         """
         self._begun_ms = unix_ms()
         self._id = secrets.token_bytes(id_bytes)
         self._engine, self._loop, self._properties = engine, loop, properties
         self._topic = positions[0].topic
-        self._incomplete_ms_max, self._has_deadlines = incomplete_ms_max, ttl_ms > 0
+        self._incomplete_ms_max, self._ttl_ms = incomplete_ms_max, ttl_ms
         self._partitions = [one.partition for one in positions]
-        self._contents = Contents(self._topic, self._partitions, topic_id, ttl_ms)
+        old_table = None if has_lost else OldTable(engine, self._topic, topic_id)
+        self._applied_below = old_table.positions if old_table else {}
+        self._contents = Contents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
+        ttls = stored_ttls(engine, self._topic, ttl_ms)
+        self._stored_ttls_ms = {
+            one: ttls.after_records(one) if old_table else ttls.configured
+            for one in self._partitions
+        }
         self._part_count = 0
         self._near_miss_count = 0  # how often the old table was ahead by a few records
         self._stopping = threading.Event()
@@ -124,9 +138,12 @@ class Refill:
             client.assign(places)
             ends = {partition: self._end(client, partition) for partition in self._partitions}
             incoming = self._run_on_loop(self._begin())
+            positions = dict.fromkeys(self._partitions, 0)
+            order = Ordering(client, self._topic, positions, first_below=self._applied_below)
             while not self._stopping.is_set():
                 check_brokers(statistics)
-                parts = self._parts(poll(client))
+                order.add(poll(client))
+                parts = [part for chunk in order.chunks() for part in self._parts(chunk)]
                 for begin in range(0, len(parts), limits.restore_commands_max):
                     self._run_on_loop(
                         incoming.add(parts[begin : begin + limits.restore_commands_max])
@@ -167,7 +184,8 @@ class Refill:
     def _parts(self, messages: Sequence[Message]) -> list[Part]:
         """Return parts of the restore with the changes of *messages*."""
         parts = []
-        for command in self._contents.add(messages):
+        now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
+        for command in self._contents.add(messages, now_ms):
             previous, self._part_count = self._part_count, self._part_count + 1
             restore = Command.Restore(id=self._id, previous=previous, next=self._part_count)
             command.restore.CopyFrom(restore)
@@ -195,7 +213,7 @@ class Refill:
     # On the event loop.
 
     async def _begin(self) -> TableRestore:
-        if self._has_deadlines:
+        if self._ttl_ms:
             self._engine.time_ms()  # do all nodes know them?
         self._group = await self._engine.tables.for_restore(self._topic.encode(), "")
         info = RestoreInfo(table=self._topic.encode(), id=self._id)
@@ -209,7 +227,10 @@ class Refill:
         is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # else it would repeat for ever
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
-        positions = [one._replace(complete_ms=complete_ms) for one in new]
+        positions = [
+            one._replace(complete_ms=complete_ms, ttl_ms=self._stored_ttls_ms[one.partition])
+            for one in new
+        ]
         last += encode_positions(positions, in_turn=not self._may_go_back)
         try:
             await self._engine.propose(self._group, last, adds_data=False)
@@ -222,6 +243,9 @@ class Refill:
 
 
 def poll(client: Client) -> list[Message]:
-    """Return available records, or wait up to poll_s for one."""
+    """Return available records, or wait up to poll_s for one. Raises KafkaException."""
     first = client.poll(poll_s)  # consume() alone would wait for the full number
-    return [] if first is None else [first, *client.consume(records_max - 1, 0)]
+    messages = [] if first is None else [first, *client.consume(records_max - 1, 0)]
+    if (failure := next(filter(is_failure, messages), None)) is not None:
+        raise KafkaException(failure.error())
+    return messages

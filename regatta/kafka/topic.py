@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from regatta.engine import Position
 from regatta.kafka._batch import Cursor
 from regatta.kafka._batch import TopicBatch
+from regatta.kafka.backlog import Backlog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
 from regatta.kafka.catch_up import unknown
@@ -46,6 +47,12 @@ class Topic:
     proposed_complete_ms: dict[int, int] = field(default_factory=dict)
     # The brokers have lost records that the table has.
     has_lost: bool = False
+    ttl_differs: bool = False  # the table has records that were stored with another TTL
+    # In a cluster: the backlog that one node reads for all, whether to look for one before reading
+    # continues, and the sum of the stored positions of all partitions, which a reset lowers.
+    backlog: Backlog | None = None
+    may_have_backlog: bool = False
+    stored_total: int = 0
     lag: int = unknown  # unread records
     record_count: int = 0
     byte_count: int = 0
@@ -84,9 +91,35 @@ class Topic:
 
     def drop_partitions(self) -> None:
         """Remove all partitions, since other nodes may have them now."""
-        for by_partition in (self.cursors, self.applied, self.committed, self.ends, self.marks):
-            by_partition.clear()
-        self.lag = unknown
+        self._remove(list(self.cursors))
+        self.lag, self.backlog = unknown, None
+
+    def end_backlog(self) -> bool:
+        """Remove the partitions that were borrowed for a backlog; return whether there were any."""
+        borrowed = self.backlog.borrowed if self.backlog else []
+        self._remove(borrowed)
+        self.backlog = None
+        return bool(borrowed)
+
+    def _remove(self, partitions: Iterable[int]) -> None:
+        for partition in partitions:
+            for known in (self.cursors, self.applied, self.committed, self.ends, self.marks):
+                known.pop(partition, None)
+
+    @property
+    def is_waiting(self) -> bool:
+        """Whether another node reads the backlog of this node's partitions."""
+        return self.backlog is not None and not self.backlog.is_reader
+
+    def starts(self, stored: Iterable[Position]) -> dict[int, int]:
+        """Return the offsets at which reading would continue, by partition."""
+        return {one.partition: one.next for one in stored if not self.is_of_another(one)}
+
+    def note_stored(self, stored: Iterable[Position]) -> None:
+        """Expect a backlog if the stored positions have gone back."""
+        total = sum(self.starts(stored).values())
+        self.may_have_backlog |= total < self.stored_total
+        self.stored_total = total
 
     # Outcomes.
 

@@ -86,6 +86,8 @@ class Model:
     next: dict[Place, int]  # the offset behind each partition's records
     stored: dict[Place, int]  # the position that is stored once they are applied
     ttls_ms: dict[Place, int]  # 0 for none
+    stored_ttls_ms: dict[Place, int]
+    now_ms: int = 0
     pieces: dict[str, dict[int, Command]] = field(default_factory=dict)
     skips: list[tuple[str, int, int, str]] = field(default_factory=list)
     events: list[Message] = field(default_factory=list)
@@ -106,7 +108,7 @@ class Model:
             pieces[partition] = Command(type=Command.SEQUENCE)
             source = pieces[partition].source
             source.topic, source.partition, source.topic_id = topic, partition, topic_id
-            source.previous = self.stored[place]
+            source.previous, source.ttl_ms = self.stored[place], self.stored_ttls_ms[place]
         piece = pieces[partition]
         piece.source.next = self.next[place] = self.stored[place] = offset + 1
         piece.source.ClearField("leader_epoch")
@@ -117,11 +119,13 @@ class Model:
             piece.source.skipped += 1
             self.skips.append((topic, partition, offset, reason))
             return
+        ends = value is not None and self.ttls_ms[place] and message.timestamp()[1] >= 0
+        deadline_ms = message.timestamp()[1] + self.ttls_ms[place] if ends else 0
+        if 0 < deadline_ms <= self.now_ms:
+            value, deadline_ms = None, 0
         kind = Command.DELETE_BATCH if value is None else Command.PUT_BATCH
         if not piece.sequence or piece.sequence[-1].type != kind:
             piece.sequence.add(type=kind)
-        ends = value is not None and self.ttls_ms[place] and message.timestamp()[0]
-        deadline_ms = max(1, message.timestamp()[1] + self.ttls_ms[place]) if ends else 0
         pair = KeyValue(key=key, value=value or b"", deadline_ms=deadline_ms)
         piece.sequence[-1].batch.append(pair)
 
@@ -132,11 +136,13 @@ class Model:
         }
 
 
-def model_of(cursors: list[Cursor]) -> Model:
+def model_of(cursors: list[Cursor], now_ms: int = 0) -> Model:
     return Model(
         {(cursor.topic, cursor.partition): cursor.position for cursor in cursors},
         {(cursor.topic, cursor.partition): cursor.previous for cursor in cursors},
         {(cursor.topic, cursor.partition): cursor.ttl_ms for cursor in cursors},
+        {(cursor.topic, cursor.partition): cursor.stored_ttl_ms for cursor in cursors},
+        now_ms,
     )
 
 

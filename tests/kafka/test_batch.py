@@ -63,7 +63,7 @@ records = st.builds(
     record,
     *(keys, values, st.integers(0, 60), partitions, st.sampled_from(["orders", "invoices.eu"])),
     leader_epoch=st.sampled_from([-1, 0, 7, 2**31 - 1]),
-    time_ms=st.sampled_from([None, -5000, 0, 1_700_000_000_000, 2**62]),
+    time_ms=st.sampled_from([None, -5000, -1, 0, 1_700_000_000_000, 2**62]),
 )
 # Of these, a consumer that lost a partition or is new to it knows nothing.
 strangers = st.builds(record, keys, values, st.integers(0, 9), st.just(7), st.just("orders"))
@@ -106,13 +106,14 @@ def assignments(draw: st.DrawFn) -> list[Cursor]:
         if draw(st.booleans()):
             cursor.previous = draw(positions)
         cursor.ttl_ms = draw(st.sampled_from([0, 1, 86_400_000]))
+        cursor.stored_ttl_ms = draw(st.sampled_from([0, -1, -2, 86_400_000]))
     return found
 
 
-@given(polls, assignments())
-def test_a_poll_is_one_command_for_each_topic(messages, assignment):
-    model = model_of(assignment)
-    polled = encode(messages, cursors_of(*assignment), UNBOUNDED)
+@given(polls, assignments(), st.sampled_from([0, 1, 1_700_000_000_000, 1_700_000_000_001]))
+def test_a_poll_is_one_command_for_each_topic(messages, assignment, now_ms):
+    model = model_of(assignment, now_ms)
+    polled = encode(messages, cursors_of(*assignment), UNBOUNDED, now_ms=now_ms)
     model.poll(messages, ids_of(assignment))
     commands = model.commands()
     assert [batch.topic for batch in polled.batches] == list(commands)
@@ -212,6 +213,16 @@ def test_a_time_beyond_all_others_is_as_late_as_can_be():
     message = record(b"a", time_ms=2**63 - 1)
     (piece,) = only_batch(encode([message], cursors_of(cursor), UNBOUNDED)).sequence
     assert piece.sequence[0].batch[0].deadline_ms == 2**62 + 1000
+
+
+def test_a_superseded_record_only_advances_the_position():
+    messages = [record(b"a", offset=0), record(b"b", offset=1), record(b"c", None, 2)]
+    cursors = cursors_of(Cursor("orders", 0, 0))
+    polled = encode(messages, cursors, UNBOUNDED, superseded={(0, 0), (0, 2), (1, 1)})
+    (piece,) = only_batch(polled).sequence
+    assert operations(piece) == [(b"b", b"value")]
+    assert (piece.source.next, piece.source.skipped, polled.skips) == (3, 0, [])
+    assert polled.batches[0].superseded_count == 2
 
 
 def test_a_null_value_deletes_and_an_empty_one_is_stored():

@@ -52,6 +52,26 @@ def test_each_key_has_its_last_value(polls: list[list[tuple[bytes | None, bytes 
     assert contents.positions == {0: at}
 
 
+@pytest.mark.parametrize("value", [b"new", None])
+@pytest.mark.parametrize("order", [1, -1])
+def test_the_newest_record_wins_in_any_order_of_partitions(value: bytes | None, order: int) -> None:
+    messages = [record(b"a", b"old", partition=1, time_ms=1), record(b"a", value, time_ms=2)]
+    contents, found = Contents("orders", [0, 1], b""), {}
+    for message in messages[::order]:
+        carry_out(found, contents.add([message]))
+    assert found.get(b"a") == value
+
+
+def test_an_expired_record_deletes_its_key() -> None:
+    contents, found = Contents("orders", [0], b"", ttl_ms=10), {}
+    carry_out(
+        found, contents.add([record(b"a", time_ms=95), record(b"b", b"1", 1, time_ms=-1)], 100)
+    )
+    assert found.keys() == {b"a", b"b"}
+    carry_out(found, contents.add([record(b"a", offset=2, time_ms=90)], 100))
+    assert found.keys() == {b"b"}
+
+
 def end_of_partition(offset: int) -> Message:
     end = KafkaError(KafkaError._PARTITION_EOF)
     return Message(topic="orders", partition=0, offset=offset, error=end)
@@ -60,9 +80,9 @@ def end_of_partition(offset: int) -> Message:
 def test_the_end_of_a_partition_may_be_behind_its_last_record() -> None:
     contents = Contents("orders", [0], b"")
     contents.add([record(b"a", offset=4, leader_epoch=3), end_of_partition(5)])
-    assert contents.positions[0][2:] == (5, 1, 0, b"", 3, 0)
+    assert contents.positions[0][2:7] == (5, 1, 0, b"", 3)
     contents.add([end_of_partition(7)])
-    assert contents.positions[0][2:] == (7, 1, 0, b"", -1, 0)
+    assert contents.positions[0][2:7] == (7, 1, 0, b"", -1)
 
 
 def test_an_error_ends_it() -> None:

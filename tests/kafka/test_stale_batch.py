@@ -73,6 +73,8 @@ def test_a_batch_of_a_lost_partition_is_refused(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(regatta.kafka.consumer, "settle_s", 0.1)  # nothing will come of waiting
+    # As with a live topic, each node reads only the partitions that the group assigns to it.
+    monkeypatch.setattr(regatta.kafka.consumer, "ends_of", lambda client, topic: {})
     broker = MockCluster()
     for partition in range(partition_count):
         broker.produce(TOPIC, list(pairs_of(partition).items()), partition)

@@ -8,7 +8,12 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from regatta.engine import Position
 from regatta.kafka.refill import Refill
+from regatta.kafka.ttl import NO_TTL
+from regatta.kafka.ttl import SEVERAL
+from regatta.kafka.ttl import UNKNOWN
+from regatta.kafka.ttl import StoredTtls
 from testing.broker import Broker
 from testing.nodes import wait_until
 from tests.kafka.faults import TopicDaemon
@@ -37,6 +42,9 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
         (b"new", b"1", 0),
         (b"gone", b"1", 0),
         (b"gone", None, 0),
+        (b"replaced", b"1", 0),
+        (b"replaced", b"2", 2 * HOUR_MS),
+        (b"no timestamp", b"1", now_ms + 1),
     ):
         cluster.produce(TOPIC, [(key, value)], time_ms=now_ms - age_ms)
     expected = [(now_ms + HOUR_MS // 2, b"renewed"), (now_ms + HOUR_MS, b"new")]
@@ -46,13 +54,14 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
             engine_in(tmp_path) as engine,
             consuming(engine, cluster.address, ttl_ms=HOUR_MS),
         ):
-            await until(lambda: position(engine).next == 6)
+            await until(lambda: position(engine).next == 9)
             if is_refilled:
                 loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
                 properties = properties_of(cluster)
                 refill = Refill(engine, loop, properties, stored, b"", 1e9, ttl_ms=HOUR_MS)
                 await until(lambda: refill.is_over)
-            await until(lambda: b"old" not in pairs(engine, TABLE))
+            assert pairs(engine, TABLE).keys() == {b"renewed", b"new", b"no timestamp"}
+            assert position(engine).ttl_ms == HOUR_MS
             assert content_of(engine, TABLE).deadlines == expected
 
     run(scene)
@@ -82,3 +91,62 @@ def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
             assert pairs(engine, TABLE) == {b"old": b"1"}
 
     run(scene)
+
+
+@pytest.mark.parametrize(
+    ("before_ms", "after_ms"), [(0, HOUR_MS), (HOUR_MS, 2 * HOUR_MS), (HOUR_MS, 0)]
+)
+def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, before_ms: int, after_ms: int
+) -> None:
+    cluster, now_ms = MockCluster(), int(time.time() * 1000)
+    cluster.produce(TOPIC, [(b"first", b"1")], time_ms=now_ms)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster.address, "a", before_ms) as consumer:
+                await until(lambda: position(engine).next == 1)
+                consumer._compare_ttls()
+                assert "--kafka.ttl" not in consumer.notice + caplog.text
+            cluster.produce(TOPIC, [(b"second", b"1")], time_ms=now_ms)
+            async with consuming(engine, cluster.address, "b", after_ms):
+                await until(lambda: position(engine).next == 2)
+        caplog.clear()
+        async with (
+            engine_in(tmp_path) as engine,
+            consuming(engine, cluster.address, "c", after_ms) as consumer,
+        ):
+            await until(lambda: any(topic.ttl_differs for topic in consumer.metrics.topics))
+            assert "--kafka.ttl" in consumer.notice
+            assert f"regatta tables delete {TOPIC}" in caplog.text
+            assert pairs(engine, TABLE).keys() == {b"first", b"second"}
+            await engine.tables.delete(TABLE)
+            await until(lambda: position(engine).next == 2 and not consumer.notice)
+            expiring = [(now_ms + after_ms, key) for key in (b"first", b"second") if after_ms]
+            assert content_of(engine, TABLE).deadlines == expiring
+
+    run(scene)
+
+
+@pytest.mark.parametrize(
+    ("stored_ms", "has_deadlines", "ttl_ms", "differs"),
+    [
+        (5, True, 5, False),
+        (NO_TTL, False, 0, False),
+        (SEVERAL, True, 5, True),
+        # Positions of an older version:
+        (UNKNOWN, False, 0, False),
+        (UNKNOWN, False, 5, True),
+        (UNKNOWN, True, 0, True),
+        (UNKNOWN, True, 5, False),
+        (UNKNOWN, None, 5, False),
+    ],
+)
+def test_the_stored_ttl_is_compared_with_the_flag(
+    stored_ms: int, has_deadlines: bool | None, ttl_ms: int, differs: bool
+) -> None:
+    positions = [Position(TOPIC, 0, 9, 9, 0, b"", ttl_ms=stored_ms)]
+    ttls = StoredTtls(positions, ttl_ms, has_deadlines=has_deadlines)
+    assert ttls.differs == differs
+    assert ttls.after_records(0) == (SEVERAL if differs else ttl_ms or NO_TTL)
+    assert ttls.after_records(1) == (ttl_ms or NO_TTL)

@@ -43,6 +43,7 @@ from regatta import limits
 
 cdef enum:
     SKIPPED = -1                # type of a record that can't be stored
+    SUPERSEDED = -2             # of one whose key has a newer record in another partition
     TABLE_FIELD = 1
     TYPE_FIELD = 2
     SOURCE_FIELD = 100
@@ -50,7 +51,7 @@ cdef enum:
     TYPE_BYTES = 2              # size of the field with a command's type
     HEAD_BYTES_MAX = 6          # tag and length of a nested message of up to 32 GiB
     EPOCH_TAG = 7 << 3
-    NUMBERS_BYTES_MAX = 61      # of a source without its topic and the topic's id
+    NUMBERS_BYTES_MAX = 72      # of a source without its topic and the topic's id
 
 cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef int64_t LATEST_MS = 1 << 62    # producers may send any number
@@ -71,7 +72,7 @@ cdef struct Record:
     Record *following           # the next record of the partition, or NULL
     PyObject *message           # borrowed
     int64_t offset
-    int type                    # COMMAND_PUT_BATCH, COMMAND_DELETE_BATCH or SKIPPED
+    int type                    # COMMAND_PUT_BATCH or COMMAND_DELETE_BATCH; negative if left out
     Slice key                   # borrowed from the message, like the value
     Slice value
     uint64_t deadline_ms        # 0 for none
@@ -91,6 +92,7 @@ cdef struct Piece:              # the records of one partition in a draft
     uint64_t skipped
     int32_t leader_epoch        # of the last record; -1 if unknown
     int64_t complete_ms         # 0 if unknown
+    int64_t stored_ttl_ms
     size_t runs_bytes           # size of the finished runs
     size_t source_bytes         # this and *bytes* are set by piece_close
     size_t bytes
@@ -108,6 +110,7 @@ cdef class Cursor:
     cdef public int32_t leader_epoch
     cdef public int64_t complete_ms
     cdef public int64_t ttl_ms
+    cdef public int64_t stored_ttl_ms
 
     def __init__(self, str topic not None, int32_t partition, int64_t position=0,
                  bytes topic_id not None=b""):
@@ -126,6 +129,7 @@ cdef class TopicBatch:
     cdef readonly bytes command
     cdef readonly Py_ssize_t record_count
     cdef readonly Py_ssize_t skipped_count
+    cdef readonly Py_ssize_t superseded_count
     cdef readonly tuple partitions
     cdef readonly bint has_deadlines
 
@@ -156,12 +160,13 @@ cdef class Polled:
 
 
 def encode(list messages not None, dict cursors not None, size_t batch_bytes_max,
-           bint with_epochs=True):
+           bint with_epochs=True, int64_t now_ms=0, superseded=frozenset()):
     cdef Polled polled = Polled()
     # A copy of the list, since records borrow from its messages.
     cdef tuple held = tuple(messages)
     cdef PolledRecords polled_records = PolledRecords(len(held), polled)
     cdef PartitionRecords partition_records
+    polled_records.now_ms, polled_records.superseded = now_ms, superseded or None
     polled_records.add_all(held, cursors)
     for topic, partitions_records in polled_records.topics.items():
         make_batches(topic, partitions_records, batch_bytes_max, with_epochs, polled.batches)
@@ -191,6 +196,8 @@ cdef class PolledRecords:
     cdef Record *records
     cdef Py_ssize_t record_count
     cdef Polled polled
+    cdef int64_t now_ms
+    cdef object superseded      # None if no record is
     cdef dict partitions_records             # by cursor
     cdef dict topics            # lists of partitions_records by topic
 
@@ -250,10 +257,16 @@ cdef class PolledRecords:
                 record.value.size > value_bytes_max):
             record.type = SKIPPED
             self.polled.skips.append(skip_of(partition_records.cursor, record, key is None))
+        elif self.superseded is not None and (
+                (partition_records.cursor.partition, offset) in self.superseded):
+            record.type = SUPERSEDED
         else:
             record.type = COMMAND_DELETE_BATCH if value is None else COMMAND_PUT_BATCH
             if value is not None:
                 record.deadline_ms = deadline_of(message, partition_records.cursor.ttl_ms)
+            if 0 < <int64_t>record.deadline_ms <= self.now_ms:
+                # An expired record still replaces the key's older value.
+                record.type, record.value.size, record.deadline_ms = COMMAND_DELETE_BATCH, 0, 0
             record.pair_bytes = (bytes_size(record.key.size) + bytes_size(record.value.size)
                                  + far_number_size(record.deadline_ms))
         if partition_records.first == NULL:
@@ -266,14 +279,19 @@ cdef class PolledRecords:
 
 
 cpdef uint64_t deadline_of(message, int64_t ttl_ms) except? 0:
-    cdef int kind
     cdef int64_t time_ms
     if ttl_ms == 0:
         return 0
+    time_ms = time_of(message)
+    return 0 if time_ms < 0 else <uint64_t>(time_ms + ttl_ms)
+
+
+cpdef int64_t time_of(message) except -2:
+    cdef int kind
+    cdef int64_t time_ms
     kind, time_ms = timestamp_of(message)
-    if kind == NO_TIMESTAMP:
-        return 0
-    return <uint64_t>max(min(time_ms, LATEST_MS) + ttl_ms, <int64_t>1)
+    # Brokers deliver a record without a timestamp as (CreateTime, -1).
+    return -1 if kind == NO_TIMESTAMP or time_ms < 0 else min(time_ms, LATEST_MS)
 
 
 cdef inline Slice borrow(object content) except *:
@@ -340,6 +358,7 @@ cdef class Draft:
     cdef size_t size_max  # upper limit for the size of the command
     cdef Py_ssize_t record_count
     cdef Py_ssize_t skipped_count
+    cdef Py_ssize_t superseded_count
     cdef bint has_deadlines
 
     def __cinit__(self, str topic, Py_ssize_t piece_count_max, bint with_epochs):
@@ -354,7 +373,7 @@ cdef class Draft:
         free(self.pieces)
 
     cdef void clear(self) noexcept:
-        self.piece_count = self.record_count = self.skipped_count = 0
+        self.piece_count = self.record_count = self.skipped_count = self.superseded_count = 0
         self.partition_records, self.has_deadlines = None, False
         self.size_max = bytes_size(self.table.size) + TYPE_BYTES
 
@@ -364,11 +383,11 @@ cdef class Draft:
         *previous* is the stored position before the record.
         """
         cdef bint begins_piece = partition_records is not self.partition_records
-        cdef bint begins_run = record.type != SKIPPED and (
+        cdef bint begins_run = record.type >= 0 and (
             begins_piece or self.pieces[self.piece_count - 1].run == NULL
             or self.pieces[self.piece_count - 1].run.type != record.type)
         cdef size_t more = 0
-        if record.type != SKIPPED:
+        if record.type >= 0:
             more = message_field_size(record.pair_bytes)
         if begins_run:
             more += HEAD_BYTES_MAX + TYPE_BYTES
@@ -387,6 +406,7 @@ cdef class Draft:
         memset(piece, 0, sizeof(Piece))
         piece.first, piece.partition, piece.previous = first, partition_records.cursor.partition, previous
         piece.topic_id, piece.complete_ms = borrow(partition_records.topic_id), partition_records.cursor.complete_ms
+        piece.stored_ttl_ms = partition_records.cursor.stored_ttl_ms
         self.piece_count += 1
         self.partition_records = partition_records
         return 0
@@ -397,6 +417,9 @@ cdef class Draft:
         if record.type == SKIPPED:
             piece.skipped += 1
             self.skipped_count += 1
+            return
+        if record.type == SUPERSEDED:
+            self.superseded_count += 1
             return
         if begins_run:
             run_close(piece)
@@ -417,6 +440,7 @@ cdef class Draft:
             size += message_field_size(self.pieces[i].bytes)
         batch.topic, batch.has_deadlines = self.topic, self.has_deadlines
         batch.record_count, batch.skipped_count = self.record_count, self.skipped_count
+        batch.superseded_count = self.superseded_count
         batch.partitions = tuple(
             [(self.pieces[i].partition, self.pieces[i].next) for i in range(self.piece_count)])
         batch.command = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
@@ -449,7 +473,7 @@ cdef void piece_close(Piece *piece, size_t topic_bytes) noexcept nogil:
         bytes_size(topic_bytes) + number_size(<uint64_t>piece.partition)
         + number_size(<uint64_t>piece.previous) + number_size(<uint64_t>piece.next)
         + number_size(piece.skipped) + bytes_size(piece.topic_id.size)
-        + number_size(<uint64_t>piece.complete_ms))
+        + number_size(<uint64_t>piece.complete_ms) + number_size(<uint64_t>piece.stored_ttl_ms))
     if piece.leader_epoch >= 0:
         piece.source_bytes += 1 + varint_size(<uint64_t>piece.leader_epoch)
     piece.bytes = (TYPE_BYTES + piece.runs_bytes + SOURCE_TAG_BYTES
@@ -466,7 +490,7 @@ cdef uint8_t *piece_write(uint8_t *at, const Piece *piece, Slice topic) noexcept
         if record.run_bytes:
             at = head_write(at, COMMAND_SEQUENCE_FIELD, TYPE_BYTES + record.run_bytes)
             at = number_write(at, TYPE_FIELD, <uint64_t>record.type)
-        if record.type != SKIPPED:
+        if record.type >= 0:
             at = head_write(at, COMMAND_BATCH_FIELD, record.pair_bytes)
             at = bytes_write(at, 1, record.key.data, record.key.size)
             at = bytes_write(at, 4, record.value.data, record.value.size)
@@ -488,4 +512,5 @@ cdef uint8_t *source_write(uint8_t *at, const Piece *piece, Slice topic) noexcep
     if piece.leader_epoch >= 0:  # 0 is written, too
         at = varint_write(at, EPOCH_TAG)
         at = varint_write(at, <uint64_t>piece.leader_epoch)
-    return number_write(at, 8, <uint64_t>piece.complete_ms)
+    at = number_write(at, 8, <uint64_t>piece.complete_ms)
+    return number_write(at, 9, <uint64_t>piece.stored_ttl_ms)

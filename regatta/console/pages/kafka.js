@@ -94,6 +94,8 @@ function describe(topic, isConnected, per_s) {
       `${plural(topic.queue_length, "record")} fetched ahead`,
       topic.error_count > 0 && plural(topic.error_count, "error"),
     ),
+    topic.ttl_differs &&
+      note("Some keys were stored with another TTL than --kafka.ttl. The node's log says how to apply it.", "warning"),
     rows.length
       ? table(`Partitions of ${topic.topic}`, columns, rows)
       : h("p", { class: "empty" }, "Nothing is applied yet."),

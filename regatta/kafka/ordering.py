@@ -1,0 +1,116 @@
+"""Reads the backlog of several partitions in the order of the records' timestamps.
+
+After partitions were added to a topic, a key has old records in one partition and new ones in
+another. Brokers deliver partitions in any order, so the old value could be applied last.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from confluent_kafka import Consumer as Client
+from confluent_kafka import KafkaError
+from confluent_kafka import Message
+from confluent_kafka import TopicPartition
+
+from regatta.kafka._order import Merge
+
+queued_bytes_max = 64 * 1024 * 1024  # of records that wait for those of other partitions
+keys_bytes_max = 32 * 1024 * 1024  # for RecentKeys
+chunk_records_max = 1_000
+chunk_bytes_max = 2 * 1024 * 1024  # a chunk must fit into one topic batch, to be applied at once
+growth_records_min = 100  # a partition with more unread records extends the backlog
+
+
+class Ordering:
+    """The merge of one topic's partitions. It pauses those that are too far ahead."""
+
+    def __init__(
+        self,
+        client: Client,
+        topic: str,
+        positions: Mapping[int, int],
+        size_max: int = queued_bytes_max,
+        first_below: Mapping[int, int] | None = None,
+    ) -> None:
+        """Order what *client* fetches from *positions* on. For *first_below* see Merge."""
+        self._client, self._size_max = client, size_max
+        self._merge = Merge(positions, first_below)
+        self._places = {partition: TopicPartition(topic, partition) for partition in positions}
+        # By partition, an offset after which no record is expected. The client's idea of the end
+        # is ignored until one arrives: it may be outdated, or include an open transaction.
+        self._idle_at = dict(positions)
+        self._has_end: set[int] = set()
+        self._end_events: dict[int, Message] = {}
+        self._paused: set[int] = set()
+        self._blocked_s: float | None = None
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the whole backlog has been taken."""
+        return not self._merge.size and not self._merge.waits_for()
+
+    def add(self, messages: list[Message]) -> None:
+        """Queue the records of a poll, and its events for the ends of partitions."""
+        self._merge.add(messages)
+        for message in messages:
+            if message.error() is None:
+                continue
+            partition, offset = message.partition(), message.offset()
+            if partition in self._places and offset is not None:
+                assert partition is not None
+                self._end_events[partition] = message
+                if offset >= self._merge.next_of(partition):
+                    self.stop_waiting(partition)
+        if messages:
+            self._update_ends()
+
+    def stop_waiting(self, partition: int) -> None:
+        """Continue without a partition, until it delivers another record."""
+        self._idle_at[partition] = self._merge.next_of(partition)
+        self._has_end.add(partition)
+        self._merge.set_end(partition, 0)
+
+    def _update_ends(self) -> None:
+        for partition, place in self._places.items():
+            received = self._merge.next_of(partition)
+            if received == self._idle_at[partition]:
+                continue
+            end = self._client.get_watermark_offsets(place, cached=True)[1]
+            if partition not in self._has_end or end - received > growth_records_min:
+                self._has_end.add(partition)
+                self._merge.set_end(partition, max(end, received))
+
+    def chunks(self) -> Iterator[list[Message]]:
+        """Yield the records whose turn has come, then the end events that no record precedes."""
+        while chunk := self._merge.take(chunk_records_max, chunk_bytes_max):
+            self._blocked_s = None
+            yield chunk
+        self._limit_memory()
+        if drained := [one for one in self._end_events if not self._merge.size_of(one)]:
+            yield [self._end_events.pop(partition) for partition in drained]
+
+    def _limit_memory(self) -> None:
+        size_of, share = self._merge.size_of, self._size_max / len(self._places)
+        if drained := {one for one in self._paused if size_of(one) <= share / 4}:
+            self._client.resume([self._places[one] for one in drained])
+            self._paused -= drained
+        # Pausing discards what the client has prefetched, so it is the last resort.
+        if self._merge.size > self._size_max:
+            full = {one for one in self._places.keys() - self._paused if size_of(one) > share / 2}
+            if full:
+                self._client.pause([self._places[one] for one in full])
+                self._paused |= full
+
+    def overdue(self, now_s: float, wait_s_max: float) -> list[int]:
+        """Return the partitions that have held up the records of others for *wait_s_max*."""
+        if not self._merge.size:
+            self._blocked_s = None
+            return []
+        if self._blocked_s is None:
+            self._blocked_s = now_s
+        return self._merge.waits_for() if now_s - self._blocked_s >= wait_s_max else []
+
+
+def is_failure(message: Message) -> bool:
+    """Return whether a message is neither a record nor the end of a partition."""
+    error = message.error()
+    return error is not None and error.code() != KafkaError._PARTITION_EOF

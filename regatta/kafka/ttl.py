@@ -1,0 +1,69 @@
+"""Compares --kafka.ttl with the TTL that a table's records were stored with.
+
+A pair gets its expiry time when its record is applied, so a changed flag affects only later
+records. Each position stores the TTL of the records before it.
+"""
+
+from collections.abc import Sequence
+
+from regatta.engine import Engine
+from regatta.engine import Position
+from regatta.engine import due_keys
+from regatta.kafka.descriptions import unix_ms
+
+UNKNOWN, NO_TTL, SEVERAL = 0, -1, -2  # special values of Position.ttl_ms
+latest_ms = 2**63 - 1
+
+
+class StoredTtls:
+    """The TTLs that a topic's table was filled with, and the configured one."""
+
+    def __init__(
+        self, positions: Sequence[Position], ttl_ms: int, *, has_deadlines: bool | None
+    ) -> None:
+        """*ttl_ms* is 0 for none. *has_deadlines* is None if the table is empty."""
+        self.configured = ttl_ms or NO_TTL
+        # For positions that an older version stored, only the pairs show whether it had a TTL.
+        if has_deadlines is None:
+            assumed = self.configured
+        else:
+            assumed = (ttl_ms or SEVERAL) if has_deadlines else NO_TTL
+        filled = [one for one in positions if one.applied]
+        self._stored = {one.partition: one.ttl_ms or assumed for one in filled}
+        known = {one.ttl_ms for one in filled} - {UNKNOWN}
+        self.differs = bool((known or set(self._stored.values())) - {self.configured})
+
+    def after_records(self, partition: int) -> int:
+        """Return the Position.ttl_ms of a partition once more of its records are applied."""
+        is_same = self._stored.get(partition, self.configured) == self.configured
+        return self.configured if is_same else SEVERAL
+
+
+def stored_ttls(engine: Engine, topic: str, ttl_ms: int) -> StoredTtls:
+    """Read the TTLs of a topic's table. Raises DataLoss if it is damaged."""
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(topic.encode())
+        if table is None:
+            return StoredTtls([], ttl_ms, has_deadlines=None)
+        positions = [one for one in snapshot.positions(table.group) if one.topic == topic]
+        has_deadlines = bool(due_keys(snapshot, table.table_id, latest_ms, 1, 1))
+    return StoredTtls(positions, ttl_ms, has_deadlines=has_deadlines if table.key_count else None)
+
+
+def mismatch_warning(topic: str, ttl_ms: int) -> str:
+    """Return the log message for a table with records that were stored with another TTL."""
+    setting = f"is {ttl_ms / 1000:.15g}s" if ttl_ms else "is not set"
+    return (
+        f"topic {topic}: --kafka.ttl {setting}, but earlier records were stored with a different "
+        "setting, and their keys keep their expiry time, or lack of one, until they are written "
+        "again. To apply the setting to all keys, give all nodes the same --kafka.ttl, start one "
+        f"node without this topic, run `regatta tables delete {topic}` against it, and add the "
+        "topic again. The table is then read from the topic, and loses the keys that the topic no "
+        "longer has"
+    )
+
+
+def expiry_time_ms(engine: Engine) -> int:
+    """Return the time up to which records have expired. Raises the errors of Engine.time_ms."""
+    # The earlier of two clocks, so that a single wrong one deletes nothing.
+    return min(engine.time_ms(), unix_ms())

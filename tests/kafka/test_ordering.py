@@ -1,0 +1,263 @@
+"""A key with records in several partitions gets its newest value, however the topic is read."""
+
+import asyncio
+import time
+from pathlib import Path
+
+import pytest
+from confluent_kafka import KafkaError
+from confluent_kafka import Message
+from confluent_kafka import TopicPartition
+from hypothesis import given
+from hypothesis import strategies as st
+
+import regatta.kafka.ordering
+from regatta.engine import Engine
+from regatta.errors import Aborted
+from regatta.kafka._order import Merge
+from regatta.kafka._order import RecentKeys
+from regatta.kafka.backlog import Backlog
+from regatta.kafka.backlog import stall_s_max
+from regatta.kafka.old_table import OldTable
+from regatta.kafka.ordering import Ordering
+from regatta.kafka.refill import Refill
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.mvcc_pb2 import KeyValue
+from tests.kafka.batch_model import record
+from tests.kafka.mock_cluster import MockCluster
+from tests.kafka.test_consumer import TABLE
+from tests.kafka.test_consumer import TOPIC
+from tests.kafka.test_consumer import consuming
+from tests.kafka.test_consumer import run
+from tests.kafka.test_consumer import until
+from tests.kafka.test_refill import properties_of
+from tests.kafka.test_stale_batch import NODES
+from tests.replica.neighbours import Neighbours
+from tests.replica.nodes import apply_batch
+from tests.replica.nodes import engine_in
+from tests.replica.nodes import pairs
+
+KEY_COUNT = 1_500  # that move in each direction; more than one poll returns
+RECORD_COUNT = 4 * KEY_COUNT
+
+
+def move_keys(cluster: MockCluster, prefix: bytes = b"") -> dict[bytes, bytes]:
+    """Move keys from partition 0 to 3 and from 3 to 0, deleting half; return what is left."""
+    now_ms, expected = int(time.time() * 1000), {}
+    keys = {one: [b"%s%d/%d" % (prefix, one, n) for n in range(KEY_COUNT)] for one in (0, 3)}
+    for partition, moving in keys.items():
+        cluster.produce(TOPIC, [(key, b"old") for key in moving], partition, now_ms - 1)
+    for partition, moving in keys.items():
+        records = [(key, b"new" if n % 2 else None) for n, key in enumerate(moving)]
+        cluster.produce(TOPIC, records, 3 - partition, now_ms)
+        expected |= {key: value for key, value in records if value}
+    return expected
+
+
+async def until_read(engine: Engine, record_count: int) -> None:
+    await until(lambda: sum(one.next for one in engine.positions(TABLE)) == record_count, 60)
+
+
+async def refill(engine: Engine, cluster: MockCluster, *, has_lost: bool = False) -> None:
+    loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
+    before = engine.snapshot().find(TABLE)
+    running = Refill(engine, loop, properties_of(cluster), stored, b"", 1e9, has_lost=has_lost)
+    await until(lambda: running.is_over)
+    assert engine.snapshot().find(TABLE).incarnation != before.incarnation
+
+
+@pytest.mark.parametrize("is_memory_short", [False, True])
+def test_import_reset_and_catch_up_keep_the_newest_values(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_memory_short: bool
+) -> None:
+    if is_memory_short:
+        monkeypatch.setattr(regatta.kafka.ordering, "queued_bytes_max", 100_000)
+        monkeypatch.setattr(regatta.kafka.ordering, "keys_bytes_max", 0)
+    cluster = MockCluster()
+    expected = move_keys(cluster)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster.address, "first"):
+                await until_read(engine, RECORD_COUNT)
+                assert pairs(engine, TABLE) == expected
+                await engine.empty_all_tables()
+                await until_read(engine, RECORD_COUNT)
+                assert pairs(engine, TABLE) == expected
+            expected.update(move_keys(cluster, b"later "))
+            async with consuming(engine, cluster.address, "second"):
+                await until_read(engine, 2 * RECORD_COUNT)
+                assert pairs(engine, TABLE) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize("has_lost", [False, True])
+def test_a_refill_keeps_the_newest_values(tmp_path: Path, *, has_lost: bool) -> None:
+    cluster = MockCluster()
+    expected = move_keys(cluster)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster.address):
+                await until_read(engine, RECORD_COUNT)
+            expected.update(move_keys(cluster, b"later "))
+            await refill(engine, cluster, has_lost=has_lost)
+            assert pairs(engine, TABLE) == expected
+
+    run(scene)
+
+
+@pytest.mark.parametrize("time_ms", [-1, 1_000])
+def test_a_refill_keeps_what_only_the_table_knows(tmp_path: Path, time_ms: int) -> None:
+    cluster = MockCluster()
+    cluster.produce(TOPIC, [(b"moved", b"old"), (b"deleted", b"old")], 3, time_ms)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            async with consuming(engine, cluster.address) as consumer:
+                await until_read(engine, 2)
+                await until(lambda: not consumer._orderings)
+                cluster.produce(TOPIC, [(b"moved", b"new")], 0, time_ms)
+                await until_read(engine, 3)
+            # The effect of a tombstone that the topic has removed since.
+            removed = Command(type=Command.DELETE_BATCH, batch=[KeyValue(key=b"deleted")])
+            await apply_batch(engine, TABLE, removed.SerializeToString())
+            await refill(engine, cluster)
+            assert pairs(engine, TABLE) == {b"moved": b"new"}
+
+    run(scene)
+
+
+def test_a_refill_does_not_copy_from_a_table_that_was_reset(tmp_path: Path) -> None:
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine:
+            put = Command(type=Command.PUT_BATCH, batch=[KeyValue(key=b"a", value=b"1")])
+            await apply_batch(engine, TABLE, put.SerializeToString())
+            old_table = OldTable(engine, TOPIC, b"")
+            assert old_table.pairs([b"a", b"b"]) == {b"a": put.batch[0]}
+            await engine.empty_all_tables()
+            with pytest.raises(Aborted):
+                old_table.pairs([b"a"])
+
+    run(scene)
+
+
+@pytest.mark.long
+def test_nodes_that_share_a_topic_keep_the_newest_values_after_a_reset(tmp_path: Path) -> None:
+    cluster = MockCluster()
+    expected = move_keys(cluster)
+
+    async def share(one: Engine, other: Engine) -> None:
+        async with consuming(one, cluster.address) as a, consuming(other, cluster.address) as b:
+            topics = a._topics[TOPIC], b._topics[TOPIC]
+
+            def is_shared() -> bool:
+                return all(len(topic.cursors) == 2 and not topic.held for topic in topics)
+
+            await until_read(one, RECORD_COUNT)
+            assert pairs(one, TABLE) == expected
+            await until(is_shared)
+            await one.empty_all_tables()
+            await until_read(one, RECORD_COUNT)
+            assert pairs(one, TABLE) == expected
+            await until(is_shared)
+            for partition in range(4):
+                cluster.produce(TOPIC, [(b"live %d" % partition, b"1")], partition)
+            await until_read(one, RECORD_COUNT + 4)
+
+    async def scene() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        try:
+            await share(nodes.engines[1], nodes.engines[2])
+        finally:
+            await nodes.close()
+        assert not nodes.failures
+
+    run(scene)
+
+
+# The parts.
+
+
+@given(st.lists(st.lists(st.integers(0, 9), max_size=8), min_size=1, max_size=4), st.randoms())
+def test_a_merge_does_not_depend_on_the_order_of_arrival(times, chance) -> None:
+    queues = {
+        partition: [record(b"a", b"", n, partition, time_ms=ms) for n, ms in enumerate(sorted(one))]
+        for partition, one in enumerate(times)
+    }
+    expected = [message for queue in queues.values() for message in queue]
+    expected.sort(key=lambda message: message.timestamp())
+    merge, found = Merge(dict.fromkeys(queues, 0)), []
+    for partition, queue in queues.items():
+        merge.set_end(partition, len(queue))
+    while left := [queue for queue in queues.values() if queue]:
+        merge.add([chance.choice(left).pop(0)])
+        found += merge.take(100, 1 << 20)
+    assert list(map(id, found)) == list(map(id, expected))
+    assert (merge.size, merge.waits_for()) == (0, [])
+
+
+@pytest.mark.parametrize(
+    ("records", "winner"),
+    [
+        ([(b"a", 0, 9), (b"a", 0, 1)], 1),
+        ([(b"a", 0, 9), (b"a", 1, 1)], 0),
+        ([(b"a", 1, 5), (b"a", 0, 5)], 0),
+        ([(b"a", 0, -1), (b"a", 1, -1)], 1),
+        ([(b"a", 0, 5), (b"a", 1, -1)], 0),
+        ([(b"b", 0, 9), (b"a", 0, -1), (b"a", 1, 5)], 1),
+    ],
+)
+def test_which_record_of_a_key_wins(records: list[tuple[bytes, int, int]], winner: int) -> None:
+    messages = [
+        record(key, b"", offset, partition, time_ms=time_ms)
+        for offset, (key, partition, time_ms) in enumerate(records)
+    ]
+    superseded = RecentKeys(1 << 20).superseded(messages)
+    left = [one for one in messages if (one.partition(), one.offset()) not in superseded]
+    of_key = [one for one in left if one.key() == b"a"]
+    assert of_key[-1] is messages[winner]
+    assert len({one.partition() for one in of_key}) == 1
+
+
+class FetchingClient:
+    """A client whose partitions all end at offset 1,000."""
+
+    def __init__(self) -> None:
+        self.paused: set[int] = set()
+
+    def get_watermark_offsets(self, place: TopicPartition, cached: bool) -> tuple[int, int]:
+        return 0, 1_000
+
+    def pause(self, places: list[TopicPartition]) -> None:
+        self.paused |= {place.partition for place in places}
+
+    def resume(self, places: list[TopicPartition]) -> None:
+        self.paused -= {place.partition for place in places}
+
+
+def test_a_silent_partition_holds_up_the_others_for_a_limited_time() -> None:
+    client = FetchingClient()
+    order = Ordering(client, TOPIC, {0: 0, 1: 0}, size_max=1_000)
+    end = Message(topic=TOPIC, partition=0, offset=1, error=KafkaError(KafkaError._PARTITION_EOF))
+    order.add([record(b"a", bytes(2_000)), end])
+    assert (list(order.chunks()), client.paused) == ([], {0})
+    assert [order.overdue(now_s, 15.0) for now_s in (100.0, 114.0, 115.0)] == [[], [], [1]]
+    order.stop_waiting(1)
+    assert [[one.offset() for one in chunk] for chunk in order.chunks()] == [[0], [1]]
+    assert (order.is_over, client.paused) == (True, set())
+
+
+def test_the_node_with_partition_0_reads_a_backlog_until_it_ends_or_stalls() -> None:
+    ends = {0: 10, 1: 10, 2: 10}
+    reader, other = Backlog(ends, [0, 1], 0.0), Backlog(ends, [2], 0.0)
+    assert (reader.borrowed, other.borrowed) == ([2], [])
+    assert reader.needs_one_reader({})
+    assert other.needs_one_reader({})
+    assert not other.needs_one_reader({0: 10, 1: 10})
+    assert not other.is_over({0: 5}, 1.0)
+    assert not other.is_over({0: 10}, stall_s_max + 1.0)
+    assert other.is_over({0: 99}, 2 * stall_s_max + 1.0)
+    assert reader.is_over(ends, 1.0)
