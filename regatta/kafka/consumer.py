@@ -246,6 +246,8 @@ class Consumer:
                 )
             for chunk in order.chunks():
                 self._submit(client, chunk, keys.superseded(chunk))
+                if self._feed.is_full or self._topics[name].held:
+                    break
             if order.is_over:
                 self._orderings.pop(name, None)
         return others

@@ -4,6 +4,7 @@ After partitions were added to a topic, a key has old records in one partition a
 another. Brokers deliver partitions in any order, so the old value could be applied last.
 """
 
+import math
 from collections.abc import Iterator, Mapping
 
 from confluent_kafka import Consumer as Client
@@ -18,6 +19,7 @@ keys_bytes_max = 32 * 1024 * 1024  # for RecentKeys
 chunk_records_max = 1_000
 chunk_bytes_max = 2 * 1024 * 1024  # a chunk must fit into one topic batch, to be applied at once
 growth_records_min = 100  # a partition with more unread records extends the backlog
+poll_gap_s_max = 1.0  # a longer time between two polls is not the fault of a partition
 
 
 class Ordering:
@@ -33,6 +35,7 @@ class Ordering:
     ) -> None:
         """Order what *client* fetches from *positions* on. For *first_below* see Merge."""
         self._client, self._size_max = client, size_max
+        self._share = size_max / len(positions)
         self._merge = Merge(positions, first_below)
         self._places = {partition: TopicPartition(topic, partition) for partition in positions}
         # By partition, an offset after which no record is expected. The client's idea of the end
@@ -41,12 +44,13 @@ class Ordering:
         self._has_end: set[int] = set()
         self._end_events: dict[int, Message] = {}
         self._paused: set[int] = set()
-        self._blocked_s: float | None = None
+        self._blocked_s = 0.0  # for how long no queued record could be taken
+        self._checked_s = math.inf
 
     @property
     def is_over(self) -> bool:
         """Whether the whole backlog has been taken."""
-        return not self._merge.size and not self._merge.waits_for()
+        return not (self._merge.size or self._end_events or self._merge.waits_for())
 
     def add(self, messages: list[Message]) -> None:
         """Queue the records of a poll, and its events for the ends of partitions."""
@@ -62,6 +66,7 @@ class Ordering:
                     self.stop_waiting(partition)
         if messages:
             self._update_ends()
+            self._pause_full()
 
     def stop_waiting(self, partition: int) -> None:
         """Continue without a partition, until it delivers another record."""
@@ -82,32 +87,30 @@ class Ordering:
     def chunks(self) -> Iterator[list[Message]]:
         """Yield the records whose turn has come, then the end events that no record precedes."""
         while chunk := self._merge.take(chunk_records_max, chunk_bytes_max):
-            self._blocked_s = None
+            self._blocked_s = 0.0
+            self._resume_drained()
             yield chunk
-        self._limit_memory()
         if drained := [one for one in self._end_events if not self._merge.size_of(one)]:
             yield [self._end_events.pop(partition) for partition in drained]
 
-    def _limit_memory(self) -> None:
-        size_of, share = self._merge.size_of, self._size_max / len(self._places)
-        if drained := {one for one in self._paused if size_of(one) <= share / 4}:
+    def _resume_drained(self) -> None:
+        if drained := {one for one in self._paused if self._merge.size_of(one) <= self._share / 4}:
             self._client.resume([self._places[one] for one in drained])
             self._paused -= drained
+
+    def _pause_full(self) -> None:
         # Pausing discards what the client has prefetched, so it is the last resort.
         if self._merge.size > self._size_max:
-            full = {one for one in self._places.keys() - self._paused if size_of(one) > share / 2}
-            if full:
+            flowing = self._places.keys() - self._paused
+            if full := {one for one in flowing if self._merge.size_of(one) > self._share / 2}:
                 self._client.pause([self._places[one] for one in full])
                 self._paused |= full
 
     def overdue(self, now_s: float, wait_s_max: float) -> list[int]:
         """Return the partitions that have held up the records of others for *wait_s_max*."""
-        if not self._merge.size:
-            self._blocked_s = None
-            return []
-        if self._blocked_s is None:
-            self._blocked_s = now_s
-        return self._merge.waits_for() if now_s - self._blocked_s >= wait_s_max else []
+        passed_s, self._checked_s = min(max(now_s - self._checked_s, 0.0), poll_gap_s_max), now_s
+        self._blocked_s = self._blocked_s + passed_s if self._merge.size else 0.0
+        return self._merge.waits_for() if self._blocked_s >= wait_s_max else []
 
 
 def is_failure(message: Message) -> bool:

@@ -66,6 +66,7 @@ async def refill(engine: Engine, cluster: MockCluster, *, has_lost: bool = False
     assert engine.snapshot().find(TABLE).incarnation != before.incarnation
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_memory_short", [False, True])
 def test_import_reset_and_catch_up_keep_the_newest_values(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_memory_short: bool
@@ -244,7 +245,7 @@ def test_a_silent_partition_holds_up_the_others_for_a_limited_time() -> None:
     end = Message(topic=TOPIC, partition=0, offset=1, error=KafkaError(KafkaError._PARTITION_EOF))
     order.add([record(b"a", bytes(2_000)), end])
     assert (list(order.chunks()), client.paused) == ([], {0})
-    assert [order.overdue(now_s, 15.0) for now_s in (100.0, 114.0, 115.0)] == [[], [], [1]]
+    assert [order.overdue(now_s, 2.0) for now_s in (100.0, 200.0, 201.0)] == [[], [], [1]]
     order.stop_waiting(1)
     assert [[one.offset() for one in chunk] for chunk in order.chunks()] == [[0], [1]]
     assert (order.is_over, client.paused) == (True, set())

@@ -93,6 +93,7 @@ def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before_ms", "after_ms"), [(0, HOUR_MS), (HOUR_MS, 2 * HOUR_MS), (HOUR_MS, 0)]
 )
