@@ -440,8 +440,10 @@ class Consumer:
             if topic.name in description:
                 topic.id = description[topic.name].id or topic.id
             self._set_cursors(topic, [p.partition for p in partitions if p.topic == topic.name])
-            topic.note_stored(self._positions(topic))
-            self._plan_backlog(client, topic)
+            if topic.cursors and not self._engine.peers.is_alone:
+                # _resume looks for a backlog. Here a request for metadata would abort the process,
+                # since confluent_kafka does not allow one in a callback.
+                topic.held = topic.may_have_backlog = True
         self._assign(client)
         for topic in self._topics.values():
             if not topic.held:
