@@ -2,11 +2,13 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 from confluent_kafka import KafkaError
 from confluent_kafka import Message
+from confluent_kafka import Producer
 from confluent_kafka import TopicPartition
 from hypothesis import given
 from hypothesis import strategies as st
@@ -23,7 +25,12 @@ from regatta.kafka.ordering import Ordering
 from regatta.kafka.refill import Refill
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
+from testing.broker import Broker
+from testing.nodes import set_members
+from testing.nodes import wait_until
+from tests.cluster.test_maintenance import Maintenance
 from tests.kafka.batch_model import record
+from tests.kafka.faults import TopicDaemon
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.test_consumer import TABLE
 from tests.kafka.test_consumer import TOPIC
@@ -177,6 +184,41 @@ def test_nodes_that_share_a_topic_keep_the_newest_values_after_a_reset(tmp_path:
         assert not nodes.failures
 
     run(scene)
+
+
+@pytest.mark.long
+def test_a_cluster_keeps_the_newest_values_after_partitions_were_added(
+    broker: Broker, daemon_of: Callable[..., TopicDaemon], topic: str
+) -> None:
+    keys, ends = [b"key %d" % number for number in range(200)], {}
+    expected = {key: b"new" for key in keys[::2]}
+
+    def produce(values: dict[bytes, bytes]) -> None:
+        def note(_: KafkaError | None, message: Message) -> None:
+            ends[message.partition()] = message.offset() + 1
+
+        producer = Producer({"bootstrap.servers": broker.address})
+        for key in keys:
+            producer.produce(topic, values.get(key), key, on_delivery=note)
+        assert producer.flush(60) == 0
+
+    broker.create_topic(topic, 4, {"cleanup.policy": "compact"})
+    produce(dict.fromkeys(keys, b"old"))
+    broker.add_partitions(topic, 7)
+    produce(expected)
+    nodes = [daemon_of([topic], name=f"node-{number}") for number in (1, 2, 3)]
+    set_members([*nodes], lambda _, called: nodes[called - 1].raft_port)
+    for node in nodes:
+        node.launch()
+    for node in nodes:
+        node.wait_until_serving()
+    wait_until(lambda: broker.committed(nodes[0].group_id, topic) == ends, "all is imported")
+    wait_until(lambda: nodes[0].table(topic) == expected, "the import has the newest values")
+    wait_until(lambda: len(broker.members(nodes[0].group_id)) == 3, "all nodes have joined")
+    with nodes[0].channel() as channel:
+        Maintenance(channel).reset()
+    wait_until(lambda: nodes[0].table(topic) == expected, "the reset table has the newest values")
+    assert nodes[0].stop() == 0
 
 
 # The parts.
