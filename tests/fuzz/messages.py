@@ -1,14 +1,19 @@
 """Protobuf messages: proper ones of a few keys and tables, and what fuzzing makes of them."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from random import Random
 
+from regatta.errors import FailedPrecondition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.mvcc_pb2 import Txn
 from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.replica.format6 import downgrade
+from regatta.replica.table_commands import upstream_command
+from regatta.store.table_meta import Upstream
 from tests.fuzz.mutation import below
 from tests.fuzz.mutation import mutate_bytes
 from tests.fuzz.mutation import pick
@@ -199,11 +204,25 @@ def command(chance: Random, depth: int = 2, *, sourced: bool = False) -> Command
 def restore(chance: Random) -> Command.Restore:
     """Return what makes a command a part of a restore, so that it follows on now and then."""
     return Command.Restore(
-        id=pick(chance, (b"1" * 16, b"1" * 16, b"2" * 16, b"")),
+        id=pick(chance, (b"1" * 16, b"1" * 16, b"2" * 16)),
         previous=below(chance, 3),
         next=below(chance, 3),
-        incarnation=pick(chance, (b"", b"", b"", b"3" * 16)),
     )
+
+
+def meta_command(chance: Random) -> Command:
+    """Return a command that ends a restore or changes a table's metadata, in either format."""
+    kind = pick(chance, range(Command.CLOSE_TABLE, Command.SET_OPTIONS + 1))
+    found = upstream_command(kind, Upstream(b"c" * 16, below(chance, 3)), below(chance, 3))
+    found.revision_floor = pick(chance, (0, 1000, (1 << 64) - 1))
+    if kind == Command.FINISH_RESTORE:
+        found.ClearField(pick(chance, ("meta", "meta", "revision_floor")))
+        found.restore.CopyFrom(restore(chance))
+        found.restore.incarnation = b"3" * 16
+        found.positions.append(source(chance))
+    with suppress(FailedPrecondition):
+        return downgrade(found) if chance.random() < 0.5 else found
+    return found
 
 
 def source(chance: Random) -> Command.Source:

@@ -6,8 +6,10 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
+from regatta.errors import Code
 from regatta.errors import DataLoss
 from regatta.history._batches import encode_batches
+from regatta.history._batches import unknown_type
 from regatta.history._changes import encode_changes
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import Entry
@@ -46,10 +48,13 @@ def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
 
         def run(chance: Random) -> None:
             before = applier.key_values()
-            with ReadSnapshot(machine.environment) as snapshot:
-                revision = snapshot.positions(applier.state().group)[0].next
-            payload = batch(revision, revision + 3, entries(chance, revision))
+            revision = applier.state().meta.upstream.revision
+            sent = entries(chance, revision)
+            if unknown_type(sent) is not None:  # a follower would not propose them
+                return
+            payload = batch(revision, revision + 3, sent)
             ((code, _, _),) = applier.apply(payload)
+            assert code != Code.UNIMPLEMENTED
             assert code == 0 or applier.key_values() == before
             table, applied = applier.state(), [Entry(1, applier.next_index - 1, data=payload)]
             with ReadSnapshot(machine.environment) as snapshot, suppress(DataLoss):

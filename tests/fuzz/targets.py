@@ -428,10 +428,13 @@ def commands(directory: Path) -> Iterator[Run]:
         command = messages.command(chance)
         if chance.random() < 0.1:
             command.restore.CopyFrom(messages.restore(chance))
+        if chance.random() < 0.2:
+            command = messages.meta_command(chance)
         proper = command.SerializeToString()
         payload = messages.changed(chance, proper)
         code, _, result = applier.apply(payload)
-        if code == Code.UNAVAILABLE:  # a change of some bytes has closed the table
+        if code in (Code.UNAVAILABLE, Code.FAILED_PRECONDITION, Code.UNIMPLEMENTED):
+            # The table is closed or followed, or has stopped at an unknown command.
             applier.make_table()
             return
         assert code in CODES

@@ -66,7 +66,7 @@ if TYPE_CHECKING:
     from regatta_client.values import Pair as Pair
     from regatta_client.values import Written as Written
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 # Where each public name is; type checkers read it above.
 _PLACES = {

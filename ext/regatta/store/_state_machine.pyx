@@ -135,6 +135,7 @@ cdef int ABORTED = Code.ABORTED
 cdef int INTERNAL = Code.INTERNAL
 cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 cdef int DATA_LOSS = Code.DATA_LOSS
+cdef uint32_t UNIMPLEMENTED = Code.UNIMPLEMENTED
 cdef size_t batch_bytes_max = limits.commit_batch_bytes_max
 
 cdef struct ResultHead:         # *size* bytes follow: a CommandResult, or the text of an error
@@ -299,7 +300,7 @@ cdef class StateMachine(BatchWriter):
         memset(&status, 0, sizeof(status))
         memset(&head, 0, sizeof(head))
         if self.stops.size and self._is_stopped(item):
-            head.group = STOPPED | item.group
+            head.group, head.code = STOPPED | item.group, UNIMPLEMENTED
             return ENOMEM if buffer_append(&self.execution.results, &head, sizeof(head)) < 0 else 0
         if buffer_append(&self.execution.results, &head, sizeof(head)) < 0:
             return ENOMEM

@@ -184,7 +184,9 @@ cdef int _source_merge(Slice message, Source *source) noexcept nogil:
                 source.leader_epoch = <int32_t>field.value
             elif field.number == 8:
                 source.complete_ms = <int64_t>field.value
-            elif field.number == 20:
+            elif field.number == 9:
+                source.ttl_ms = <int64_t>field.value
+            elif field.number == 10:
                 source.applied = field.value
         elif field.kind == KIND_BYTES:
             if field.number == 1:
