@@ -98,7 +98,7 @@ DELETE = (
 )
 INCREMENT = "regatta.v1.IncrementRequest"
 BY = Hint("delta amount value step add inc incr*", "by")
-ALL_TABLES = "a reset empties all tables; to empty one, use /v1/kv/deleterange"
+WHOLE_TABLES = "a reset empties whole tables; to delete keys, use /v1/kv/deleterange"
 
 # By the full name of the request. The first hint that matches counts.
 HINTS: dict[str, tuple[Hint, ...]] = {
@@ -159,9 +159,12 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     ),
     "regatta.v1.CreateTableRequest": (Hint("table table_name", "name"),),
     "regatta.v1.DeleteTableRequest": (Hint("table table_name", "name"), DRY_RUN),
+    "regatta.v1.RaiseRevisionRequest": (Hint("table table_name", "name"), DRY_RUN),
     "regatta.v1.HashRequest": (TABLE, Hint("name", "table")),
     "regatta.v1.ResetRequest": (
-        Hint(f"table name key prefix {TABLE.names}", advice=ALL_TABLES),
+        TABLE,
+        Hint("name", "table"),
+        Hint("key prefix", advice=WHOLE_TABLES),
         Hint("member node node_id id", "member_id"),
         DRY_RUN,
     ),

@@ -60,16 +60,25 @@ class Maintenance:
         return HashResponse(header=self._header(), hash=value)
 
     async def reset(self, request: ResetRequest, context: Context) -> ResetResponse:
-        """Empty all tables on all nodes; with NODE, copy this node's tables again from others."""
+        """Empty one table or all on all nodes; with NODE, copy them again from other nodes."""
         if request.operation not in ResetRequest.Operation.values():
             raise InvalidArgument(f"operation {request.operation} is not known")
         if request.member_id not in (0, self._engine.node):
             raise NotFound(f"member_id {request.member_id} is not in this cluster")
+        if request.HasField("table") and not request.table:
+            raise InvalidArgument("table must not be empty: omit it to reset all tables")
+        if request.table:
+            await self._engine.tables.refresh()
+            if request.table not in self._engine.tables:
+                raise NotFound(TABLE_NOT_FOUND)
         if request.operation == ResetRequest.NODE and not self._engine.peers.is_alone:
-            await self._engine.peers.copy_tables(context.peer)
+            await self._engine.peers.copy_tables(context.peer, request.table)
         else:
             context.proposed = True
-            await self._engine.empty_all_tables(context.peer)
+            if request.table:
+                await self._engine.empty_table(request.table, context.peer)
+            else:
+                await self._engine.empty_all_tables(context.peer)
         return ResetResponse(header=self._header())
 
     async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:

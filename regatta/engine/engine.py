@@ -296,11 +296,14 @@ class Engine:
         group = await self.tables.for_write(table, is_topic=True)
         return self.propose(group, command, adds_data=True)
 
+    async def empty_table(self, name: bytes, client: str = "") -> None:
+        """Delete all pairs of a table, and give it a new incarnation; the log names *client*."""
+        group = await self.tables.for_write(name, adds_data=False, empties=True, client=client)
+        await self.propose(group, reset_command(), adds_data=False)
+
     async def empty_all_tables(self, client: str = "") -> None:
         """Delete all pairs of all tables that take writes here; the node's log names *client*."""
-        everything = KeyValue(key=b"\0", value=secrets.token_bytes(incarnation_bytes))
-        command = Command(type=Command.DELETE, kv=everything, range_end=b"\0")
-        encoded = command.SerializeToString()
+        encoded = reset_command()
         tables = self.tables.intact | self.tables.damaged
         groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
         self.tables.emptied_log.info(
@@ -312,6 +315,12 @@ class Engine:
                 await asyncio.gather(
                     *[self.propose(group, encoded, adds_data=False) for group in some]
                 )
+
+
+def reset_command() -> bytes:
+    """Return the command that empties a table and gives it a new incarnation."""
+    everything = KeyValue(key=b"\0", value=secrets.token_bytes(incarnation_bytes))
+    return Command(type=Command.DELETE, kv=everything, range_end=b"\0").SerializeToString()
 
 
 def patience_s(deadline_s: float | None) -> float:

@@ -247,7 +247,8 @@ def test_other_unknown_fields_are_skipped(more):
         ("DeleteRange", "if_value cas", "transaction"),
         ("DeleteRange", "dry_run", "would take effect"),
         ("Watch", "since start_revision rev waitIndex lastEventId from", "since_revision"),
-        ("Reset", "table table_text tables", "empties all tables"),
+        ("Reset", "key prefix", "empties whole tables"),
+        ("Reset", "name tables", "table"),
     ],
 )
 def test_names_from_other_interfaces_are_refused(kind, names, advice):

@@ -156,6 +156,14 @@ def test_reset_empties_every_table(
         assert Table(calls, name).pairs() == {}
 
 
+def test_reset_with_a_table_empties_only_that_table(maintenance: Maintenance, calls: KV) -> None:
+    assert refusal(maintenance.reset, table=b"")[0] == "INVALID_ARGUMENT"
+    assert refusal(maintenance.reset, table=b"missing") == ("NOT_FOUND", "table not found")
+    assert maintenance.hash() == hash_of(FILLED)
+    maintenance.reset(table=b"a")
+    assert {name: Table(calls, name).pairs() for name in FILLED} == FILLED | {b"a": {}}
+
+
 def test_tables_take_writes_after_a_reset(maintenance: Maintenance, calls: KV) -> None:
     table = Table(calls, b"a")
     last = table.put(b"k1", b"v1").header

@@ -387,7 +387,7 @@ class HashResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., hash: _Optional[int] = ...) -> None: ...
 
 class ResetRequest(_message.Message):
-    __slots__ = ("operation", "member_id")
+    __slots__ = ("operation", "member_id", "table")
     class Operation(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         NODE: _ClassVar[ResetRequest.Operation]
@@ -396,9 +396,11 @@ class ResetRequest(_message.Message):
     CLUSTER: ResetRequest.Operation
     OPERATION_FIELD_NUMBER: _ClassVar[int]
     MEMBER_ID_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
     operation: ResetRequest.Operation
     member_id: int
-    def __init__(self, operation: _Optional[_Union[ResetRequest.Operation, str]] = ..., member_id: _Optional[int] = ...) -> None: ...
+    table: bytes
+    def __init__(self, operation: _Optional[_Union[ResetRequest.Operation, str]] = ..., member_id: _Optional[int] = ..., table: _Optional[bytes] = ...) -> None: ...
 
 class ResetResponse(_message.Message):
     __slots__ = ("header",)
