@@ -210,13 +210,16 @@ class Daemon(Server):
         """Add *flags* to the command line, for example "--api.reflection-api"."""
         super().__init__(directory, certificate)
         self.flags = flags
+        # The command that the next start runs. Upgrade tests replace it with another release.
+        self.executable: Sequence[str] = (sys.executable, "-m", "regatta")
         self.raft_port = free_port()
         self.rest_port = free_port()
 
     def command(self) -> list[str]:
         """Return the command line of the daemon."""
         return [
-            *(sys.executable, "-m", "regatta", "--dev-mode"),
+            *self.executable,
+            "--dev-mode",
             f"--api.address=127.0.0.1:{self.port}",
             f"--api.cert-filename={self.certificate.certificate_path}",
             f"--api.key-filename={self.certificate.key_path}",
