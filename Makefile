@@ -341,6 +341,12 @@ installs: .venv/.built .venv/.requirements-dev ## installs it in every way, and 
 installs-short: ## installs it from this clone, as pip does
 	$(MAKE) installs ARGS="-k clone"
 
+# Builds earlier releases from the git history, once. REGATTA_RELEASES names a folder that already has
+# built checkouts, named by commit. REGATTA_PROGRAM names a program to test instead of this checkout.
+upgrades: .venv/.built .venv/.requirements-dev ## tests upgrades from earlier releases, mixed clusters and downgrades
+	.venv/bin/python -m tests.upgrade.releases
+	REGATTA_UPGRADES=all .venv/bin/python -m pytest $(TOGETHER) tests/upgrade $(ARGS)
+
 clean: ## removes what was built
 	rm -rf build dist *.egg-info $(CLIENT)/build $(CLIENT)/*.egg-info .venv/.compiled .venv/.installed
 	rm -rf .mypy_cache .pytest_cache .ruff_cache .hypothesis .benchmarks .coverage

@@ -1,0 +1,51 @@
+"""Checks that an earlier release either has all acknowledged writes or refuses to start."""
+
+import pytest
+
+from testing.daemon import Daemon
+from tests.following.clusters import Site
+from tests.upgrade.nodes import downgrade
+from tests.upgrade.nodes import shut_down
+from tests.upgrade.nodes import start_cluster
+from tests.upgrade.nodes import start_node
+from tests.upgrade.nodes import upgrade
+from tests.upgrade.releases import NEW
+from tests.upgrade.releases import install
+from tests.upgrade.writes import Workload
+
+pytestmark = pytest.mark.long
+
+
+def downgrade_and_return(workload: Workload, node: Daemon, release: str, shutdown: str) -> None:
+    # The shutdown follows the writes at once, so that SIGKILL leaves some of them only in the log.
+    workload.write_everything(node)
+    shut_down(node, shutdown)
+    if downgrade(node, release):
+        workload.check()
+        shut_down(node, shutdown)
+    install(NEW, node)
+    node.start()
+    workload.check()
+    workload.write_everything(node)
+    workload.check()
+
+
+def test_downgrade_of_an_upgraded_node(site: Site, release: str, shutdown: str) -> None:
+    node = start_node(site, "node", release)
+    workload = Workload([node])
+    workload.write_everything(node)
+    upgrade(node, shutdown)
+    workload.check()
+    downgrade_and_return(workload, node, release, shutdown)
+
+
+def test_downgrade_of_a_node_that_began_new(site: Site, release: str, shutdown: str) -> None:
+    node = start_node(site, "node", NEW)
+    downgrade_and_return(Workload([node]), node, release, shutdown)
+
+
+def test_downgrade_in_a_mixed_cluster(site: Site, release: str, shutdown: str) -> None:
+    nodes = start_cluster(site, [release] * 3)
+    workload = Workload(nodes)
+    upgrade(nodes[0])
+    downgrade_and_return(workload, nodes[0], release, shutdown)
