@@ -17,6 +17,8 @@ from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import ListTablesRequest
 from regatta.pb.regatta_pb2 import ListTablesResponse
 from regatta.pb.regatta_pb2 import PutRequest
+from regatta.pb.regatta_pb2 import RaiseRevisionRequest
+from regatta.pb.regatta_pb2 import RaiseRevisionResponse
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
@@ -134,6 +136,27 @@ def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:
         nodes[2].start()
         nodes[2].wait_for_line("is there as of entry")
     wait_until(lambda: is_equal(nodes), "equal hashes")
+
+
+@pytest.mark.long
+def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 3000, 6000)
+    with nodes[0].channel() as channel:
+        call = unary(channel, "regatta.v1.Tables", "RaiseRevision", RaiseRevisionResponse)
+        call(RaiseRevisionRequest(name=TABLE.decode(), above=10**9), timeout=30)
+    with writing(nodes[0]):
+        nodes[2].start()
+        nodes[2].wait_for_line("is there as of entry")
+    found = []
+    for node in nodes[2], nodes[0]:
+        with node.channel() as channel:
+            stub = KV(channel)
+            written = stub.put(PutRequest(table=TABLE, key=b"last"), timeout=30)
+            assert written.header.revision > 10**9
+            keys = RangeRequest(table=TABLE, key=b"0", range_end=b"1", keys_only=True)
+            found.append({one.key: one.mod_revision for one in stub.range(keys, timeout=30).kvs})
+    assert found[0] == found[1]
+    assert max(found[0].values()) > 10**9
 
 
 @pytest.mark.long

@@ -9,6 +9,7 @@ from pathlib import Path
 from testing.daemon import Daemon
 
 ROOT = Path(__file__).parents[2]
+FORMAT_4 = "7d9434b"  # runs only as a single node
 V0_6 = "ae63d3c"  # has no TTLs, increments, comparisons by revision, watches or followers
 FORMAT_6 = "d661b55d"  # has all of these, and is the last commit that writes format 6
 RELEASES = (V0_6, FORMAT_6)
@@ -61,7 +62,7 @@ def build(commit: str) -> None:
 
 def main() -> None:
     """Build the releases that are missing."""
-    for commit in RELEASES:
+    for commit in (FORMAT_4, *RELEASES):
         if is_built(commit):
             continue
         if PREBUILT:

@@ -5,10 +5,13 @@ import pytest
 from testing.daemon import Daemon
 from tests.following.clusters import Site
 from tests.upgrade.nodes import downgrade
+from tests.upgrade.nodes import records
 from tests.upgrade.nodes import shut_down
 from tests.upgrade.nodes import start_cluster
 from tests.upgrade.nodes import start_node
+from tests.upgrade.nodes import table_at
 from tests.upgrade.nodes import upgrade
+from tests.upgrade.releases import FORMAT_4
 from tests.upgrade.releases import NEW
 from tests.upgrade.releases import install
 from tests.upgrade.writes import Workload
@@ -49,3 +52,19 @@ def test_downgrade_in_a_mixed_cluster(site: Site, release: str, shutdown: str) -
     workload = Workload(nodes)
     upgrade(nodes[0])
     downgrade_and_return(workload, nodes[0], release, shutdown)
+
+
+def test_directories_of_format_4_open_whole(site: Site, shutdown: str) -> None:
+    node = start_node(site, "node", FORMAT_4)
+    expected = {}
+    with table_at(node, b"table") as table:
+        for number in range(100):
+            key, value = b"key %03d" % number, b"%d" % number * 500
+            expected[key] = value, table.put(key, value).header.revision
+        table.delete(b"key 010", b"key 020")
+    expected = {key: one for key, one in expected.items() if not key.startswith(b"key 01")}
+    upgrade(node, shutdown)
+    found = records(node, b"table")
+    assert {key: (one.value, one.mod_revision) for key, one in found.items()} == expected
+    shut_down(node, shutdown)
+    assert not downgrade(node, FORMAT_4)
