@@ -14,6 +14,7 @@ from regatta.engine import Engine
 from regatta.errors import InvalidArgument
 from regatta.errors import Unavailable
 from regatta.following.offers import Offers
+from regatta.following.original import OWN_FOLLOWER
 from regatta.following.original.serving import TableServer
 from regatta.pb.replication_pb2 import DESCRIPTOR
 from regatta.pb.replication_pb2 import MetadataRequest
@@ -38,6 +39,12 @@ class Handlers:
         self._engine, self._offers = engine, offers
 
 
+def check_caller(context: Context) -> None:
+    """Raise Unavailable for a follower that has fallen back to this protocol by mistake."""
+    if context.metadata(OWN_FOLLOWER):
+        raise Unavailable("some of its nodes run a version without followers: upgrade them")
+
+
 class Metadata(Handlers):
     """Handlers of replication.v1.Metadata."""
 
@@ -52,6 +59,7 @@ class Metadata(Handlers):
 
     async def get(self, request: MetadataRequest, context: Context) -> MetadataResponse:
         """List the tables, unless some may be missing: the caller deletes those at once."""
+        check_caller(context)
         if lack := self._offers.lack:
             raise Unavailable(lack)
         tables, response = self._engine.tables, MetadataResponse()
@@ -75,6 +83,7 @@ class Snapshot(Handlers):
         self, request: SnapshotRequest, context: Context
     ) -> AsyncGenerator[SnapshotChunk]:
         """Send the pairs of a table."""
+        check_caller(context)
         server = TableServer(self._engine, self._offers, request.table)
         with self._offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             async with aclosing(server.snapshot()) as chunks:
@@ -92,6 +101,7 @@ class Log(Handlers):
         self, request: ReplicateRequest, context: Context
     ) -> AsyncGenerator[ReplicateResponse]:
         """Send the entries of a table from an index on."""
+        check_caller(context)
         if not request.leader_index:
             raise InvalidArgument("invalid leaderIndex: leaderIndex must be greater than 0")
         server = TableServer(self._engine, self._offers, request.table)

@@ -13,6 +13,7 @@ from regatta.errors import RegattaError
 from regatta.errors import StartError
 from regatta.errors import Unavailable
 from regatta.errors import error_of
+from regatta.following.original import OWN_FOLLOWER
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import DigestsRequest
@@ -46,6 +47,7 @@ class Link:
         self._settings = settings
         self._addresses = [parse_address(str(one)) for one in settings.leaders]
         self._metadata = [("authorization", f"Bearer {settings.token}")] if settings.token else []
+        self._metadata.append((OWN_FOLLOWER, "1"))
         self._channel: grpc.aio.Channel | None = None
         self._opening = asyncio.Lock()
         self._read_files()

@@ -7,13 +7,17 @@ from threading import Event
 import grpc
 import pytest
 
+from regatta.following.original import OWN_FOLLOWER
 from regatta.pb import following_pb2 as pb
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.replication_pb2 import MetadataRequest
+from regatta.pb.replication_pb2 import MetadataResponse
 from regatta_client import FailedPrecondition
 from regatta_client import NotFound
 from regatta_client import OutOfRange
 from regatta_client import Put
+from testing.daemon import unary
 from testing.nodes import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import content
@@ -72,6 +76,16 @@ def test_follower_stops_a_table_at_an_unknown_command(site: Site) -> None:
     node.wait_for_line("upgrade this cluster")
     wait_until(lambda: content(here, "table"), "the entry before the unknown one")
     assert list(here.table("table").keys()) == [b"before"]
+
+
+def test_own_follower_cannot_fall_back_to_the_originals_protocol(site: Site) -> None:
+    site.start(core := site.node("core"))
+    site.client(core).table("table").put("key", "1")
+    with core.channel() as channel:
+        get = unary(channel, "replication.v1.Metadata", "Get", MetadataResponse)
+        assert [table.name for table in get(MetadataRequest()).tables] == ["table"]
+        with pytest.raises(grpc.RpcError, match="a version without followers"):
+            get(MetadataRequest(), metadata=[(OWN_FOLLOWER, "1")])
 
 
 def test_raised_revision_reaches_writes_watches_followers_and_a_new_table(site: Site) -> None:
