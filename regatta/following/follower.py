@@ -294,7 +294,9 @@ class Follower:
         if known not in (b"", origin) and not replaces(origin, known):
             raise FailedPrecondition(IS_OUTDATED if replaces(known, origin) else OTHER_CLUSTER)
         if replaces(origin, own):
-            parted = {one.name: one.promoted_revision for one in first.tables}
+            # After further promotions, these revisions are those of the last one, not of ours.
+            is_next = epoch_of(origin) == epoch_of(own) + 1
+            parted = {one.name: one.promoted_revision for one in first.tables if is_next}
             await step_down(self._engine, origin, parted, self.local_tables)
             for name in self._engine.tables.followed - self.tables.keys():
                 self._behind.add(self.tables.setdefault(name, self._new_table(name)))

@@ -93,10 +93,13 @@ async def end_following(engine: Engine, name: bytes) -> int:
     revision = table.meta.upstream.revision
     if not revision:
         raise FailedPrecondition(f"table {table_name(name)} {IS_INCOMPLETE}")
-    promotion = Command(
-        type=Command.PROMOTE, previous_revision=revision, revision_floor=log_base(revision, 1)
-    )
-    for command in [promotion] if engine.has_table_meta else promotion_steps(table):
+    if engine.has_table_meta:
+        # The time keeps apart the revisions of followers that are promoted one after the other.
+        floor = max(log_base(revision, 1), log_base(table.first_index, 0)) + engine.time_ms()
+        commands = [Command(type=Command.PROMOTE, previous_revision=revision, revision_floor=floor)]
+    else:
+        commands = promotion_steps(table)
+    for command in commands:
         await engine.change(replica, command)
     return revision
 

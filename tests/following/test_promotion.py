@@ -77,6 +77,40 @@ def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: 
         assert keys_since(client, revisions["table"], 1) == [b"again"]
 
 
+def test_followers_that_are_promoted_in_turn_share_no_revisions(site: Site) -> None:
+    core = site.node("core")
+    site.start(core, *(nodes := [site.node(name, leaders=(core,)) for name in ("one", "two")]))
+    there, one, two = map(site.client, (core, *nodes))
+    shared = there.table("table").put("first", "1").revision
+    for client in one, two:
+        wait_until_equal(there, client, "table")
+    core.kill_9()
+    promote(one)
+    lost = one.table("table").put("lost", "1").revision
+    nodes[0].kill_9()
+    promote(two)
+    assert two.table("table").put("new", "1").revision > lost
+    with pytest.raises(OutOfRange, match=f"promoted that had revision {shared}: "):
+        keys_since(two, lost, 1)
+
+
+def test_first_leader_is_not_given_the_revision_of_a_later_promotion(site: Site) -> None:
+    core = site.node("core")
+    region = site.node("region", leaders=(core,))
+    site.start(core, region, edge := site.node("edge", leaders=(region,)))
+    there, here, below = map(site.client, (core, region, edge))
+    there.table("table").put("first", "1")
+    wait_until_equal(there, below, "table")
+    core.kill_9()
+    promote(here)
+    below.table("table").put("second", "1")
+    region.kill_9()
+    promote(below)
+    core.flags += site.following(edge)
+    core.start()
+    wait_for_state(site.client(core), "table", "until another cluster was promoted: save")
+
+
 def test_the_old_leader_is_told_steps_down_and_takes_over_again(site: Site) -> None:
     core = site.node("core")
     region = site.node("region", leaders=(core,))
