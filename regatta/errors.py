@@ -14,7 +14,10 @@ NO_DEADLINES = (
     "increments and conditions on revisions: start or upgrade them first"
 )
 NO_FOLLOWING = "a node of the cluster has a version that knows no followers, or has never run"
-NO_TABLE_META = "some nodes run a version that lacks this command: upgrade all nodes, then retry"
+NO_TABLE_META = (
+    "some members run a version that lacks this command, or have never run: start or upgrade all "
+    "nodes, then retry"
+)
 TABLE_READ_ONLY = "table is read-only"
 TOO_BUSY = "system is too busy try again later"
 DEADLINE_PASSED = "context deadline exceeded"

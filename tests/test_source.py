@@ -53,17 +53,7 @@ ALLOWED: dict[str, set[str]] = {
     "backups": {"printable", "pb", "wire", "store", "copies", "engine"},
     "kafka": {"files", "pem", "measure", "pb", "wire", "replica", "engine", "backups"},
     "config": {"files", "saved_text", "kafka.properties"},
-    "following": {
-        "printable",
-        "pb",
-        "store",
-        "replica",
-        "history",
-        "copies",
-        "engine",
-        "config",
-        "backups",
-    },
+    "following": {"printable", "pb", "store", "replica", "history", "engine", "config", "backups"},
     "api": {
         *("measure", "pb", "wire", "http2", "kv._access", "kv._txn_request", "engine", "members"),
         *("backups", "following", "printable"),

@@ -169,7 +169,6 @@ RULES = {
     "/regatta.v1.Watch/Watch": Rule(may_watch, "read these keys"),
     "/regatta.v1.Tables/Create": TABLES,
     "/regatta.v1.Tables/Delete": TABLES,
-    "/regatta.v1.Tables/RaiseRevision": TABLES,
     # Their responses leave out tables on which the caller has no rights.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,

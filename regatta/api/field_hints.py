@@ -93,7 +93,6 @@ GET = (
 )
 DELETE = (
     *(TABLE, KEY, *RANGE, PREVIOUS, DRY_RUN, *CONDITIONS),
-    Hint("value", advice=IN_TXN),
     Hint("limit", advice="a delete removes the whole range; choose a range_end"),
 )
 INCREMENT = "regatta.v1.IncrementRequest"

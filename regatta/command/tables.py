@@ -2,8 +2,10 @@
 
 import re
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
+from regatta import limits
 from regatta.command.arguments.parser import Parser
 from regatta.command.arguments.parser import number
 from regatta.command.client import target
@@ -16,10 +18,8 @@ from regatta.command.output.confirmation import is_confirmed
 from regatta.command.output.facts import add_format_flag
 from regatta.command.output.facts import print_facts
 from regatta.command.output.text import is_terminal
-from regatta.command.output.text import print_text
 from regatta.command.output.text import write
 from regatta.errors import StartError
-from regatta.printable import printable
 from regatta_client.errors import about
 
 if TYPE_CHECKING:
@@ -28,10 +28,10 @@ if TYPE_CHECKING:
 ESCAPED = re.compile(rb"\\x([89a-f][0-9a-f])")
 LIST, CREATE, DELETE, RAISE = "list", "create", "delete", "raise-revision"
 
-USAGE = "[list | create NAME... | delete NAME... | raise-revision NAME... --above=N] [flags]"
+USAGE = "[list | create NAME... | delete NAME... | raise-revision NAME...] [flags]"
 DESCRIPTION = """\
 List tables, make empty ones, or delete some with all that they hold.
-raise-revision makes the revisions of tables continue above a number."""
+raise-revision makes the revisions of tables continue above the number in --above."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -49,7 +49,7 @@ def run(arguments: Sequence[str]) -> int:
         elif options.action == CREATE:
             change(options.names, client.tables.create)
         elif options.action == RAISE:
-            change(options.names, lambda name: raise_revision(client, name, options.above))
+            raise_revisions(client, options.names, options.above, options.format)
         elif options.yes or is_confirmed(f"Delete {', '.join(options.names)} with all keys?"):
             change(options.names, client.tables.delete)
     return SUCCESS
@@ -69,9 +69,13 @@ def show(client: "Client", form: str | None) -> None:
     print_facts(rows, form)
 
 
-def raise_revision(client: "Client", name: str, above: int) -> None:
-    """Raise the revision of a table, and print the revision that it has then."""
-    print_text(f"{printable(name)}: revision {client.tables.raise_revision(name, above)}")
+def raise_revisions(client: "Client", names: Sequence[str], above: int, form: str | None) -> None:
+    """Raise the revisions of tables, and print the revision that each has then."""
+    rows = []
+    for name in names:
+        with about(name):
+            rows.append({"name": name, "revision": client.tables.raise_revision(name, above)})
+    print_facts(rows, form or "table")
 
 
 def stored_name(client: "Client", listed: str) -> bytes:
@@ -107,7 +111,10 @@ def parser() -> Parser:
     found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="of a table")
     found.add_argument("--yes", action="store_true", help="delete without a question")
     found.add_argument(
-        "--above", type=number, metavar="N", help="later writes get higher revisions"
+        "--above",
+        type=partial(number, most=limits.raised_revision_max),
+        metavar="N",
+        help="later writes get higher revisions",
     )
     add_format_flag(found)
     target.add_flags(found)

@@ -96,7 +96,7 @@ ROWS = [
     Row(
         TABLES + "RaiseRevision",
         pb.RaiseRevisionRequest(name="tmp", above=1),
-        ("keeper", "operator"),
+        ("operator",),
     ),
     Row(TABLES + "Delete", pb.DeleteTableRequest(name="tmp"), ("keeper", "operator")),
     Row(TABLES + "Delete", pb.DeleteTableRequest(name="none"), ("operator",)),

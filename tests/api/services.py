@@ -117,6 +117,9 @@ class Names:
     async def list(self, request, context):
         return regatta_pb2.ListTablesResponse()
 
+    async def raise_revision(self, request, context):
+        return regatta_pb2.RaiseRevisionResponse()
+
 
 HEADER = regatta_pb2.ResponseHeader(shard_id=10001, replica_id=1, raft_term=2, raft_leader_id=1)
 

@@ -6,6 +6,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextlib import suppress
 from pathlib import Path
 
 import grpc
@@ -140,13 +141,22 @@ def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:
 
 @pytest.mark.long
 def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
+    def raise_revision(above: int) -> bool:
+        with nodes[0].channel() as channel, suppress(grpc.RpcError):
+            call = unary(channel, "regatta.v1.Tables", "RaiseRevision", RaiseRevisionResponse)
+            return bool(call(RaiseRevisionRequest(name=TABLE.decode(), above=above), timeout=30))
+        return False
+
+    nodes[2].start()
+    fill(nodes[0], 1, 6)
+    wait_until(lambda: raise_revision(1), "the versions of all members")
+    nodes[2].stop()
+    copy_count = nodes[2].stderr.count("is there as of entry")
     fill(nodes[0], 3000, 6000)
-    with nodes[0].channel() as channel:
-        call = unary(channel, "regatta.v1.Tables", "RaiseRevision", RaiseRevisionResponse)
-        call(RaiseRevisionRequest(name=TABLE.decode(), above=10**9), timeout=30)
+    assert raise_revision(10**9)
     with writing(nodes[0]):
         nodes[2].start()
-        nodes[2].wait_for_line("is there as of entry")
+        wait_until(lambda: nodes[2].stderr.count("is there as of entry") > copy_count, "the copy")
     found = []
     for node in nodes[2], nodes[0]:
         with node.channel() as channel:

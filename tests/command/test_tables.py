@@ -22,6 +22,16 @@ def test_tables_are_made_listed_and_deleted(user: User) -> None:
     assert user.run("tables", "one").code == WRONG_USAGE
 
 
+def test_revisions_continue_above_a_raised_revision(user: User) -> None:
+    assert user.run("tables", "create", "raised").code == SUCCESS
+    assert user.run("tables", "raise-revision", "raised").code == WRONG_USAGE
+    assert user.run("tables", "raise-revision", "missing", "--above=5").code == NOT_FOUND
+    done = user.run("tables", "raise-revision", "raised", "--above=5000000", "-o", "json")
+    assert json.loads(done.out) == [{"name": "raised", "revision": 5_000_000}]
+    assert user.run("put", "raised", "key", "1").code == SUCCESS
+    assert user.run("put", "raised", "key", "2", "--if-revision=5000001").code == SUCCESS
+
+
 NAMES = [
     "\N{MAN}\u200d\N{WOMAN}".encode(),
     "\u0645\u06cc\u200c\u0631\u0648\u0645".encode(),

@@ -128,6 +128,16 @@ def test_raised_revision_and_options_survive_emptying_and_restore(machine: State
     assert applier.state().meta == TableMeta(revision_offset=4999, options=options)
 
 
+def test_raising_the_revision_cancels_a_restore(machine: StateMachine) -> None:
+    applier = Applier(machine)
+    applier.apply(
+        Command(type=Command.PUT_BATCH, restore={"id": INCARNATION, "next": 1}), raising(1)
+    )
+    assert ReadSnapshot(machine.environment).restoring(GROUP) is not None
+    applier.apply(raising(5000))
+    assert ReadSnapshot(machine.environment).restoring(GROUP) is None
+
+
 def test_revision_of_a_followed_table_cannot_be_raised(machine: StateMachine) -> None:
     assert codes(followed(machine), raising(5000)) == [Code.FAILED_PRECONDITION]
 

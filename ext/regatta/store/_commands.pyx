@@ -258,8 +258,9 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         code = meta_change(txn, run.tables.meta, group, command, status)
     if status.code != 0:
         marks_set(&run.marks, MARK_NOTHING)
-    elif code == 0 and command.type == COMMAND_PROMOTE:
-        return cancel_restore(run, txn, group)      # of an unfinished copy from upstream
+    elif code == 0 and (command.type == COMMAND_PROMOTE
+                        or group.applied_index + group.meta.revision_offset != revision):
+        return cancel_restore(run, txn, group)      # its pairs have revisions from before
     return code
 
 
