@@ -44,7 +44,7 @@ class Node:
 class Tries:
     """The tries of one call. Only reads and renewals may be sent twice.
 
-    Any call goes on to the next node after UNIMPLEMENTED, since nothing was done.
+    Any call is retried at the next node after UNIMPLEMENTED, since nothing was done.
     """
 
     _failed = 0

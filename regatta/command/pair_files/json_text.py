@@ -73,7 +73,7 @@ class Json:
             except RecursionError:
                 raise ValueError(f"line {self.line}: lists are nested too deeply") from None
             else:
-                # A number may go on in the next piece, also after "1." or "1e+".
+                # A number may continue in the next piece, also after "1." or "1e+".
                 if type(found) is not Written or end < len(text.held) - 2:
                     text.at = end
                     return found
