@@ -15,6 +15,12 @@ SUFFIXES = frozenset(
     ("text", "s", "sec", "secs", "second", "seconds", "ms", "millis", "milliseconds")
 )
 UNSET = (False, "", "0", "false")  # False equals 0
+EMPTY: tuple[Any, ...] = (False, "", [], {})  # of a name that may hold data, which "0" is
+# Names that clients and gateways add to describe the call, without underscores.
+HARMLESS = re.compile(
+    r"(api|access|auth|client|idempotency|license|subscription)key|(rate|time|retry)limit"
+    r"|(request|trace|span|correlation|client)id|trace(parent|state)|useragent"
+)
 
 
 class Hint(NamedTuple):
@@ -24,6 +30,7 @@ class Hint(NamedTuple):
     field: str = ""  # that does the same; the names are ignored if the request has it
     advice: str = ""  # in place of "do you mean FIELD?"
     ignored: tuple[Any, ...] = UNSET  # values that ask for nothing
+    is_bound: bool = False  # beside the field, the names are ignored only if they agree with it
 
 
 TTL_NAMES = (
@@ -51,8 +58,8 @@ CONDITIONS = (
 PREFIX_NAMES = "prefix* recurse recursive pattern match"
 PREFIX_ADVICE = "set key to the prefix, and range_end to the prefix with its last byte plus 1"
 BOUNDS = (
-    Hint("start from begin start_key", "key"),
-    Hint("end to stop until end_key key_end", "range_end"),
+    Hint("start from begin start_key key_start range_start start_at", "key", is_bound=True),
+    Hint("end to stop until end_key key_end end_at", "range_end", is_bound=True),
     Hint(
         "all everything from_key",
         "range_end",
@@ -66,30 +73,41 @@ LINEARIZABLE = (
     Hint("consistency", "linearizable", ignored=("", "s", "stale", "serializable")),
     Hint("serializable", "linearizable", ignored=(True, "1", "true")),
 )
+ASCENDING = "keys are returned in ascending order"
+NEXT_PAGE = "to continue, set key to the last key that was returned, with a zero byte appended"
 DRY_RUN = Hint("dry_run", advice="the request would take effect; leave it out to go ahead")
 
 PUT = (
     *(TABLE, KEY, PREVIOUS, DRY_RUN),
     Hint("keep_ttl keepttl preserve_ttl ignore_lease", "keep_ttl"),
     TTL,
-    Hint("v val data content body payload", "value"),
+    Hint("v val data content body payload", "value", ignored=("",)),
     Hint("ignore_value", advice="a put replaces the value; /v1/kv/touch renews a key without it"),
     *CONDITIONS,
 )
 GET = (
     *(TABLE, KEY, *RANGE, KEYS_ONLY, *LINEARIZABLE),
     Hint("count only_count", "count_only"),
-    Hint("n max max_keys max_results page_size size first top", "limit"),
+    Hint("n max max_keys max_results page_size per_page size first top", "limit"),
     Hint("since* after_revision", "min_mod_revision"),
     Hint("revision rev at_revision as_of", advice="a read returns the current revision"),
     Hint("max_age", advice="send the header regatta-max-age, in seconds", ignored=()),
     Hint("min_revision", advice="send the header regatta-min-revision"),
+    Hint("revers* desc descend* backward*", advice=ASCENDING),
+    # 1 is etcd's ASCEND. It also equals true, so no name for the opposite order belongs here.
     Hint(
-        "sort sort_order sort_target order reverse desc descending",
-        advice="keys are returned in ascending order",
-        ignored=(*UNSET, "NONE", "ASCEND", "KEY", "asc", 1),
+        "sort sort_order order direction",
+        advice=ASCENDING,
+        ignored=(*UNSET, "NONE", "ASCEND", "KEY", "ASC", "asc", "ascending", "forward", 1),
     ),
-    Hint("offset skip cursor after start_after", advice="to continue, set key to the next key"),
+    Hint("sort_target sort_by order_by", advice=ASCENDING, ignored=(*UNSET, "KEY", "key")),
+    Hint("asc ascending scan_index_forward", advice=ASCENDING, ignored=(True, "1", "true", "")),
+    Hint(
+        "offset skip cursor* after after_key start_after exclusive_start_key last_key marker "
+        "continu* next next_key next_token next_page page_token next_page_token pagination*",
+        advice=NEXT_PAGE,
+    ),
+    Hint("page page_number", advice=NEXT_PAGE, ignored=(*UNSET, 1, "1")),
 )
 DELETE = (
     *(TABLE, KEY, *RANGE, PREVIOUS, DRY_RUN, *CONDITIONS),
@@ -182,6 +200,14 @@ def hint_for(request: str, name: str, value: Any) -> Hint | None:
     # Without `by` an increment adds 0, so any other number is probably meant for it.
     is_number = isinstance(value, int | str) and str(value).lstrip("-").isdecimal()
     return BY if request == INCREMENT and is_number and value not in UNSET else None
+
+
+def is_listed(request: str, name: str) -> bool:
+    """Tell whether a name is known to be harmless, or has a hint that says when it is."""
+    if len(name) > name_characters_max:
+        return False
+    words = words_of(name)
+    return bool(HARMLESS.fullmatch("".join(words))) or _matches(words, _all_names(request))
 
 
 def words_of(name: str) -> list[str]:

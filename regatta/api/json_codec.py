@@ -2,7 +2,7 @@
 
 The mapping is protobuf's JSON mapping with these differences. Output has the field names of the
 schema, except for PRINTED_NAMES. Input may have either. Base64 may be URL-safe or unpadded. Unknown
-fields are skipped, unless one looks like a typo for a field that is missing, or `field_hints` lists
+fields are skipped, unless one seems to be meant for a field that is missing, or `field_hints` lists
 it. Beside each field of bytes there is one for text: `key_text` for `key`.
 
 Only what the REST routes need is supported: no maps, no floating point and no well-known types but
@@ -15,7 +15,7 @@ import functools
 import json
 import re
 from collections import Counter
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from decimal import Decimal
 from decimal import InvalidOperation
 from operator import attrgetter
@@ -165,7 +165,7 @@ def decode_texts(message: Message, fields: dict[str, str]) -> str:
 def check_query(message: Message, query: str) -> None:
     """Raise InvalidArgument if the URL of a POST has a field that its body, *message*, lacks."""
     names = _names(message.DESCRIPTOR)
-    given = {field.name for field, _ in message.ListFields()}
+    given = {field.name: value for field, value in message.ListFields()}
     first = "&".join(query.split("&")[:query_names_max])
     for name, written in parse_qsl(first, keep_blank_values=True, errors="replace"):
         text = written or "true"  # as in ?recurse
@@ -173,6 +173,7 @@ def check_query(message: Message, query: str) -> None:
             continue
         if name not in names:
             problem = _problem_with(message.DESCRIPTOR, name, text, given)
+            problem = problem or _resemblance(message.DESCRIPTOR, name, text, given)
         else:
             is_lost = names[name].field.name not in given and text not in field_hints.UNSET
             problem = f"{name} is in the URL" if is_lost else ""
@@ -346,15 +347,26 @@ def _fill(message: Message, value: Any, where: str) -> None:
             raise _wrong(path, f"given twice, as {seen[field.name]} and {name}")
         seen[field.name] = name
         _set(message, field, _text(item, path + TEXT) if named.as_text else item, path)
-    for name in unknown:
-        if problem := _problem_with(message.DESCRIPTOR, name, value[name], seen):
-            raise InvalidArgument(f"{where}: {problem}" if where else problem)
-    if unknown and not where:
-        left_out = [name for name, named in names.items() if named.field.name not in seen]
-        _refuse_typos(unknown, [name for name in left_out if name.islower()])
+    if unknown:
+        given = {field: value[name] for field, name in seen.items()}
+        _check_unknown(message.DESCRIPTOR, {name: value[name] for name in unknown}, given, where)
 
 
-def _problem_with(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+def _check_unknown(
+    descriptor: Any, unknown: dict[str, Any], given: Mapping[str, Any], where: str
+) -> None:
+    """Raise InvalidArgument if an unknown field must not be ignored; the best advice is first."""
+    for check in (_problem_with, _resemblance, _lost_value):
+        for name, item in unknown.items():
+            if problem := check(descriptor, name, item, given):
+                raise InvalidArgument(f"{where}: {problem}" if where else problem)
+        if check is _problem_with and not where:
+            names = _names(descriptor)
+            left_out = [name for name, named in names.items() if named.field.name not in given]
+            _refuse_typos(list(unknown), [name for name in left_out if name.islower()])
+
+
+def _problem_with(descriptor: Any, name: str, item: Any, given: Mapping[str, Any]) -> str:
     """Return why an unknown name must not be ignored beside the fields *given*, or ""."""
     if len(name) > field_hints.name_characters_max:
         return ""
@@ -366,8 +378,69 @@ def _problem_with(descriptor: Any, name: str, item: Any, given: Container[str]) 
             return ""
         hint = field_hints.Hint(name, field)
     if hint.field in given:
+        if hint.is_bound and "range_end" in given and item != given[hint.field]:
+            return f"there is no field {_shown(name)}: only key and range_end bound a range"
         return ""
-    shown = name if name.isprintable() else _quoted(name)
+    return _no_field(descriptor, name, hint)
+
+
+def _resemblance(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+    """Return a problem if an unknown name has the words of a missing field, as value_json does."""
+    if len(name) > field_hints.name_characters_max:
+        return ""
+    words = _spaced(name)
+    for part, field in _worded(descriptor):
+        if part in words and field.name not in given and _could_set(field, item):
+            if field_hints.is_listed(descriptor.full_name, name):
+                break
+            return _no_field(descriptor, name, field_hints.Hint(name, field.name))
+    return ""
+
+
+def _lost_value(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+    """Return a problem if a put has no value: any unknown field may be meant to hold it."""
+    request = descriptor.full_name
+    if field_hints.HINTS.get(request) is not field_hints.PUT or "value" in given:
+        return ""
+    if item in field_hints.EMPTY or field_hints.is_listed(request, name):
+        return ""
+    advice = 'the put has no value; give value (base64) or value_text, "" for an empty one'
+    return f"there is no field {_shown(name)}: {advice}"
+
+
+def _spaced(name: str) -> str:
+    return f" {' '.join(field_hints.words_of(name))} "
+
+
+@functools.cache
+def _worded(descriptor: Descriptor) -> tuple[tuple[str, FieldDescriptor], ...]:
+    """Return the fields with their words; those with the most specific names are first."""
+    fields: list[Any] = sorted(descriptor.fields, key=lambda field: -len(field.name))
+    return tuple((_spaced(field.name), field) for field in fields)
+
+
+def _could_set(field: FieldDescriptor, item: Any) -> bool:
+    """Tell whether *item* would change a field; `retry_count: 3` is not meant for a bool."""
+    if field.type == FieldDescriptor.TYPE_BOOL:
+        return item in (True, "true", "1")
+    if field.cpp_type in INTEGERS:
+        is_number = isinstance(item, int | Decimal) or (
+            isinstance(item, str) and NUMBER.fullmatch(item[: limits.json_number_bytes_max])
+        )
+        return bool(is_number) and item not in field_hints.UNSET
+    if field.type == FieldDescriptor.TYPE_BYTES:
+        return bool(item != "")
+    return item not in field_hints.EMPTY
+
+
+def _shown(name: str) -> str:
+    is_plain = name.isprintable() and 0 < len(name) <= shown_characters_max
+    return name if is_plain else _quoted(name)
+
+
+def _no_field(descriptor: Any, name: str, hint: field_hints.Hint) -> str:
+    """Return the text that refuses an unknown name."""
+    shown = _shown(name)
     if hint.field and hint.field not in descriptor.fields_by_name:
         return f"there is no field {shown}: an operation of a transaction has no {hint.field}"
     as_text = f" (base64) or {hint.field}{TEXT}" if hint.field + TEXT in _names(descriptor) else ""

@@ -259,6 +259,81 @@ def test_names_from_other_interfaces_are_refused(kind, names, advice):
         assert advice in problem
 
 
+@pytest.mark.parametrize("item", ["aGk=", "0", 0, False, {}, {"a": 1}])
+@pytest.mark.parametrize("name", ["value_base64", "valueBase64", "value_json", "new-value", "data"])
+def test_another_name_for_the_value_does_not_store_an_empty_one(name, item):
+    put = {"key_text": "a", name: item}
+    problem = f"there is no field {name}: do you mean value (base64) or value_text?"
+    assert refusal(regatta_pb2.PutRequest, json.dumps(put)) == problem
+    txn = json.dumps({"success": [{"request_put": put}]})
+    assert refusal(regatta_pb2.TxnRequest, txn) == f"success[0].request_put: {problem}"
+    assert decoded(regatta_pb2.PutRequest, json.dumps(put | {"value_text": "b"})).value == b"b"
+
+
+@pytest.mark.parametrize("item", ["hello", "0", 5, [1]])
+@pytest.mark.parametrize("name", ["text", "blob", "x" * 1000], ids=len)
+def test_a_put_without_a_value_has_no_unknown_data(name, item):
+    put = {"key_text": "a", name: item}
+    assert "the put has no value" in refusal(regatta_pb2.PutRequest, json.dumps(put))
+    assert decoded(regatta_pb2.PutRequest, json.dumps(put | {"value": ""})).key == b"a"
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "item", "field"),
+    [
+        ("Put", "key_base64", "YQ==", "key"),
+        ("Range", "rangeEndHex", "61", "range_end"),
+        ("Range", "row_limit", 5, "limit"),
+        ("Range", "return_keys_only", True, "keys_only"),
+        ("Watch", "watched_key", "YQ==", "key"),
+        ("Reset", "target_table", "YQ==", "table"),
+    ],
+)
+def test_a_name_with_the_words_of_a_missing_field_is_refused(kind, name, item, field):
+    problem = refusal(getattr(regatta_pb2, f"{kind}Request"), json.dumps({name: item}))
+    assert problem.startswith(f"there is no field {name}: do you mean {field}")
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"reverse": True},
+        {"reverse": 1},
+        {"descending": True},
+        {"ascending": False},
+        {"sort_target": 1},
+        {"order_by": "value"},
+        {"start_key": "Yg=="},
+        {"endKey": "Yg=="},
+        {"page_token": "Yg=="},
+        {"continuationToken": "Yg=="},
+        {"page": 2},
+    ],
+    ids=str,
+)
+def test_a_range_in_another_order_or_from_another_key_is_refused(more):
+    body = json.dumps({"key": "YQ==", "range_end": "eg==", "limit": 1} | more)
+    assert refusal(regatta_pb2.RangeRequest, body).startswith(f"there is no field {[*more][0]}: ")
+
+
+@pytest.mark.parametrize(
+    ("kind", "known", "more"),
+    [
+        ("Put", {}, {"request_id": 7, "lease": "0", "ignore_value": False, "note": "", "tags": []}),
+        ("Put", {"key": "YQ==", "value": "YQ=="}, {"cache_key": "a", "value_type": "json"}),
+        ("Range", {}, {"reverse": False, "sort_order": 1, "page_token": "", "page": 1}),
+        ("Range", {}, {"rate_limit": 5, "limit_reason": "none", "description": "a"}),
+        ("Range", {"key": "YQ==", "range_end": "eg=="}, {"start_key": "YQ=="}),
+        ("DeleteRange", {}, {"retry_count": 3}),
+        ("Increment", {}, {"requested_by": "ada"}),
+        ("Watch", {}, {"api_key": "sesame"}),
+    ],
+)
+def test_unknown_fields_that_ask_for_nothing_are_ignored(kind, known, more):
+    request = getattr(regatta_pb2, f"{kind}Request")
+    assert decoded(request, json.dumps(known | more)) == decoded(request, json.dumps(known))
+
+
 def test_a_revision_of_zero_is_a_condition():
     assert "transaction" in refusal(regatta_pb2.PutRequest, '{"if_revision":0}')
 
