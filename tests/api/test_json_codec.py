@@ -313,7 +313,9 @@ def test_a_name_with_the_words_of_a_missing_field_is_refused(kind, name, item, f
 )
 def test_a_range_in_another_order_or_from_another_key_is_refused(more):
     body = json.dumps({"key": "YQ==", "range_end": "eg==", "limit": 1} | more)
-    assert refusal(regatta_pb2.RangeRequest, body).startswith(f"there is no field {[*more][0]}: ")
+    assert refusal(regatta_pb2.RangeRequest, body).startswith(
+        f"there is no field {next(iter(more))}: "
+    )
 
 
 @pytest.mark.parametrize(
