@@ -17,7 +17,6 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import CommandError
 from regatta.command.exits import Misread
 from regatta.command.formats import encoding
-from regatta.command.formats import standard_input
 from regatta.command.output.pairs import VALUE
 from regatta.command.output.pairs import add_format_flag
 from regatta.command.output.pairs import print_pairs
@@ -138,6 +137,8 @@ def check_standard_input() -> None:
     # xargs and cron connect /dev/null, so that a forgotten value would erase the old one.
     if stat.S_ISCHR(os.fstat(0).st_mode):
         raise StartError("there is no value", remedy, usage=True)
+    from regatta.command.formats import standard_input  # a put with a value starts faster
+
     if standard_input.is_shared():
         problem = "there is no value, and the shell also reads from standard input"
         raise StartError(problem, remedy, usage=True)

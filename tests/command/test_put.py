@@ -1,5 +1,7 @@
 """`regatta put`, with conditions, and with values from elsewhere."""
 
+import shlex
+
 import pytest
 
 from regatta.command.exits import CONDITION_FALSE
@@ -73,6 +75,58 @@ def test_a_row_without_a_value_does_not_take_the_rows_behind_it(
     assert done.out == b"2\n0\n2\n"
     assert "- for what comes from standard input" in done.err
     assert dict(users.items()) == {b"e": b"5"}
+
+
+SCRIPTS = {
+    "document-in-a-loop": "while read k; do regatta put $t $k <<E\nx\nE\ndone <keys",
+    "document-in-a-pipeline": "cat keys | while read k; do regatta put $t $k <<E\n$x\nE\ndone",
+    "document-in-a-document": "while read k; do regatta put $t $k <<A\n$x\nA\ndone <<B\nk\nB",
+    "document-of-a-function": "f() { regatta put $t $1; }; while read k; do f $k <<-'E'\n\tx\n\tE\n"
+    "done <keys",
+    "document-beside-a-loop": "while read k v; do regatta put $t $k $v; done </dev/null\n"
+    "regatta put $t k <<E\nx$none\nE",
+    "document-and-comment": "# read the docs\nregatta put $t k <<E\n$x\nE",
+    "comment": "# don't read; read the docs\nregatta put $t k # while read x",
+    "text": ": 'read it' read \"a; read\" $((1<<2)) <<E\nread this\nE\nregatta put $t k",
+    "read-from-a-file": "IFS= read -r k <keys; regatta put $t $k",
+}
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+@pytest.mark.parametrize("name", SCRIPTS)
+def test_input_that_a_script_has_not_read_is_the_value(
+    user: User, users: Table, shell: str, name: str
+) -> None:
+    (user.home / "keys").write_text("k\n")
+    (user.home / "script").write_text(SCRIPTS[name] + "\ntrue\n")
+    piped = "other" if name.startswith("document") else "x"
+    done = user.shell(f"echo {piped} | t={users.name.decode()} x=x {shell} script")
+    assert (done, users["k"]) == ((SUCCESS, b"", ""), b"x\n")
+
+
+LOOP = "while IFS=' ' read -r k v; do regatta put $t $k $v; echo $?; done"
+UNUSED = "false && regatta put $t k <<E\n$v\nE\n"
+LOOPS = {
+    "file": f"{LOOP} <rows",
+    "pipe": f"cat rows | {LOOP}",
+    "inherited": f'# it\'s a loop\necho $# "$(echo "it\'s")" >/dev/null; {LOOP} # that\'s all',
+    "document": f"{LOOP} <<E\nd\ne 5\nf\nE",
+    "document-of-a-function": f"f() {{ {LOOP}; }}; f <<E\nd\n$(tail -n 2 rows)\nE",
+    "pipe-beside-a-document": f"{UNUSED}cat rows | {LOOP}",
+    "document-beside-a-document": f"{UNUSED}{LOOP} <<E\n$(cat rows)\nE",
+    "another-script": f"{UNUSED}while read k v; do sh one $k $v; echo $?; done",
+    "eval": f"eval {shlex.quote(LOOP)}",
+}
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+@pytest.mark.parametrize("name", LOOPS)
+def test_a_loop_of_a_script_keeps_its_rows(user: User, users: Table, shell: str, name: str) -> None:
+    (user.home / "rows").write_text("d\ne 5\nf\n")
+    (user.home / "one").write_text('regatta put $t "$@"; exit $?\n')
+    (user.home / "script").write_text(LOOPS[name] + "\n")
+    done = user.shell(f"cat rows | t={users.name.decode()} {shell} script")
+    assert (done.out, dict(users.items())) == (b"2\n0\n2\n", {b"e": b"5"})
 
 
 def test_a_missing_value_is_not_read_from_the_null_device(user: User, table: str) -> None:
