@@ -3,11 +3,13 @@
 import argparse
 import codecs
 import os
+import signal
 import stat
 import sys
 from collections import deque
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import closing
+from contextlib import contextmanager
 from contextlib import nullcontext
 from itertools import islice
 from pathlib import Path
@@ -51,8 +53,8 @@ Store the pairs of a file, or of standard input. Other keys of the table stay as
   - CSV of a spreadsheet, with a header that has key and value
 
 and compressed with gzip, bzip2 or xz. A pair with a field or column "ttl_ms" ends after so many
-milliseconds from now on. A file is checked before its first pair is stored. A file that
-can be read in two ways is refused, and the message names the flag that decides."""
+milliseconds from now on, or never if that is 0. A file is checked before its first pair is stored.
+A file that can be read in two ways is refused, and the message names the flag that decides."""
 FORMATS_HELP = "what it is, if that can't be seen: " + "; ".join(map(": ".join, FORMATS.items()))
 shown_every = 256  # pairs
 
@@ -63,7 +65,7 @@ def run(arguments: Sequence[str]) -> int:
     wanted = wanted_by(options)
     if options.file is None and sys.stdin.isatty():
         say_what_is_awaited(options.table)
-    with opened(options.file or "-") as file:
+    with interrupted_by(signal.SIGTERM, signal.SIGHUP), opened(options.file or "-") as file:
         is_checked = size_of(file) is not None  # the others can be read only once
         if is_checked:
             check(file, wanted)
@@ -73,6 +75,29 @@ def run(arguments: Sequence[str]) -> int:
     tell(notes)
     print_text(f"{counted(count, 'pair')} stored")
     return SUCCESS
+
+
+@contextmanager
+def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
+    """Have signals interrupt a block as Ctrl-C does, and then end the process as they would."""
+    received: list[int] = []
+    handled = [one for one in signals if signal.getsignal(one) == signal.SIG_DFL]  # not if ignored
+
+    def interrupt(number: int, _: object) -> None:
+        # `timeout` sends its signal twice, and the second must not cut off the message.
+        if not received:
+            received.append(number)
+            raise KeyboardInterrupt
+
+    for one in handled:
+        signal.signal(one, interrupt)
+    try:
+        yield
+    finally:
+        for one in handled:
+            signal.signal(one, signal.SIG_DFL)
+        if received:
+            signal.raise_signal(received[0])
 
 
 def wanted_by(options: argparse.Namespace) -> Wanted:

@@ -333,3 +333,69 @@ def test_the_lines_of_a_dump_need_no_flag() -> None:
         ]
         text = "".join(to_json(field("key", k) | field("value", v)) + "\n" for k, v in pairs)
         assert with_flags(text.encode(), step=chance.randint(0, 5))[0] == pairs
+
+
+@pytest.mark.parametrize(
+    ("text", "flags", "said"),
+    [
+        ('a,{"x":1,"y":2}\n', NUMBERED, "line 1: the separator divides .* quotes twice"),
+        ('a,{"x":1,"y":2}\n', f"{NUMBERED} --quotes=none", "divides .* --drop-extra-cells"),
+        ('\na,"x" y\n', NUMBERED, "line 2: a cell has a quote .* --quotes=none"),
+        ("a\nb\n", NUMBERED, "fewer than 2 cells"),
+        ('{"key":"s","value":"1","host":"h"}', "", "--format=json .* --format=map"),
+        ("key,value\na,1\nvalue,key\n2,b\n", "", "line 3: .* another order.* --header=1"),
+        ("key,value,a,b\nk,v,,\na,b,Key,Value\n", "", "line 3: .* another order"),
+        (
+            "id,name\n1,a\n\ufeffname,id\n",
+            "--columns=id,name --encoding=utf-8-sig",
+            "another order",
+        ),
+        ("|key|value|\n|-|-|\n|a|x\\|y|\n", "", "line 3: .* escapes are not read"),
+        ('[["a","1"],["b","2"]]', "", "must be an object.*jq"),
+        ('[["a","1"],["b","2"]]', NUMBERED, "must be an object.*jq"),
+        ('{"_id":{"$oid":"5f"},"name":"x"}', "--columns=_id,name", r'\|= \.\["\$oid"\]'),
+        ('[ {"id":"a"}]', "--columns=id,name", 'no field "name"'),
+        ('[{"key":"a","value":null}]', "", "is null"),
+    ],
+    ids=short,
+)
+def test_a_refusal_names_the_real_cause(text: str, flags: str, said: str) -> None:
+    for step in (0, 1):
+        with pytest.raises(Refused) as caught:
+            read(text, *flags.split(), step=step)
+        message = f"{caught.value} {caught.value.remedy}"
+        assert re.search(said, message)
+        assert "--format=csv" not in message
+
+
+RECORD = '{"key":"s","value":"1","host":"h"}\n'
+MORE = '{"header":{"revision":"2"},"kvs":[{"key_text":"a","value_text":"1"}],"more":true}'
+
+
+@pytest.mark.parametrize(
+    ("text", "flags", "pairs", "said"),
+    [
+        (RECORD, "--format=json", [("s", "1")], '"host" is left out'),
+        (RECORD, "--format=map", [("key", "s"), ("value", "1"), ("host", "h")], ""),
+        (RECORD * 2, "", [("s", "1")] * 2, '"host" is left out'),
+        (f"[{RECORD}]", "", [("s", "1")], '"host" is left out'),
+        ("key,value\nvalue,key\n", "--header=1", [("value", "key")], "look like a header"),
+        ("a,1\nvalue,key\n", NUMBERED, [("a", "1"), ("value", "key")], "look like a header"),
+        ("| key | value |\n|---|:-:|\n| a | 1 |\n", "--spaces=trim", [("a", "1")], "2 is the rule"),
+        ("key|value\n---|---\na|1\n", "", [("a", "1")], "Line 2 is the rule"),
+        ("key|value\n-|-\n", "", [("-", "-")], "look like the rule"),
+        ("key,value\n---,---\n", "", [("---", "---")], ""),
+        ('a,{"x":1,"y":2}', f"{NUMBERED} --quotes=none --drop-extra-cells", [("a", '{"x":1')], ""),
+        ('a,{"x":1},{"y":2}', f"{NUMBERED} --quotes=none", [("a", '{"x":1}')], "column 3"),
+        (r'{"a":"\\xff"}', "--format=redis", [("a", r"\xff")], "right for `redis-cli --json`"),
+        (MORE, "", [("a", "1")], "The response is cut off: its range has more than 1 pair."),
+    ],
+    ids=short,
+)
+def test_a_flag_or_the_rest_of_the_file_settles_a_doubt(
+    text: str, flags: str, pairs: Pairs, said: str
+) -> None:
+    for step in (0, 1):
+        found, notes = read(text, *flags.split(), step=step)
+        assert found == pairs
+        assert said in notes

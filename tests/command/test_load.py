@@ -6,6 +6,8 @@ import re
 import signal
 import subprocess
 
+import pytest
+
 from regatta import limits
 from regatta.command.exits import INTERRUPTED
 from regatta.command.exits import NO_ANSWER
@@ -127,7 +129,12 @@ def test_flags_that_contradict_each_other_are_refused(user: User, table: str) ->
         assert (done.code, flag.partition("=")[0] in done.err) == (WRONG_USAGE, True)
 
 
-def test_what_is_interrupted_goes_on_where_it_was(user: User, table: str) -> None:
+@pytest.mark.parametrize(
+    ("sent", "code"), [(signal.SIGINT, INTERRUPTED), (signal.SIGTERM, -signal.SIGTERM)]
+)
+def test_what_is_interrupted_goes_on_where_it_was(
+    user: User, table: str, sent: int, code: int
+) -> None:
     pipe = subprocess.PIPE
     with user.start("load", table, stdin=pipe, stderr=pipe) as process:
         assert process.stdin
@@ -136,9 +143,9 @@ def test_what_is_interrupted_goes_on_where_it_was(user: User, table: str) -> Non
         process.stdin.flush()
         while user.run("scan", table, "--count").out != b"2003\n":
             pass
-        process.send_signal(signal.SIGINT)
+        process.send_signal(sent)
         printed = process.stderr.read().decode()
-        assert process.wait() == INTERRUPTED
+        assert process.wait() == code
     assert printed == (
         "regatta: interrupted. 2,000 pairs from the beginning are stored. Go on with --skip=2000.\n"
     )

@@ -117,7 +117,7 @@ def test_a_file_may_have_no_pairs(text: str) -> None:
         ('{"a": "0", "a": "1"}', "1", "there again, whose last value counts: 1"),
         ('{"key": "a", "value": "YQ=="}', "YQ==", "--format=consul"),
         ('{"a": "\\\\xff"}', "\\xff", "--quoted-json"),
-        ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}],"more":true}', "", "more than these 1"),
+        ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}],"more":true}', "", "more than 1 pair"),
         ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}]}', "", "--keys-only"),
     ],
 )

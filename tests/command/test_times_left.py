@@ -48,6 +48,8 @@ def test_a_loaded_pair_ends(user: User, table: str) -> None:
         '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": ""}',
         '[{"ttl_ms": 5, "key": "a", "value": "1"}, {"key": "b", "value": "", "ttl_ms": null}]',
         '{"key": "a", "value": "1", "TTL_ms": "5"}\n{"key": "b", "value": "1"}',
+        '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": "", "ttl_ms": 0}',
+        "key,value,ttl_ms\na,1,5\nb,1,0\n",
         "key,value,ttl_ms\na,1,5\nb,1,\n",
         "ttl_ms;key;value\n 5 ;a;1\n;b;1\n",
         "key\tvalue\tttl_ms\na\t1\t5\nb\t1\n",
@@ -69,7 +71,6 @@ def test_other_names_of_key_and_value_leave_it_its_name() -> None:
 
 
 WRONG = [
-    "0",
     "-5",
     "1.5",
     "1e3",
@@ -98,6 +99,6 @@ def test_nothing_is_stored_of_a_file_with_a_wrong_time(user: User, table: str) -
     assert done.code == WRONG_USAGE
     assert done.err == (
         'regatta: line 2: "ttl_ms" must be a whole number of milliseconds from 1 to '
-        "3,153,600,000,000: leave it out for a pair that has no end\nNothing is stored.\n"
+        "3,153,600,000,000: write 0 or leave it out for a pair that has no end\nNothing is stored.\n"
     )
     assert user.run("scan", table, "--count").out == b"3\n"

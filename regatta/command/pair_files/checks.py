@@ -11,7 +11,8 @@ Pair = tuple[bytes, bytes, int]  # the last is the time that it has left in ms, 
 KEY, VALUE, TTL = "key", "value", "ttl_ms"
 NUMBER = re.compile(r"[0-9]{1,18}")
 FORMATS = {
-    "json": "objects with the fields key and value, stored as written",
+    "json": "objects with the fields key and value, of which only key_base64 and value_base64 "
+    "are decoded",
     "map": "JSON objects that have values by their keys",
     "csv": "a table with columns, whatever separates them",
     "consul": "as json, with values in base64",
@@ -70,14 +71,14 @@ def check(pair: Pair) -> None:
 
 
 def time_left(found: object) -> int:
-    """Return the milliseconds that a pair has left, 0 if nothing is said. Raises ValueError."""
+    """Return the milliseconds that a pair has left, 0 if it has no end. Raises ValueError."""
     if found is None or found == "":
         return 0
-    left_ms = int(found) if isinstance(found, str) and NUMBER.fullmatch(found) else 0
-    if not 0 < left_ms <= limits.ttl_ms_max:
+    left_ms = int(found) if isinstance(found, str) and NUMBER.fullmatch(found) else -1
+    if not 0 <= left_ms <= limits.ttl_ms_max:
         raise ValueError(
             f'"{TTL}" must be a whole number of milliseconds from 1 to {limits.ttl_ms_max:,}: '
-            "leave it out for a pair that has no end"
+            "write 0 or leave it out for a pair that has no end"
         )
     return left_ms
 

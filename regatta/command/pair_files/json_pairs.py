@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from regatta import limits
 from regatta.command.formats.json_lines import to_json
+from regatta.command.output.text import counted
 from regatta.command.pair_files.checks import KEY
 from regatta.command.pair_files.checks import VALUE
 from regatta.command.pair_files.checks import Ambiguous
@@ -21,6 +22,7 @@ from regatta.command.pair_files.records import NAMES
 from regatta.command.pair_files.records import PARTS
 from regatta.command.pair_files.records import Records
 from regatta.command.pair_files.records import as_fields
+from regatta.command.pair_files.records import entry_among
 from regatta.command.pair_files.records import fields_of
 from regatta.command.pair_files.stores import CONSUL_EXPORT
 from regatta.command.pair_files.stores import DECODED
@@ -35,6 +37,10 @@ QUOTED = (
     r"Values with \x, stored as written; if they are bytes that `redis-cli --quoted-json` has "
     "printed, take --json there, and --format=redis here"
 )
+QUOTED_OF_REDIS = (
+    r"Values with \x, stored as written, which is right for `redis-cli --json` but not for "
+    "--quoted-json"
+)
 AS_RECORDS = (
     "Name the fields that have the key and the value, as with --columns=id,name. With "
     "--format=map, each field is a pair."
@@ -45,6 +51,7 @@ NO_KEYS = (
     "this list has values without their keys, as `redis-cli --json mget` prints them: "
     "`redis-cli --json hgetall` prints both"
 )
+NO_VALUES = "All values are empty: --keys-only of etcdctl and keys_only of REST leave them out."
 LOOKS_ENCODED = (
     "All values look like base64, and are stored as they are. If another store has encoded them, "
     "load them again with --format=consul."
@@ -80,7 +87,8 @@ class JsonPairs:
     def _objects(self) -> Iterator[Pair]:
         """Yield the pairs of one or more objects, all of the kind of the first."""
         form = self._wanted.form
-        kind = "map" if self._is_map else kind_of(self._look_ahead(), form)
+        fields = {} if self._is_map else self._look_ahead()
+        kind = "map" if self._is_map else kind_of(fields, form)
         if kind == "answer" and not self._wanted.columns:
             while self._json.peek():
                 yield from self._answer()
@@ -90,7 +98,20 @@ class JsonPairs:
         elif kind == "map" and not self._wanted.columns:
             yield from self._guessed_maps()
         else:
+            if not (form or self._wanted.columns) and (name := entry_among(fields)):
+                yield self._first_of_several(name)
             yield from self._plain() if self._is_plain else self._lines()
+
+    def _first_of_several(self, name: str) -> Pair:
+        """Return the pair of an object with another field. Raises Ambiguous if it is alone."""
+        pair, line = self._pair(self._json.value()), self.line
+        if not self._json.peek():
+            raise Ambiguous(
+                f"line {line}: the only object has {to_json(name):.100} beside key and value, so "
+                "it may be one pair, or a pair in each field",
+                "Add --format=json if the object is one pair, or --format=map if each field is.",
+            )
+        return pair
 
     def _look_ahead(self) -> Mapping[str, object]:
         """Return the fields of the object that comes next, or those that are in its head."""
@@ -184,7 +205,7 @@ class JsonPairs:
             yield self._pair(found, store)
 
     def _answer(self) -> Iterator[Pair]:
-        """Yield the pairs of an answer of etcd, which may be one line of many GB."""
+        """Yield the pairs of an answer of etcd or the REST API, which may be one line of many GB."""
         count, has_values = 0, False
         for name in self._json.names():
             if name == "kvs":
@@ -196,14 +217,15 @@ class JsonPairs:
             found = self._json.value()
             if name not in OF_ETCD:
                 raise Ambiguous(
-                    f"line {self.line}: this began as a response of etcd, but those have no field "
-                    f"{to_json(name):.100}",
+                    f"line {self.line}: this began as a response of etcd or the REST API, but "
+                    f"those have no field {to_json(name):.100}",
                     "Load the files one by one. With --format=map, each field is a pair.",
                 )
             if found is True and name == "more":
-                self._notes.say(f"etcd has more than these {count:,} pairs: --limit was given.")
+                pairs = counted(count, "pair")
+                self._notes.say(f"The response is cut off: its range has more than {pairs}.")
         if count and not has_values:
-            self._notes.say("All values are empty: with --keys-only, etcdctl leaves them out.")
+            self._notes.say(NO_VALUES)
 
     def _map(self) -> Iterator[Pair]:
         """Yield the pairs of an object that has values by their keys."""
@@ -215,7 +237,8 @@ class JsonPairs:
                 pair = self._records.entry(name, found)
                 check(pair)
                 if BYTES in pair[1]:
-                    self._notes.count(QUOTED, self)
+                    is_redis = self._wanted.form == "redis"
+                    self._notes.count(QUOTED_OF_REDIS if is_redis else QUOTED, self)
             except ValueError as error:
                 raise located(error, self.line) from None
             yield pair

@@ -1,5 +1,6 @@
 """Reads pairs from any file that has some."""
 
+import re
 from collections.abc import Iterator
 from itertools import islice
 from typing import BinaryIO
@@ -11,6 +12,7 @@ from regatta.command.pair_files.json_pairs import JsonPairs
 from regatta.command.pair_files.kinds import content_of
 from regatta.command.pair_files.notes import REPEATED
 from regatta.command.pair_files.notes import Notes
+from regatta.command.pair_files.table_layout import POSITION
 from regatta.command.pair_files.table_pairs import TablePairs
 from regatta.command.pair_files.text import Text
 from regatta.saved_text import UNMARKED
@@ -18,6 +20,7 @@ from regatta.saved_text import NotText
 from regatta.saved_text import pieces_of
 
 blank = " \t\r\n\ufeff\x1e"
+OBJECTS = re.compile(r"\[?\s*\{")
 remembered_max = 1 << 21  # keys, which take some 150 MB
 NOT_UTF_8 = (
     "Excel calls that CSV UTF-8. Or name the encoding, as with --encoding=cp1252. The output of "
@@ -44,7 +47,7 @@ class Pairs:
         content = content_of(self._file, wanted)
         pieces = pieces_of(content, errors, encoding=wanted.encoding, keep_line_ends=True)
         text = Text(explained(pieces))
-        while not (begin := text.held.lstrip(blank)) and text.more():
+        while (begin := text.held.strip(blank)) in ("", "[") and text.more():
             pass
         if wanted.is_table or not (wanted.form or begin.startswith(("{", "["))):
             self._found = TablePairs(text, wanted, self._notes)
@@ -55,8 +58,10 @@ class Pairs:
         try:
             yield from islice(pairs, 1)
         except ValueError as error:
-            is_object = isinstance(error, Refused) and begin.startswith("{")
-            if wanted.form or (is_object and not wanted.columns) or getattr(error, "remedy", ""):
+            # An object that could be parsed is no row, unless columns are given by number.
+            is_object = isinstance(error, Refused) and OBJECTS.match(begin)
+            is_numbered = any(map(POSITION.fullmatch, wanted.columns))
+            if wanted.form or (is_object and not is_numbered) or getattr(error, "remedy", ""):
                 raise
             raise Refused(str(error), "If this is a table, add --format=csv.") from None
         yield from pairs

@@ -1,6 +1,7 @@
 """What the fields of an object mean, whoever has written it."""
 
 from collections import Counter
+from collections.abc import Collection
 
 from regatta.command.formats.json_lines import to_json
 from regatta.command.pair_files.checks import KEY
@@ -25,6 +26,12 @@ ENDS = ("", "_base64", "_text")  # of the names of both fields
 NAMES = {part: {f"{part}{end}" for end in ENDS} for part in (KEY, VALUE)}
 PARTS = NAMES[KEY] | NAMES[VALUE]
 REVISIONS = {"create_revision", "mod_revision"}  # tables assign their own
+# Fields that describe a pair, in lower case and without underscores.
+METADATA = {
+    *(name.replace("_", "") for names in OWN_FIELDS.values() for name in names),
+    *("ttl", "ttlms", "deadlinems", "revision", "table", "type"),
+}
+AS_OBJECTS = "If each list is a pair, convert it with `jq -c '.[] | {key: .[0], value: .[1]}'`."
 LEASED = "Keys with a lease of etcd, which are stored without an expiry time"
 REPLACED = "Keys with U+FFFD, which Consul exports in place of bytes that are not UTF-8"
 FLAGGED = "Keys with flags of Consul, which are left out"
@@ -76,7 +83,8 @@ class Records:
         """
         fields = fields_of(found)
         if fields is None:
-            raise ValueError('each must be an object, such as {"key": "ada", "value": "1"}')
+            problem = 'each must be an object, such as {"key": "ada", "value": "1"}'
+            raise Refused(problem, AS_OBJECTS if isinstance(found, list) else "")
         if fields.repeated:
             raise ValueError(f"the field {quoted(fields.repeated)} is there twice")
         key_name, value_name = self._name(KEY, fields), self._name(VALUE, fields)
@@ -94,7 +102,7 @@ class Records:
         left_ms = 0 if ttl_name in ("", key_name, value_name) else time_left(fields[ttl_name])
         self._tell_of_others(fields, {key_name, value_name, ttl_name or key_name}, store)
         if not isinstance(fields[key_name], str):
-            raise ValueError("a key must be text or a number")
+            raise no_key(key_name, fields[key_name])
         key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
         if store == "consul" and "\ufffd".encode() in key:
             self._notes.count(REPLACED, self._json)
@@ -178,6 +186,25 @@ class Records:
                 f'{quoted(name)} is null: write "" for an empty value, or leave the pair out'
             )
         self._notes.count(AS_JSON, self._json)
+
+
+def entry_among(names: Collection[str]) -> str:
+    """Return a name beside key and value that may be a key of its own; empty if there is none."""
+    if not {KEY, VALUE} <= {name.lower() for name in names}:
+        return ""
+    known = METADATA | {KEY, VALUE}
+    return next((name for name in names if name.lower().replace("_", "") not in known), "")
+
+
+def no_key(name: str, found: object) -> Refused:
+    """Return the error for a field that can't be the key, such as MongoDB's {"$oid": "5f"}."""
+    remedy = "Choose another field with --columns."
+    if inner := fields_of(found):
+        field, part = f".[{quoted(name)}]", f".[{quoted(next(iter(inner)))}]"
+        remedy = (
+            f"{quoted(name)} is an object: take a part of it, as with `jq -c '{field} |= {part}'`."
+        )
+    return Refused("a key must be text or a number", remedy)
 
 
 def name_in(fields: Fields, wanted: str) -> str:

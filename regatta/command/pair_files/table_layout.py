@@ -152,6 +152,11 @@ def by_position(lines: Lines, separators: list[str], wanted: Wanted) -> Layout:
     key, value = (int(name) - 1 for name in wanted.columns)
     needed, number = max(key, value) + 1, lines.count + 1
     samples = {one: sample_of(lines, one, needed, wanted) for one in separators}
+    if all(len(row) < needed for rows in samples.values() for row in rows):
+        # A malformed row ends a sample. It may have enough cells, and is refused when it is read.
+        for one in separators:
+            if lines.sample(Dialect(one, wanted.quotes != "none", wanted.spaces == "trim"))[1]:
+                samples[one] = lines.sample(Dialect(one, has_quotes=False))[0]
     separator = separators[0] if len(samples) == 1 else separator_of(samples, key, needed, number)
     widths = [len(row) for row in samples[separator] if len(row) >= needed]
     if not widths:
@@ -210,6 +215,17 @@ def cuts_json(row: list[str]) -> bool:
         for cell in row[:-1]
         for opening, closing in (('{"', "}"), ('["', "]"))
     )
+
+
+def divides_json(row: list[str], column: int) -> bool:
+    """Tell whether an unquoted cell begins a JSON object or list that a later cell ends."""
+    cell = row[column]
+    if type(cell) is Quoted or not cell.lstrip(" ").startswith(('{"', '["', "[{")):
+        return False
+    opening = cell.lstrip(" ")[0]
+    closing = "}" if opening == "{" else "]"
+    is_open = cell.count(opening) > cell.count(closing)
+    return is_open and any(closing in later for later in row[column + 1 :])
 
 
 def too_few_cells(line: int, needed: int) -> Refused:

@@ -21,8 +21,10 @@ from regatta.command.pair_files.table_layout import ALWAYS_QUOTED
 from regatta.command.pair_files.table_layout import SEPARATORS
 from regatta.command.pair_files.table_layout import Layout
 from regatta.command.pair_files.table_layout import cells_of
+from regatta.command.pair_files.table_layout import divides_json
 from regatta.command.pair_files.table_layout import find_layout
 from regatta.command.pair_files.table_layout import malformed
+from regatta.command.pair_files.table_layout import plain
 from regatta.command.pair_files.table_rows import Dialect
 from regatta.command.pair_files.table_rows import Line
 from regatta.command.pair_files.table_rows import Lines
@@ -39,6 +41,7 @@ NOT_WHOLE = re.compile(
     r"-?\d([.,]\d+)?E[+-]?\d{2,}|#{3,}|#(REF!|N/A|NAME\?|VALUE!|DIV/0!|NULL!|NUM!)"
 )
 ESCAPE = re.compile(r"\\[\\tnrN]")  # as PostgreSQL and MySQL write them between tabs
+RULE = re.compile(r" *:?-+:? *")  # a cell of the line below the header of a Markdown table
 MARK = "\ufeff"
 END_NAMES = {"\n": "LF", "\r\n": "CR LF", "\r": "CR"}
 MIXED_ENDS = "Rows whose LF or CR LF differs from the first line end (--line-end can make it data)"
@@ -46,10 +49,15 @@ EMPTY_CELLS = "Rows with empty cells beyond the last column, which are left out"
 EXTRA_CELLS = "Rows with cells beyond the last column, which are left out"
 JOINED = "Headers of files that were joined, which are left out"
 LIKE_HEADER = "Rows that look like a header, and are stored as pairs"
+LIKE_RULE = "Rows that look like the rule of a Markdown table, and are stored as pairs"
 ESCAPES = r"Rows with backslash escapes such as \n, which are stored as written"
 CTRL_Z = "The last row ends with Ctrl-Z, which is read as data."
 QUOTES = "Add --quotes=csv if quotes enclose cells, or --quotes=none if they are data."
 SPACES = "Add --spaces=trim to remove the spaces around cells, or --spaces=keep to store them."
+DIVIDED = (
+    "Put quotes around that cell and write its own quotes twice, or separate cells with tabs. "
+    "--quotes=none --drop-extra-cells stores only its first part."
+)
 EXTRA = (
     "Put quotes around a cell that contains the separator, or add --drop-extra-cells to leave "
     "such cells out."
@@ -100,6 +108,7 @@ class Body:
         is_csv = layout.separator in ALWAYS_QUOTED or any(type(one) is Quoted for one in header)
         self._quotes = wanted.quotes or ("csv" if is_csv else "")  # empty while it is undecided
         self._are_quotes_guessed = not self._quotes
+        self._is_markdown = False
         self._same_until = 0  # up to this line, quotes make no difference to the pairs
         self._dialect = Dialect(layout.separator, self._quotes != "none", self._spaces != "keep")
         # The csv module is faster, where it doesn't matter which cells were quoted.
@@ -108,11 +117,44 @@ class Body:
 
     def __iter__(self) -> Iterator[Pair]:
         lines = self._lines
+        below_header = lines.count + 1 if self._layout.header else 0
         for line in lines:
             self.line = lines.count
             row = self._row(line)
-            if not is_empty(row):
-                yield self._pair(row)
+            if is_empty(row):
+                continue
+            if self.line == below_header and self._is_rule(row):
+                self._is_markdown = True
+                self._notes.say(
+                    f"Line {self.line} is the rule of a Markdown table, and is left out."
+                )
+                continue
+            if self._names[0] in line[0].lower():
+                self._check_for_header(row)
+            yield self._pair(row)
+
+    def _is_rule(self, row: list[str]) -> bool:
+        """Tell whether a row is like `|---|:-:|` or `---|---`; `-|-` is a pair."""
+        if self._layout.separator != "|" or any(type(cell) is Quoted for cell in row):
+            return False
+        if not (row[0].strip(" ") or row[-1].strip(" ")):
+            return len(row) > 2 and all(map(RULE.fullmatch, row[1:-1]))
+        return len(row) > 1 and all(RULE.fullmatch(cell) and "---" in cell for cell in row)
+
+    def _check_for_header(self, row: list[str]) -> None:
+        """Handle a row that names the columns in other places. Raises Ambiguous."""
+        layout, cells = self._layout, list(map(plain, row))
+        if not set(self._names) <= set(cells):
+            return
+        if [*cells[layout.key :][:1], *cells[layout.value :][:1]] == self._names:
+            return  # the rows below it are read correctly
+        if layout.header and not self._wanted.header:
+            raise Ambiguous(
+                f"line {self.line}: this may be a pair, or the header of another file whose "
+                "columns are in another order",
+                f"Load the files one by one. If it is a pair, add --header={layout.header_line}.",
+            )
+        self._notes.count(LIKE_HEADER, self)
 
     def _row(self, line: Line) -> list[str]:
         """Return the cells of the row that begins with *line*."""
@@ -142,7 +184,15 @@ class Body:
         try:
             return split(line, self._lines, self._dialect)
         except Malformed:
+            self._check_json(text.split(self._layout.separator))
             raise malformed(self.line) from None
+
+    def _check_json(self, row: list[str]) -> None:
+        """Raise Ambiguous if the separator has divided JSON in the key or the value."""
+        columns = (column for column in (self._layout.key, self._layout.value) if column < len(row))
+        if not self._wanted.drops_extra_cells and any(divides_json(row, one) for one in columns):
+            problem = "the separator divides what seems to be JSON in a cell without quotes"
+            raise Ambiguous(f"line {self.line}: {problem}", DIVIDED)
 
     def _without_mark(self, text: str) -> str:
         """Return a line that begins with a byte-order mark, as it is to be read."""
@@ -215,6 +265,10 @@ class Body:
         if len(row) != layout.width:
             self._check_width(row)
         key, value = row[layout.key], row[layout.value]
+        if not layout.header and len(row) > 2:  # nothing else tells that the rows are too wide
+            self._check_json(row)
+        if layout.separator == "|":
+            self._check_markdown(key, value)
         if self._spaces != "keep":
             key, value = self._trimmed(key, layout.key), self._trimmed(value, layout.value)
         if NOT_WHOLE.fullmatch(value) or NOT_WHOLE.fullmatch(key):
@@ -232,6 +286,14 @@ class Body:
                 raise self._refusal(str(error), "Complete the row or remove it.") from None
             raise ValueError(f"line {self.line}: {error}") from None
         return pair
+
+    def _check_markdown(self, key: str, value: str) -> None:
+        """Note a rule that is stored. Raises Refused for a bar that Markdown has escaped."""
+        if RULE.fullmatch(key) and RULE.fullmatch(value):
+            self._notes.count(LIKE_RULE, self)
+        if self._is_markdown and (key.endswith("\\") or value.endswith("\\")):
+            problem = r"a cell of this Markdown table has \|, and escapes are not read"
+            raise Refused(f"line {self.line}: {problem}", "Write the table as CSV.")
 
     def _check_width(self, row: list[str]) -> None:
         """Handle a row with more or fewer cells than the table has columns. Raises Refused."""
