@@ -99,6 +99,7 @@ def test_nothing_is_stored_of_a_file_with_a_wrong_time(user: User, table: str) -
     assert done.code == WRONG_USAGE
     assert done.err == (
         'regatta: line 2: "ttl_ms" must be a whole number of milliseconds from 1 to '
-        "3,153,600,000,000: write 0 or leave it out for a pair that has no end\nNothing is stored.\n"
+        "3,153,600,000,000: write 0 or leave it out for a pair that has no end\n"
+        "Nothing is stored.\n"
     )
     assert user.run("scan", table, "--count").out == b"3\n"

@@ -205,7 +205,7 @@ class JsonPairs:
             yield self._pair(found, store)
 
     def _answer(self) -> Iterator[Pair]:
-        """Yield the pairs of an answer of etcd or the REST API, which may be one line of many GB."""
+        """Yield the pairs of an answer of etcd or REST, which may be one line of many GB."""
         count, has_values = 0, False
         for name in self._json.names():
             if name == "kvs":
