@@ -77,14 +77,12 @@ class Polled:
     def events(self) -> list[Message]:
         """Messages that report errors or the ends of partitions."""
 
-def deadline_of(message: Message, ttl_ms: int) -> int:
+def deadline_of(message: Message, ttl_ms: int, now_ms: int) -> int:
     """Return when a record expires, which may be in the past; 0 for never.
 
-    That is so with a *ttl_ms* of 0, and if the record has no timestamp.
+    That is so with a *ttl_ms* of 0, and if the record has no timestamp. The time left after
+    *now_ms* is within limits.ttl_ms_max, whatever the timestamp is.
     """
-
-def time_of(message: Message) -> int:
-    """Return the timestamp of a record in milliseconds, or -1 if it has none."""
 
 def encode(
     messages: list[Message],

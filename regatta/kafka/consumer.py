@@ -31,6 +31,7 @@ from regatta.kafka._batch import Cursor
 from regatta.kafka._batch import Skip
 from regatta.kafka._batch import encode
 from regatta.kafka._order import RecentKeys
+from regatta.kafka._order import split_by_topic
 from regatta.kafka.backlog import Backlog
 from regatta.kafka.backoff import Backoff
 from regatta.kafka.catch_up import CatchUp
@@ -46,7 +47,6 @@ from regatta.kafka.feed import Feed
 from regatta.kafka.metrics import fetch_settings
 from regatta.kafka.metrics import measure
 from regatta.kafka.ordering import Ordering
-from regatta.kafka.ordering import is_failure
 from regatta.kafka.refill import Refill
 from regatta.kafka.topic import Topic
 from regatta.kafka.ttl import expiry_time_ms
@@ -119,6 +119,7 @@ class Consumer:
         self._reached_s = begin_s  # time of the last connection to a broker
         self._flowing: dict[str, dict[int, Cursor]] = {}  # the cursors of topics that are not held
         self._orderings: dict[str, tuple[Ordering, RecentKeys]] = {}  # of topics that catch up
+        self._disordered: set[str] = set()  # topics whose timestamps the log has warned of
         self._statistics: dict[str, Any] = {}
         self._rebalance_count = 0
         self.metrics = measure(self._topics.values(), {}, 0)  # replaced every second
@@ -229,12 +230,7 @@ class Consumer:
         """Pass records through the orderings of their topics, and return all other messages."""
         if not self._orderings:
             return messages
-        others: list[Message] = []
-        by_topic: dict[str | None, list[Message]] = {name: [] for name in self._orderings}
-        for message in messages:
-            (others if is_failure(message) else by_topic.get(message.topic(), others)).append(
-                message
-            )
+        by_topic, others = split_by_topic(messages, self._orderings)
         for name, (order, keys) in list(self._orderings.items()):
             order.add(by_topic[name])
             for partition in order.overdue(time.monotonic(), backlog.stall_s_max):
@@ -245,9 +241,13 @@ class Consumer:
                     "partition may get an older value"
                 )
             for chunk in order.chunks():
-                self._submit(client, chunk, keys.superseded(chunk))
+                superseded = keys.resolve(chunk)
+                self._submit(client, chunk, superseded)
                 if self._feed.is_full or self._topics[name].held:
                     break
+            if name not in self._disordered and (warning := order.disorder_warning):
+                self._disordered.add(name)
+                log.warning("%s", warning)
             if order.is_over:
                 self._orderings.pop(name, None)
         return others

@@ -53,10 +53,10 @@ class Contents:
         last: dict[bytes, KeyValue | None] = {}  # None deletes the key
         if self._old_table:
             last |= self._old_table.pairs(applied_keys)
-        superseded = self._keys.superseded(records)
+        superseded = self._keys.resolve(records)
         for record in records:
             if (record.partition(), record.offset()) not in superseded:
-                last[record.key() or b""] = self._pair_of(record)
+                last[record.key() or b""] = self._pair_of(record, now_ms)
         puts, deletes = [], []
         for key, pair in last.items():
             if pair is None or 0 < pair.deadline_ms <= now_ms:
@@ -65,10 +65,10 @@ class Contents:
                 puts.append(pair)
         return [*commands(Command.PUT_BATCH, puts), *commands(Command.DELETE_BATCH, deletes)]
 
-    def _pair_of(self, record: Message) -> KeyValue | None:
+    def _pair_of(self, record: Message, now_ms: int) -> KeyValue | None:
         if record.value() is None:
             return None
-        deadline_ms = deadline_of(record, self._ttl_ms)
+        deadline_ms = deadline_of(record, self._ttl_ms, now_ms)
         return KeyValue(key=record.key(), value=record.value(), deadline_ms=deadline_ms)
 
     def _take(self, message: Message) -> bool:

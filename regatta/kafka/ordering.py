@@ -36,7 +36,9 @@ class Ordering:
         """Order what *client* fetches from *positions* on. For *first_below* see Merge."""
         self._client, self._size_max = client, size_max
         self._share = size_max / len(positions)
-        self._merge = Merge(positions, first_below)
+        # A partition is resumed before its window is incomplete, or the merge would wait in vain.
+        self._merge = Merge(positions, first_below, int(self._share / 4))
+        self._topic = topic
         self._places = {partition: TopicPartition(topic, partition) for partition in positions}
         # By partition, an offset after which no record is expected. The client's idea of the end
         # is ignored until one arrives: it may be outdated, or include an open transaction.
@@ -52,14 +54,24 @@ class Ordering:
         """Whether the whole backlog has been taken."""
         return not (self._merge.size or self._end_events or self._merge.waits_for())
 
+    @property
+    def disorder_warning(self) -> str:
+        """The log message if records could not be taken in the order of their timestamps, or ""."""
+        if self._merge.misplaced is None:
+            return ""
+        partition, offset = self._merge.misplaced
+        return (
+            f"topic {self._topic}: timestamps are out of order, first in partition {partition} at "
+            f"offset {offset}: check the clocks of the producers. A key with records in several "
+            "partitions may get an older value, especially if reading is interrupted before the "
+            "table has caught up"
+        )
+
     def add(self, messages: list[Message]) -> None:
         """Queue the records of a poll, and its events for the ends of partitions."""
-        self._merge.add(messages)
-        for message in messages:
-            if message.error() is None:
-                continue
+        for message in self._merge.add(messages):
             partition, offset = message.partition(), message.offset()
-            if partition in self._places and offset is not None:
+            if offset is not None:
                 assert partition is not None
                 self._end_events[partition] = message
                 if offset >= self._merge.next_of(partition):

@@ -149,6 +149,8 @@ class Refill:
                         incoming.add(parts[begin : begin + limits.restore_commands_max])
                     )
                 if self._is_ready(ends) and self._run_on_loop(self._replace_table(incoming)):
+                    if order.disorder_warning:
+                        log.warning("%s", order.disorder_warning)
                     self._finish()
                     return
         finally:

@@ -57,9 +57,9 @@ def mismatch_warning(topic: str, ttl_ms: int) -> str:
         f"topic {topic}: --kafka.ttl {setting}, but earlier records were stored with a different "
         "setting, and their keys keep their expiry time, or lack of one, until they are written "
         "again. To apply the setting to all keys, give all nodes the same --kafka.ttl, start one "
-        f"node without this topic, run `regatta tables delete {topic}` against it, and add the "
-        "topic again. The table is then read from the topic, and loses the keys that the topic no "
-        "longer has"
+        "node without this topic in both --kafka.topics and --kafka.ttl, run "
+        f"`regatta tables delete {topic}` against it, and start it with the topic again. The table "
+        "is then read from the topic, and loses the keys that the topic no longer has"
     )
 
 

@@ -7,6 +7,7 @@ from confluent_kafka import TIMESTAMP_NOT_AVAILABLE
 from confluent_kafka import KafkaError
 from confluent_kafka import Message
 
+from regatta import limits
 from regatta.kafka._batch import Cursor
 from regatta.kafka._batch import Polled
 from regatta.kafka._batch import TopicBatch
@@ -14,6 +15,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 
 UNBOUNDED = 1 << 30
+LEFT_MS_MAX = limits.ttl_ms_max - 86_400_000
 
 Cursors = dict[str, dict[int, Cursor]]
 Place = tuple[str, int]
@@ -121,6 +123,7 @@ class Model:
             return
         ends = value is not None and self.ttls_ms[place] and message.timestamp()[1] >= 0
         deadline_ms = message.timestamp()[1] + self.ttls_ms[place] if ends else 0
+        deadline_ms = min(deadline_ms, self.now_ms + LEFT_MS_MAX)
         if 0 < deadline_ms <= self.now_ms:
             value, deadline_ms = None, 0
         kind = Command.DELETE_BATCH if value is None else Command.PUT_BATCH

@@ -1,8 +1,9 @@
 """A key with records in several partitions gets its newest value, however the topic is read."""
 
 import asyncio
+import itertools
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import pytest
@@ -46,6 +47,7 @@ from tests.replica.nodes import pairs
 
 KEY_COUNT = 1_500  # that move in each direction; more than one poll returns
 RECORD_COUNT = 4 * KEY_COUNT
+NOW_MS, HOUR_MS = 1_800_000_000_000, 3_600_000
 
 
 def move_keys(cluster: MockCluster, prefix: bytes = b"") -> dict[bytes, bytes]:
@@ -98,6 +100,32 @@ def test_import_reset_and_catch_up_keep_the_newest_values(
                 assert pairs(engine, TABLE) == expected
 
     run(scene)
+
+
+@pytest.mark.parametrize(("wrong_count", "warning_count"), [(1, 0), (100, 1)])
+def test_an_import_passes_a_wrong_clock_or_warns_once(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+    wrong_count: int,
+    warning_count: int,
+) -> None:
+    if not warning_count:  # as after a restart
+        monkeypatch.setattr(regatta.kafka.ordering, "keys_bytes_max", 0)
+        monkeypatch.setattr(regatta.kafka.ordering, "chunk_records_max", 10)
+    cluster, now_ms = MockCluster(), int(time.time() * 1000)
+    keys = [b"%d" % number for number in range(KEY_COUNT)]
+    cluster.produce(TOPIC, [(b"wrong", None)] * wrong_count, 0, now_ms + HOUR_MS)
+    cluster.produce(TOPIC, [(key, b"old") for key in keys], 0, now_ms - HOUR_MS)
+    cluster.produce(TOPIC, [(key, None) for key in keys], 1, now_ms)
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
+            await until_read(engine, wrong_count + 2 * KEY_COUNT)
+            assert pairs(engine, TABLE) == {}
+
+    run(scene)
+    assert caplog.text.count("timestamps are out of order") == warning_count
 
 
 @pytest.mark.parametrize("has_lost", [False, True])
@@ -242,6 +270,90 @@ def test_a_merge_does_not_depend_on_the_order_of_arrival(times, chance) -> None:
     assert (merge.size, merge.waits_for()) == (0, [])
 
 
+def merged(times: list[list[int]], step: int = 1_000) -> list[Message]:
+    """Merge partitions with these timestamps, which deliver *step* records at a time."""
+    merge, found = Merge(dict.fromkeys(range(len(times)), 0)), []
+    for partition, one in enumerate(times):
+        merge.set_end(partition, len(one))
+    while awaited := merge.waits_for():
+        partition = awaited[0]
+        begin = merge.next_of(partition)
+        delivered = enumerate(times[partition][begin : begin + step], begin)
+        merge.add([record(b"a", b"", n, partition, time_ms=ms) for n, ms in delivered])
+        found += merge.take(1 << 20, 1 << 30)
+    assert len(found) == sum(map(len, times))
+    return found
+
+
+@pytest.mark.parametrize("step", [1, 1_000])
+@pytest.mark.parametrize("error_ms", [HOUR_MS, -HOUR_MS, 999 * NOW_MS, 1 - NOW_MS])
+@pytest.mark.parametrize("partition", [0, 1])
+@pytest.mark.parametrize(
+    "wrong", [[0], [1], [200], [398], [399], range(3, 30), range(100, 160), range(0, 400, 5)]
+)
+def test_wrong_clocks_do_not_misplace_other_records(
+    wrong: Sequence[int], partition: int, error_ms: int, step: int
+) -> None:
+    times = [[NOW_MS + 2 * n + one for n in range(400)] for one in (0, 1)]
+    for offset in wrong:
+        times[partition][offset] += error_ms
+    found = [one.timestamp()[1] for one in merged(times, step)]
+    right = [time_ms for time_ms in found if NOW_MS <= time_ms < NOW_MS + 800]
+    assert right == sorted(right)
+
+
+def test_a_wrong_clock_does_not_hold_back_a_partition_with_few_records() -> None:
+    times = [[NOW_MS + HOUR_MS, NOW_MS, *(NOW_MS + n * HOUR_MS for n in (2, 3, 4))], [NOW_MS + 1]]
+    assert [one.partition() for one in merged(times)] == [0, 0, 1, 0, 0, 0]
+
+
+def test_large_records_shorten_the_window_instead_of_stalling_the_merge() -> None:
+    client = FetchingClient()
+    order = Ordering(client, TOPIC, {0: 0, 1: 0}, size_max=10_000)
+    order.add([record(b"a", bytes(2_000), n, one) for one in (0, 1) for n in range(3)])
+    assert client.paused == {0, 1}
+    assert [len(chunk) for chunk in order.chunks()] == [3]
+    assert client.paused == {1}
+
+
+def apply(table: dict[bytes, Message], keys: RecentKeys, chunk: list[Message]) -> None:
+    superseded = keys.resolve(chunk)
+    for message in sorted(chunk, key=Message.partition):
+        if (message.partition(), message.offset()) not in superseded:
+            table[message.key()] = message
+
+
+CHANGES = st.tuples(
+    st.sampled_from([b"a", b"b"]), st.booleans(), st.integers(0, 2), st.integers(1, 9)
+)
+
+
+@given(st.lists(st.lists(CHANGES, max_size=6), max_size=6))
+def test_the_last_records_of_a_key_in_each_partition_compete(chunks) -> None:
+    keys, table, last, offsets = RecentKeys(1 << 20), {}, {}, itertools.count()
+    for chunk in chunks:
+        messages = []
+        for (key, is_put, partition, time_ms), offset in zip(chunk, offsets, strict=False):
+            value = b"%d" % offset if is_put else None
+            messages.append(record(key, value, offset, partition, time_ms=time_ms))
+            last.setdefault(key, {})[partition] = time_ms, partition, value
+        apply(table, keys, messages)
+        for key, versions in last.items():
+            time_ms, _, value = max(versions.values())
+            assert (table[key].value(), table[key].timestamp()[1]) == (value, time_ms)
+
+
+@pytest.mark.parametrize(("value", "expected"), [(None, None), (bytes(5_000), b"old")])
+def test_a_tombstone_competes_for_longer_than_a_value(
+    value: bytes | None, expected: bytes | None
+) -> None:
+    keys, table = RecentKeys(10_000), {}
+    apply(table, keys, [record(b"a", time_ms=9), record(b"a", value, 0, 1, time_ms=5)])
+    apply(table, keys, [record(b"a", b"old", 1, leader_epoch=7, time_ms=1)])
+    found = table[b"a"]
+    assert (found.value(), found.offset(), found.leader_epoch()) == (expected, 1, 7)
+
+
 @pytest.mark.parametrize(
     ("records", "winner"),
     [
@@ -258,7 +370,7 @@ def test_which_record_of_a_key_wins(records: list[tuple[bytes, int, int]], winne
         record(key, b"", offset, partition, time_ms=time_ms)
         for offset, (key, partition, time_ms) in enumerate(records)
     ]
-    superseded = RecentKeys(1 << 20).superseded(messages)
+    superseded = RecentKeys(1 << 20).resolve(messages)
     left = [one for one in messages if (one.partition(), one.offset()) not in superseded]
     of_key = [one for one in left if one.key() == b"a"]
     assert of_key[-1] is messages[winner]

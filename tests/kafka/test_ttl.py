@@ -8,7 +8,11 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from regatta import limits
 from regatta.engine import Position
+from regatta.kafka._batch import Cursor
+from regatta.kafka._batch import encode
+from regatta.kafka.contents import Contents
 from regatta.kafka.refill import Refill
 from regatta.kafka.ttl import NO_TTL
 from regatta.kafka.ttl import SEVERAL
@@ -16,6 +20,10 @@ from regatta.kafka.ttl import UNKNOWN
 from regatta.kafka.ttl import StoredTtls
 from testing.broker import Broker
 from testing.nodes import wait_until
+from tests.kafka.batch_model import UNBOUNDED
+from tests.kafka.batch_model import command_of
+from tests.kafka.batch_model import cursors_of
+from tests.kafka.batch_model import record
 from tests.kafka.faults import TopicDaemon
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.test_consumer import TABLE
@@ -65,6 +73,16 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
             assert content_of(engine, TABLE).deadlines == expected
 
     run(scene)
+
+
+def test_a_timestamp_in_microseconds_gets_a_valid_time_to_live() -> None:
+    now_ms = 1_800_000_000_000
+    messages, cursor = [record(b"a", time_ms=now_ms * 1000)], Cursor(TOPIC, 0)
+    cursor.ttl_ms = HOUR_MS
+    [batch] = encode(messages, cursors_of(cursor), UNBOUNDED, now_ms=now_ms).batches
+    [refilled] = Contents(TOPIC, [0], b"", HOUR_MS).add(messages, now_ms)
+    for put in command_of(batch).sequence[0].sequence[0], refilled:
+        assert put.batch[0].deadline_ms - now_ms == limits.ttl_ms_max - 24 * HOUR_MS
 
 
 def test_a_daemon_forgets_the_old_records_of_a_real_broker(
@@ -119,6 +137,7 @@ def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
         ):
             await until(lambda: any(topic.ttl_differs for topic in consumer.metrics.topics))
             assert "--kafka.ttl" in consumer.notice
+            assert "without this topic in both --kafka.topics and --kafka.ttl" in caplog.text
             assert f"regatta tables delete {TOPIC}" in caplog.text
             assert pairs(engine, TABLE).keys() == {b"first", b"second"}
             await engine.tables.delete(TABLE)

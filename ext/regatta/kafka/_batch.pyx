@@ -55,6 +55,8 @@ cdef enum:
 
 cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef int64_t LATEST_MS = 1 << 62    # producers may send any number
+# A day below the limit, so that a dump is valid even if the clock of its client is behind.
+cdef int64_t left_ms_max = limits.ttl_ms_max - 86_400_000
 cdef size_t key_bytes_max = limits.key_bytes_max
 cdef size_t value_bytes_max = limits.value_bytes_max
 
@@ -263,7 +265,7 @@ cdef class PolledRecords:
         else:
             record.type = COMMAND_DELETE_BATCH if value is None else COMMAND_PUT_BATCH
             if value is not None:
-                record.deadline_ms = deadline_of(message, partition_records.cursor.ttl_ms)
+                record.deadline_ms = deadline_of(message, partition_records.cursor.ttl_ms, self.now_ms)
             if 0 < <int64_t>record.deadline_ms <= self.now_ms:
                 # An expired record still replaces the key's older value.
                 record.type, record.value.size, record.deadline_ms = COMMAND_DELETE_BATCH, 0, 0
@@ -278,15 +280,15 @@ cdef class PolledRecords:
         return 0
 
 
-cpdef uint64_t deadline_of(message, int64_t ttl_ms) except? 0:
+cpdef uint64_t deadline_of(message, int64_t ttl_ms, int64_t now_ms) except? 0:
     cdef int64_t time_ms
     if ttl_ms == 0:
         return 0
     time_ms = time_of(message)
-    return 0 if time_ms < 0 else <uint64_t>(time_ms + ttl_ms)
+    return 0 if time_ms < 0 else <uint64_t>min(time_ms + ttl_ms, now_ms + left_ms_max)
 
 
-cpdef int64_t time_of(message) except -2:
+cdef int64_t time_of(message) except -2:
     cdef int kind
     cdef int64_t time_ms
     kind, time_ms = timestamp_of(message)

@@ -1,40 +1,74 @@
 """Orders the records of a topic's partitions by their timestamps. The stub describes the API."""
 cimport cython
+from cpython.mem cimport PyMem_Free
+from cpython.mem cimport PyMem_Realloc
+from cpython.object cimport PyObject
 from libc.stdint cimport int32_t
 from libc.stdint cimport int64_t
+from libc.string cimport memmove
 
 from collections import deque
-from heapq import heappop
-from heapq import heappush
-from heapq import heapreplace
 
+from confluent_kafka import TIMESTAMP_CREATE_TIME
+from confluent_kafka import TIMESTAMP_NOT_AVAILABLE
+from confluent_kafka import KafkaError
 from confluent_kafka import Message
 
 from regatta import limits
-from regatta.kafka._batch import time_of
 
 cdef enum:
     MESSAGE_BYTES = 250         # memory for a queued record, without its key and value
-    KEY_BYTES = 130             # memory for a remembered key, without the key itself
+    KEY_BYTES = 150             # memory for a remembered key, without the key itself
+    VERSION_BYTES = 100         # for a further partition of a key, or a value without its bytes
+    RESTORED_BYTES_MAX = 1 << 20    # by which a chunk may grow; it must fit into one topic batch
     FIRST = -1                  # sorts before every timestamp
+    WINDOW = 128                # records of a partition that are compared to find a wrong clock
+    DISORDER_MS_MAX = 1000      # that is not reported; producers' batches overlap by less
 
+cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef Py_ssize_t key_bytes_max = limits.key_bytes_max
 cdef Py_ssize_t value_bytes_max = limits.value_bytes_max
 
 cdef object error_of = Message.error
+cdef object topic_of = Message.topic
 cdef object partition_of = Message.partition
 cdef object offset_of = Message.offset
 cdef object key_of = Message.key
 cdef object value_of = Message.value
+cdef object timestamp_of = Message.timestamp
+
+cdef struct Queued:             # a record that waits for its turn
+    int64_t time_ms
+    Py_ssize_t size
+
+cdef struct Head:               # the first queued record of a partition
+    int64_t turn_ms
+    int32_t partition
+    PyObject *lane              # borrowed
 
 
-@cython.final
-cdef class Queued:
-    """A record that waits for its turn."""
-
-    cdef object message
+cdef inline int64_t time_of(message) except? -1:
+    """Return a record's timestamp, which is negative if it has none."""
+    cdef int kind
     cdef int64_t time_ms
-    cdef Py_ssize_t size
+    kind, time_ms = timestamp_of(message)
+    return -1 if kind == NO_TIMESTAMP else time_ms
+
+
+cdef inline Py_ssize_t length_of(content) except -1:
+    return 0 if content is None else len(content)
+
+
+def split_by_topic(list messages not None, topics):
+    cdef dict found = {topic: [] for topic in topics}
+    cdef list others = []
+    for message in messages:
+        error = error_of(message)
+        if error is None or error.code() == KafkaError._PARTITION_EOF:
+            (<list>found.get(topic_of(message), others)).append(message)
+        else:
+            others.append(message)
+    return found, others
 
 
 @cython.final
@@ -42,42 +76,135 @@ cdef class Lane:
     """The queued records of one partition."""
 
     cdef int32_t partition
-    cdef object queue
+    cdef object messages        # a deque
+    cdef Queued *queue          # the entries from *first* on describe *messages*
+    cdef Py_ssize_t first, count, capacity
     cdef Py_ssize_t size
+    cdef Py_ssize_t rising      # how many of the last records received are in timestamp order
     cdef int64_t next           # the offset after the last record received
     cdef int64_t end            # the merge waits for records below this offset; -1 if unknown
     cdef int64_t first_below    # records below this offset precede all others
     cdef int64_t time_ms        # the last timestamp received
+    cdef int64_t reached_ms     # the time of the records taken, without those of wrong clocks
+    cdef Py_ssize_t behind      # how many records in a row were taken before *reached_ms*
+    cdef int64_t latest_ms      # the latest turn of a record taken
 
-    cdef bint is_awaited(self) except -1:
-        return self.size == 0 and not 0 <= self.end <= self.next
+    def __dealloc__(self):
+        PyMem_Free(self.queue)
 
-    cdef tuple rank(self):
-        return (<Queued>self.queue[0]).time_ms, self.partition
+    cdef bint is_awaited(self, Py_ssize_t window_bytes) noexcept:
+        return self.count < WINDOW and self.size < window_bytes and not 0 <= self.end <= self.next
+
+    cdef int append(self, message, int64_t time_ms, Py_ssize_t size) except -1:
+        cdef Queued *queued
+        if self.first + self.count == self.capacity:
+            self.make_room()
+        self.messages.append(message)
+        queued = &self.queue[self.first + self.count]
+        self.rising = self.rising + 1 if self.count and queued[-1].time_ms <= time_ms else 1
+        queued.time_ms, queued.size = time_ms, size
+        self.count += 1
+        self.size += size
+        return 0
+
+    cdef int make_room(self) except -1:
+        cdef Py_ssize_t capacity = 2 * self.count + 16
+        cdef Queued *queue
+        if self.count:
+            memmove(self.queue, &self.queue[self.first], <size_t>self.count * sizeof(Queued))
+        self.first = 0
+        queue = <Queued *>PyMem_Realloc(self.queue, <size_t>capacity * sizeof(Queued))
+        if queue == NULL:
+            raise MemoryError
+        self.queue, self.capacity = queue, capacity
+        return 0
+
+    cdef int64_t turn_ms(self) noexcept:
+        """Return the time at which the first record is due.
+
+        If earlier records follow it, either their clock is behind, or that of all records before
+        them is ahead. The larger group is right, with two exceptions. Records are behind if they are
+        also earlier than those already taken, or if the partition continues after them almost
+        exactly where it was.
+        """
+        cdef const Queued *queue = &self.queue[self.first]
+        cdef int64_t time_ms = queue[0].time_ms
+        cdef Py_ssize_t count = min(self.count, <Py_ssize_t>WINDOW)
+        cdef Py_ssize_t i, first = 0, last = 0, earlier_count = 0
+        if self.rising >= self.count or time_ms <= self.reached_ms:
+            return time_ms
+        for i in range(1, count):
+            if self.reached_ms <= queue[i].time_ms < time_ms:
+                first, last = first or i, i
+                earlier_count += 1
+        if earlier_count == 0 or earlier_count < first:
+            return time_ms
+        if 2 * earlier_count < count and last + 1 < count and (
+                0 <= queue[last + 1].time_ms - time_ms < (time_ms - queue[last].time_ms) // 100):
+            return time_ms
+        return queue[first].time_ms
+
+    cdef object pop(self, int64_t turn_ms):
+        self.size -= self.queue[self.first].size
+        self.first += 1
+        self.count -= 1
+        self.latest_ms = max(self.latest_ms, turn_ms)
+        self.behind += 1
+        if turn_ms >= self.reached_ms or self.behind > WINDOW // 2:
+            self.reached_ms, self.behind = max(turn_ms, 0), 0
+        return self.messages.popleft()
+
+
+cdef inline bint precedes(const Head *one, const Head *other) noexcept:
+    if one.turn_ms != other.turn_ms:
+        return one.turn_ms < other.turn_ms
+    return one.partition < other.partition
+
+
+cdef void sift_down(Head *heap, Py_ssize_t count, Py_ssize_t at) noexcept:
+    cdef Py_ssize_t child = 2 * at + 1
+    while child < count:
+        if child + 1 < count and precedes(&heap[child + 1], &heap[child]):
+            child += 1
+        if not precedes(&heap[child], &heap[at]):
+            return
+        heap[at], heap[child] = heap[child], heap[at]
+        at, child = child, 2 * child + 1
 
 
 @cython.final
 cdef class Merge:
     cdef dict lanes             # by partition
-    cdef list heads             # a heap with the ranks of the lanes that have records
-    cdef set awaited            # partitions
+    cdef Head *heads            # room for the heap of take()
+    cdef Py_ssize_t window_bytes
     cdef readonly Py_ssize_t size
+    cdef readonly tuple misplaced
 
-    def __init__(self, positions, first_below=None):
+    def __cinit__(self, positions, first_below=None, Py_ssize_t window_bytes=1 << 20):
         cdef Lane lane
-        self.lanes, self.heads, self.awaited = {}, [], set(positions)
+        self.lanes, self.window_bytes = {}, max(window_bytes, 1)
         for partition, position in positions.items():
             lane = self.lanes[partition] = Lane()
-            lane.partition, lane.queue, lane.next, lane.end = partition, deque(), position, -1
+            lane.partition, lane.messages, lane.next, lane.end = partition, deque(), position, -1
             lane.first_below = first_below.get(partition, 0) if first_below else 0
+        self.heads = <Head *>PyMem_Realloc(NULL, <size_t>len(self.lanes) * sizeof(Head))
+        if self.heads == NULL:
+            raise MemoryError
+
+    def __dealloc__(self):
+        PyMem_Free(self.heads)
 
     def add(self, list messages not None):
+        cdef list events = []
         cdef Lane lane
-        cdef Queued queued
         cdef int64_t offset, time_ms
+        cdef Py_ssize_t size
         for message in messages:
             lane = self.lanes.get(partition_of(message))
-            if lane is None or error_of(message) is not None:
+            if lane is None:
+                continue
+            if error_of(message) is not None:
+                events.append(message)
                 continue
             offset = offset_of(message)
             if offset < lane.next:
@@ -85,51 +212,61 @@ cdef class Merge:
             time_ms = time_of(message)
             if time_ms >= 0:
                 lane.time_ms = time_ms
-            queued = Queued.__new__(Queued)
-            queued.message = message
-            queued.time_ms = FIRST if offset < lane.first_below else lane.time_ms
-            queued.size = MESSAGE_BYTES + len(key_of(message) or b"") + len(value_of(message) or b"")
-            lane.queue.append(queued)
-            if lane.size == 0:
-                heappush(self.heads, lane.rank())
-                self.awaited.discard(lane.partition)
+            size = MESSAGE_BYTES + length_of(key_of(message)) + length_of(value_of(message))
+            lane.append(message, FIRST if offset < lane.first_below else lane.time_ms, size)
             lane.next = offset + 1
-            lane.size += queued.size
-            self.size += queued.size
+            self.size += size
+        return events
 
     def set_end(self, partition, int64_t end):
-        cdef Lane lane = self.lanes[partition]
-        lane.end = end
-        if lane.is_awaited():
-            self.awaited.add(partition)
-        else:
-            self.awaited.discard(partition)
+        (<Lane>self.lanes[partition]).end = end
 
     def take(self, Py_ssize_t count_max, Py_ssize_t size_max):
         cdef list taken = []
-        cdef Py_ssize_t size = 0
+        cdef Py_ssize_t i, size = 0, head_count = 0
+        cdef Head *heads = self.heads
         cdef Lane lane
         cdef Queued queued
-        while self.heads and not self.awaited and len(taken) < count_max:
-            lane = self.lanes[(<tuple>self.heads[0])[1]]
-            queued = lane.queue[0]
+        for lane in self.lanes.values():
+            if lane.is_awaited(self.window_bytes):
+                return taken
+            if lane.count:
+                heads[head_count] = Head(lane.turn_ms(), lane.partition, <PyObject *>lane)
+                head_count += 1
+        for i in range(head_count // 2 - 1, -1, -1):
+            sift_down(heads, head_count, i)
+        while head_count and len(taken) < count_max:
+            lane = <Lane>heads[0].lane
+            queued = lane.queue[lane.first]
             size += queued.size
             if taken and size > size_max:
                 break
-            lane.queue.popleft()
-            taken.append(queued.message)
-            lane.size -= queued.size
+            if self.misplaced is None and self.is_misplaced(lane, queued.time_ms):
+                self.misplaced = lane.partition, offset_of(lane.messages[0])
+            taken.append(lane.pop(heads[0].turn_ms))
             self.size -= queued.size
-            if lane.size:
-                heapreplace(self.heads, lane.rank())
+            if lane.is_awaited(self.window_bytes):
+                break
+            if lane.count:
+                heads[0].turn_ms = lane.turn_ms()
             else:
-                heappop(self.heads)
-                if lane.is_awaited():
-                    self.awaited.add(lane.partition)
+                head_count -= 1
+                heads[0] = heads[head_count]
+            sift_down(heads, head_count, 0)
         return taken
 
+    cdef bint is_misplaced(self, Lane lane, int64_t time_ms) except -1:
+        cdef Lane other
+        if time_ms < lane.latest_ms - DISORDER_MS_MAX and time_ms != FIRST:
+            for other in self.lanes.values():
+                if other is not lane and time_ms < other.latest_ms - DISORDER_MS_MAX:
+                    return True
+        return False
+
     def waits_for(self):
-        return sorted(self.awaited)
+        cdef Lane lane
+        return sorted(
+            [lane.partition for lane in self.lanes.values() if lane.is_awaited(self.window_bytes)])
 
     def next_of(self, partition):
         return (<Lane>self.lanes[partition]).next
@@ -141,63 +278,139 @@ cdef class Merge:
 @cython.final
 @cython.no_gc
 cdef class Version:
-    """The record that last changed a key."""
+    """The last record of a key in one partition."""
 
+    cdef Version following      # that of another partition
+    cdef object value
     cdef int64_t time_ms
     cdef int32_t partition
+    cdef int32_t hold_count     # its entries in RecentKeys.held
+    cdef bint has_timestamp
+    cdef bint is_forgotten      # the value is
+    # Only in the first version of a key: the partition of the version that the table has, and that
+    # of the record which stored it.
+    cdef int32_t winner, writer
+
+    cdef bint beats(self, Version other) noexcept:
+        if self.time_ms != other.time_ms:
+            return self.time_ms > other.time_ms
+        return self.partition > other.partition
+
+    cdef object in_place_of(self, message):
+        epoch = message.leader_epoch()
+        return Message(
+            topic=topic_of(message), partition=partition_of(message), offset=offset_of(message),
+            key=key_of(message), value=self.value, leader_epoch=-1 if epoch is None else epoch,
+            timestamp=(TIMESTAMP_CREATE_TIME, self.time_ms if self.has_timestamp else -1))
 
 
 @cython.final
 cdef class RecentKeys:
     cdef dict newer, older      # Versions by key; *older* is dropped when *newer* is full
     cdef dict times_ms          # the last timestamp, by partition
-    cdef Py_ssize_t size, size_max
+    cdef object held            # a deque of the Versions that got a value most recently
+    cdef Py_ssize_t size, held_size, size_max
 
     def __init__(self, Py_ssize_t size_max):
         self.newer, self.older, self.times_ms, self.size_max = {}, {}, {}, size_max
+        self.held = deque()
 
-    def superseded(self, messages):
+    def resolve(self, list messages not None):
         cdef set found = set()
-        cdef list accepted = []
         cdef bint has_moved = False     # some key, from one partition to another
-        cdef Version last
+        cdef Version first, own, best
+        cdef Py_ssize_t i, room = RESTORED_BYTES_MAX
         cdef int64_t time_ms
-        if self.size > self.size_max // 2:
-            self.newer, self.older, self.size = {}, self.newer, 0
-        for message in messages:
+        cdef bint has_timestamp
+        cdef list accepted = []
+        self.forget()
+        for i, message in enumerate(messages):
             if error_of(message) is not None:
                 continue
-            partition, key, time_ms = partition_of(message), key_of(message), time_of(message)
-            if time_ms < 0:
-                time_ms = self.times_ms.get(partition, 0)
-            else:
+            partition, time_ms = partition_of(message), time_of(message)
+            has_timestamp = time_ms >= 0
+            if has_timestamp:
                 self.times_ms[partition] = time_ms
-            if (not key or len(key) > key_bytes_max
-                    or len(value_of(message) or b"") > value_bytes_max):
+            else:
+                time_ms = self.times_ms.get(partition, 0)
+            key, value = key_of(message), value_of(message)
+            if not 0 < length_of(key) <= key_bytes_max or length_of(value) > value_bytes_max:
                 continue        # it changes no key
-            last = self.version_of(key, partition)
-            if last.partition != partition:
-                if (time_ms, partition) < (last.time_ms, last.partition):
+            first = self.versions_of(key, partition)
+            own = self.version_in(first, partition)
+            own.time_ms, own.has_timestamp = time_ms, has_timestamp
+            self.hold(own, value)
+            best = best_of(first, own, room)
+            if best is not own:
+                if best.partition == first.winner:
                     found.add((partition, offset_of(message)))
                     continue
-                has_moved = True
-            last.time_ms, last.partition = max(last.time_ms, time_ms), partition
+                messages[i] = best.in_place_of(message)
+                room -= length_of(best.value)
+            has_moved |= first.writer != own.partition
+            first.winner, first.writer = best.partition, own.partition
             accepted.append(message)
         if has_moved:
             # A batch is applied partition by partition, so only one of them may change a key.
             for message in accepted:
-                last = self.newer[key_of(message)]
-                if last.partition != partition_of(message):
+                first = self.newer[key_of(message)]
+                if first.writer != partition_of(message):
                     found.add((partition_of(message), offset_of(message)))
         return found
 
-    cdef Version version_of(self, key, int32_t partition):
-        cdef Version last = self.newer.get(key)
-        if last is None:
-            last = self.older.get(key)
-            if last is None:
-                last = Version.__new__(Version)
-                last.partition = partition
-            self.newer[key] = last
+    cdef int forget(self) except -1:
+        cdef Version version
+        if self.size > self.size_max // 2:
+            self.newer, self.older, self.size = {}, self.newer, 0
+        while self.held_size > self.size_max // 4:
+            version = self.held.popleft()
+            version.hold_count -= 1
+            self.held_size -= VERSION_BYTES
+            if version.hold_count == 0 and version.value is not None:
+                self.held_size -= len(version.value)
+                version.value, version.is_forgotten = None, True
+        return 0
+
+    cdef int hold(self, Version version, value) except -1:
+        self.held_size += length_of(value) - length_of(version.value)
+        version.value, version.is_forgotten = value, False
+        if value is not None:
+            self.held.append(version)
+            self.held_size += VERSION_BYTES
+            version.hold_count += 1
+        return 0
+
+    cdef Version versions_of(self, key, int32_t partition):
+        cdef Version other, first = self.newer.get(key)
+        if first is None:
+            first = self.older.get(key)
+            if first is None:
+                first = Version.__new__(Version)
+                first.partition = first.winner = first.writer = partition
+            self.newer[key] = first
             self.size += KEY_BYTES + len(key)
-        return last
+            other = first.following
+            while other is not None:
+                self.size += VERSION_BYTES
+                other = other.following
+        return first
+
+    cdef Version version_in(self, Version version, int32_t partition):
+        while version.partition != partition:
+            if version.following is None:
+                version.following = Version.__new__(Version)
+                version.following.partition = partition
+                self.size += VERSION_BYTES
+            version = version.following
+        return version
+
+
+cdef Version best_of(Version first, Version own, Py_ssize_t room):
+    """Return the latest version that the table has or can get, with a value of up to *room* bytes."""
+    cdef Version best = own, version = first
+    while version is not None:
+        if version.beats(best) and (version.partition == first.winner or (
+                not version.is_forgotten and length_of(version.value) <= room)):
+            best = version
+        version = version.following
+    return best
