@@ -3,6 +3,8 @@ cimport cython
 from cpython.mem cimport PyMem_Free
 from cpython.mem cimport PyMem_Realloc
 from cpython.object cimport PyObject
+from cpython.ref cimport Py_DECREF
+from cpython.ref cimport Py_INCREF
 from libc.stdint cimport int32_t
 from libc.stdint cimport int64_t
 from libc.string cimport memmove
@@ -15,6 +17,10 @@ from confluent_kafka import KafkaError
 from confluent_kafka import Message
 
 from regatta import limits
+
+cdef extern from "Python.h":
+    void PyObject_GC_UnTrack(void *op)
+    bint PyObject_IS_GC(object op)
 
 cdef enum:
     MESSAGE_BYTES = 250         # memory for a queued record, without its key and value
@@ -38,6 +44,7 @@ cdef object value_of = Message.value
 cdef object timestamp_of = Message.timestamp
 
 cdef struct Queued:             # a record that waits for its turn
+    PyObject *message           # owned
     int64_t time_ms
     Py_ssize_t size
 
@@ -76,8 +83,7 @@ cdef class Lane:
     """The queued records of one partition."""
 
     cdef int32_t partition
-    cdef object messages        # a deque
-    cdef Queued *queue          # the entries from *first* on describe *messages*
+    cdef Queued *queue          # *count* entries from *first* on
     cdef Py_ssize_t first, count, capacity
     cdef Py_ssize_t size
     cdef Py_ssize_t rising      # how many of the last records received are in timestamp order
@@ -90,6 +96,9 @@ cdef class Lane:
     cdef int64_t latest_ms      # the latest turn of a record taken
 
     def __dealloc__(self):
+        cdef Py_ssize_t i
+        for i in range(self.first, self.first + self.count):
+            Py_DECREF(<object>self.queue[i].message)
         PyMem_Free(self.queue)
 
     cdef bint is_awaited(self, Py_ssize_t window_bytes) noexcept:
@@ -99,10 +108,13 @@ cdef class Lane:
         cdef Queued *queued
         if self.first + self.count == self.capacity:
             self.make_room()
-        self.messages.append(message)
+        if PyObject_IS_GC(message):
+            # A record is in no cycle, and the collector would scan the whole queue again and again.
+            PyObject_GC_UnTrack(<void *>message)
+        Py_INCREF(message)
         queued = &self.queue[self.first + self.count]
         self.rising = self.rising + 1 if self.count and queued[-1].time_ms <= time_ms else 1
-        queued.time_ms, queued.size = time_ms, size
+        queued.message, queued.time_ms, queued.size = <PyObject *>message, time_ms, size
         self.count += 1
         self.size += size
         return 0
@@ -145,6 +157,8 @@ cdef class Lane:
         return queue[first].time_ms
 
     cdef object pop(self, int64_t turn_ms):
+        cdef object message = <object>self.queue[self.first].message
+        Py_DECREF(message)
         self.size -= self.queue[self.first].size
         self.first += 1
         self.count -= 1
@@ -152,7 +166,7 @@ cdef class Lane:
         self.behind += 1
         if turn_ms >= self.reached_ms or self.behind > WINDOW // 2:
             self.reached_ms, self.behind = max(turn_ms, 0), 0
-        return self.messages.popleft()
+        return message
 
 
 cdef inline bint precedes(const Head *one, const Head *other) noexcept:
@@ -185,7 +199,7 @@ cdef class Merge:
         self.lanes, self.window_bytes = {}, max(window_bytes, 1)
         for partition, position in positions.items():
             lane = self.lanes[partition] = Lane()
-            lane.partition, lane.messages, lane.next, lane.end = partition, deque(), position, -1
+            lane.partition, lane.next, lane.end = partition, position, -1
             lane.first_below = first_below.get(partition, 0) if first_below else 0
         self.heads = <Head *>PyMem_Realloc(NULL, <size_t>len(self.lanes) * sizeof(Head))
         if self.heads == NULL:
@@ -242,7 +256,7 @@ cdef class Merge:
             if taken and size > size_max:
                 break
             if self.misplaced is None and self.is_misplaced(lane, queued.time_ms):
-                self.misplaced = lane.partition, offset_of(lane.messages[0])
+                self.misplaced = lane.partition, offset_of(<object>queued.message)
             taken.append(lane.pop(heads[0].turn_ms))
             self.size -= queued.size
             if lane.is_awaited(self.window_bytes):
@@ -284,7 +298,7 @@ cdef class Version:
     cdef object value
     cdef int64_t time_ms
     cdef int32_t partition
-    cdef int32_t hold_count     # its entries in RecentKeys.held
+    cdef int32_t hold_count     # its entries in the deque of RecentKeys
     cdef bint has_timestamp
     cdef bint is_forgotten      # the value is
     # Only in the first version of a key: the partition of the version that the table has, and that
@@ -308,12 +322,13 @@ cdef class Version:
 cdef class RecentKeys:
     cdef dict newer, older      # Versions by key; *older* is dropped when *newer* is full
     cdef dict times_ms          # the last timestamp, by partition
-    cdef object held            # a deque of the Versions that got a value most recently
+    cdef object push_held, pop_held     # of a deque of the Versions that got a value most recently
     cdef Py_ssize_t size, held_size, size_max
 
     def __init__(self, Py_ssize_t size_max):
         self.newer, self.older, self.times_ms, self.size_max = {}, {}, {}, size_max
-        self.held = deque()
+        held = deque()
+        self.push_held, self.pop_held = held.append, held.popleft
 
     def resolve(self, list messages not None):
         cdef set found = set()
@@ -363,7 +378,7 @@ cdef class RecentKeys:
         if self.size > self.size_max // 2:
             self.newer, self.older, self.size = {}, self.newer, 0
         while self.held_size > self.size_max // 4:
-            version = self.held.popleft()
+            version = self.pop_held()
             version.hold_count -= 1
             self.held_size -= VERSION_BYTES
             if version.hold_count == 0 and version.value is not None:
@@ -375,7 +390,7 @@ cdef class RecentKeys:
         self.held_size += length_of(value) - length_of(version.value)
         version.value, version.is_forgotten = value, False
         if value is not None:
-            self.held.append(version)
+            self.push_held(version)
             self.held_size += VERSION_BYTES
             version.hold_count += 1
         return 0
