@@ -81,7 +81,7 @@ def deadline_of(message: Message, ttl_ms: int, now_ms: int) -> int:
     """Return when a record expires, which may be in the past; 0 for never.
 
     That is so with a *ttl_ms* of 0, and if the record has no timestamp. The time left after
-    *now_ms* is within limits.ttl_ms_max, whatever the timestamp is.
+    *now_ms* is within limits.ttl_ms_max, whatever the timestamp is, unless *now_ms* is 0.
     """
 
 def encode(

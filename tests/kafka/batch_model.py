@@ -123,7 +123,8 @@ class Model:
             return
         ends = value is not None and self.ttls_ms[place] and message.timestamp()[1] >= 0
         deadline_ms = message.timestamp()[1] + self.ttls_ms[place] if ends else 0
-        deadline_ms = min(deadline_ms, self.now_ms + LEFT_MS_MAX)
+        if self.now_ms:
+            deadline_ms = min(deadline_ms, self.now_ms + LEFT_MS_MAX)
         if 0 < deadline_ms <= self.now_ms:
             value, deadline_ms = None, 0
         kind = Command.DELETE_BATCH if value is None else Command.PUT_BATCH

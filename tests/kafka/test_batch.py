@@ -22,7 +22,6 @@ from regatta.kafka._batch import encode
 from regatta.pb.mvcc_pb2 import Command
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
-from tests.kafka.batch_model import LEFT_MS_MAX
 from tests.kafka.batch_model import UNBOUNDED
 from tests.kafka.batch_model import check_aside
 from tests.kafka.batch_model import command_of
@@ -213,7 +212,7 @@ def test_a_time_beyond_all_others_is_as_late_as_can_be():
     cursor.ttl_ms = 1000
     message = record(b"a", time_ms=2**63 - 1)
     (piece,) = only_batch(encode([message], cursors_of(cursor), UNBOUNDED)).sequence
-    assert piece.sequence[0].batch[0].deadline_ms == LEFT_MS_MAX
+    assert piece.sequence[0].batch[0].deadline_ms == 2**62 + 1000
 
 
 def test_a_superseded_record_only_advances_the_position():

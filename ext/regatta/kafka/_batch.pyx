@@ -285,7 +285,9 @@ cpdef uint64_t deadline_of(message, int64_t ttl_ms, int64_t now_ms) except? 0:
     if ttl_ms == 0:
         return 0
     time_ms = time_of(message)
-    return 0 if time_ms < 0 else <uint64_t>min(time_ms + ttl_ms, now_ms + left_ms_max)
+    if time_ms < 0:
+        return 0
+    return <uint64_t>(min(time_ms + ttl_ms, now_ms + left_ms_max) if now_ms else time_ms + ttl_ms)
 
 
 cdef int64_t time_of(message) except -2:
