@@ -37,6 +37,7 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/tables/list", {}),
     ("/v1/maintenance/hash", {}),
     ("/v1/kv/deleterange", PAIR | {"prev_kv": True}),
+    ("/v1/tables/raiserevision", {"name": "table", "above": "1000"}),
     ("/v1/tables/delete", {"name": "table"}),
     ("/v1/maintenance/reset", {"operation": "NODE"}),
 ]

@@ -464,7 +464,8 @@ def test_a_token_opens_what_it_is_granted(
             page.get_by_role("button", name="Forget token").click()
             dialog.get_by_label("Token").fill("reader")
             page.keyboard.press("Enter")
-            expect(page.get_by_role("option")).to_have_text(["orders1"])
+            # A grant on a prefix doesn't show the number of keys.
+            expect(page.get_by_role("option")).to_have_text(["orders"])
         with opened(browser, node, "browse/orders", fails=("401", "403")) as page:
             page.get_by_label("Token").fill("reader")
             page.keyboard.press("Enter")

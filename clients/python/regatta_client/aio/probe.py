@@ -26,6 +26,7 @@ class AsyncSend(Protocol):
         self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
     ) -> bytes:
         """Return the encoded response. Raises RegattaError."""
+        ...
 
 
 async def require(feature: Feature, tries: Tries, send: AsyncSend) -> None:

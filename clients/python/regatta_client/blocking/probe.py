@@ -27,6 +27,7 @@ class Send(Protocol):
         self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
     ) -> bytes:
         """Return the encoded response. Raises RegattaError."""
+        ...
 
 
 def require(feature: Feature, tries: Tries, send: Send) -> None:
