@@ -25,7 +25,7 @@ SUPERSEDED = "another restore of the table has begun, or this one was ended"
 
 first_position = 1 << 62  # of the parts that shift: above any byte offset in a backup
 batch_keys_max = 250  # in one entry; each may be on a page of its own
-batch_ms = 10  # allowed for each entry of the first pass
+batch_ms = 4  # allowed for each entry of the first pass
 swap_ms_min = 250  # reserved for committing the swap
 slack_ms = 250  # by which the swap may be proposed earlier than necessary
 # A waiting restore advances its position this often, so that nobody cancels it as idle.
