@@ -160,6 +160,8 @@ class Tables:
         for group in deleted:
             del log_states[group]
         self._driver.recover()
+        with ReadSnapshot(self._stores.data) as snapshot:  # the logs may have changed roles
+            self.followed.update(one.name for one in snapshot.groups() if one.meta.upstream)
         self._driver.remove_copy_records(copies(self._stores.data))
         return catalogue
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -18,8 +19,10 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.replica.retention import LogBounds
+from regatta.replica.table_commands import upstream_command
 from regatta.store import Position
 from regatta.store.disk_reserve import DiskReserve
+from regatta.store.table_meta import Upstream
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
@@ -38,6 +41,23 @@ def test_a_table_appears_on_its_first_write(tmp_path: Path) -> None:
             assert engine.snapshot().find(b"new") is None
             await write(engine, put(b"key"), table=b"new")
             assert pairs(engine, b"new") == {b"key": b"value"}
+
+    asyncio.run(run())
+
+
+def test_table_that_stepped_down_after_the_last_checkpoint_is_followed(tmp_path: Path) -> None:
+    upstream = Upstream(bytes(16), 1, has_diverged=True, was_own=True)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+        shutil.copytree(tmp_path / "data", tmp_path / "checkpoint")
+        async with engine_in(tmp_path) as engine:
+            await write(engine, upstream_command(Command.SET_UPSTREAM, upstream))
+        shutil.rmtree(tmp_path / "data")
+        (tmp_path / "checkpoint").rename(tmp_path / "data")
+        async with engine_in(tmp_path) as engine:
+            assert engine.tables.followed == {b"table"}
 
     asyncio.run(run())
 
