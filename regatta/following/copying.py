@@ -100,12 +100,12 @@ class TableCopy:
         """Propose the entries of a piece for the pairs so far, and then its pairs."""
         self._id = piece.position.incarnation
         if piece.entries and self._last_key:
-            check_entries(piece.entries)
             self._step(piece, Command(range_end=self._last_key + b"\0"), piece.entries)
         self._step(piece, Command(), piece.pairs)
         self._last_key = piece.last_key
 
     def _step(self, piece: CopyResponse, head: Command, rest: bytes) -> None:
+        check_entries(rest)
         previous = self._position
         self._position = piece.position.revision * STEPS + (previous + 1) % STEPS
         head.type = Command.REPLICATED

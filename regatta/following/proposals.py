@@ -10,6 +10,7 @@ from regatta.engine import Engine
 from regatta.engine import Replica
 from regatta.errors import FailedPrecondition
 from regatta.errors import RegattaError
+from regatta.history._batches import is_complete
 from regatta.history._batches import unknown_type
 from regatta.pb.mvcc_pb2 import Command
 
@@ -52,6 +53,8 @@ class Proposals:
 
 def check_entries(entries: bytes) -> None:
     """Raise FailedPrecondition unless this version can apply a batch of upstream entries."""
+    if not is_complete(entries):  # its last field would change the command that follows it
+        raise FailedPrecondition("the leader has sent a malformed batch: check its log")
     if (kind := unknown_type(entries)) is not None:
         raise FailedPrecondition(
             f"the leader has logged a command of type {kind}, which this version of Regatta does "

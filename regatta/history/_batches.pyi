@@ -24,5 +24,8 @@ def first_batch(snapshot: ReadSnapshot, group: int, entries: list[Entry]) -> tup
     The revision that the table had before it follows.
     """
 
+def is_complete(message: bytes) -> bool:
+    """Return whether a message consists of whole fields, so that others can be appended."""
+
 def unknown_type(entries: bytes) -> int | None:
     """Return the first command type in a batch that this version doesn't know, or None."""

@@ -8,8 +8,9 @@ from random import Random
 
 from regatta.errors import Code
 from regatta.errors import DataLoss
+from regatta.errors import FailedPrecondition
+from regatta.following.proposals import check_entries
 from regatta.history._batches import encode_batches
-from regatta.history._batches import unknown_type
 from regatta.history._changes import encode_changes
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import Entry
@@ -50,7 +51,9 @@ def commands(directory: Path) -> Iterator[Callable[[Random], None]]:
             before = applier.key_values()
             revision = applier.state().meta.upstream.revision
             sent = entries(chance, revision)
-            if unknown_type(sent) is not None:  # a follower would not propose them
+            try:
+                check_entries(sent)
+            except FailedPrecondition:  # a follower would not propose them
                 return
             payload = batch(revision, revision + 3, sent)
             ((code, _, _),) = applier.apply(payload)

@@ -93,6 +93,14 @@ def first_batch(ReadSnapshot snapshot not None, uint64_t group, list entries not
     return None
 
 
+def is_complete(bytes message not None):
+    cdef Slice rest = Slice(<const uint8_t *><char *>message, len(message)), _entry
+    cdef int found = 1
+    while found > 0:
+        found = next_message(&rest, COMMAND_SEQUENCE_FIELD, &_entry)
+    return found == 0
+
+
 def unknown_type(bytes entries not None):
     cdef int type = 0
     return type if _find_unknown(Slice(<const uint8_t *><char *>entries, len(entries)), 0, &type) else None
