@@ -79,7 +79,7 @@ def run(arguments: Sequence[str]) -> int:
 
 @contextmanager
 def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
-    """Have signals interrupt a block as Ctrl-C does, and then end the process as they would."""
+    """Make signals interrupt a block as Ctrl-C does, and then end the process as they would."""
     received: list[int] = []
     handled = [one for one in signals if signal.getsignal(one) == signal.SIG_DFL]  # not if ignored
 
