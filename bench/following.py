@@ -25,8 +25,8 @@ from regatta_client import Client
 from testing import processes
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
 from testing.program import ProgramError
+from testing.waiting import wait_until
 
 TIMEOUT_S = 600.0
 TABLE = pairs.TABLE.decode()

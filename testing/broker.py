@@ -27,10 +27,11 @@ from testing import java
 from testing.broker_certificates import BrokerCertificates
 from testing.compiled import BUILD_S_MAX
 from testing.compiled import locked
-from testing.daemon import START_TIMEOUT_S
 from testing.daemon import free_port
 from testing.program import Program
 from testing.program import ProgramError
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 POM_PATH = Path(__file__).parent / "pom.xml"
 CLASS_PATH_PATH = Path(__file__).parents[1] / "build" / "kafka" / "class-path"
@@ -184,11 +185,11 @@ class Broker(Program):
         )
         arguments = ("format", "-t", "regatta-test-cluster-0", "-c", str(self._properties_path))
         self._run("kafka.tools.StorageTool", *arguments)
-        if self.wait_for_end(START_TIMEOUT_S) != 0:
+        if self.wait_for_end(TIMEOUT_S) != 0:
             raise ProgramError(f"the broker's storage can't be made:\n{self.stderr}")
 
     def _wait_until_it_answers(self) -> None:
-        deadline_s = time.monotonic() + START_TIMEOUT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline_s:
             if not self.is_running():
                 raise ProgramError(f"the broker ended while starting:\n{self.stderr}")
@@ -275,7 +276,7 @@ class Broker(Program):
     def delete_topic(self, topic: str) -> None:
         """Delete a topic and all its records, and wait until nobody sees it."""
         _wait_for(self.admin.delete_topics([topic]).values())
-        _wait_until(lambda: topic not in self.admin.list_topics(timeout=REQUEST_TIMEOUT_S).topics)
+        wait_until(lambda: topic not in self.admin.list_topics(timeout=REQUEST_TIMEOUT_S).topics)
 
     def delete_records(self, topic: str, partition: int, first_kept_offset: int) -> None:
         """Delete the records of a partition below an offset."""
@@ -316,7 +317,7 @@ class Broker(Program):
             leaders = [partition.leader for partition in found.partitions.values()]
             return len(leaders) == partition_count and min(leaders) >= 0
 
-        _wait_until(is_there)
+        wait_until(is_there)
 
 
 def _wait_for(futures: Iterable[Future[Any]]) -> None:
@@ -335,11 +336,3 @@ def _ask_coordinator(question: Callable[[], dict[str, Future[Any]]]) -> Any:
             if error.args[0].code() not in NO_COORDINATOR or time.monotonic() > deadline_s:
                 raise
         time.sleep(0.1)
-
-
-def _wait_until(is_done: Callable[[], bool]) -> None:
-    deadline_s = time.monotonic() + REQUEST_TIMEOUT_S
-    while not is_done():
-        if time.monotonic() > deadline_s:
-            raise ProgramError("the broker did not get it done in time")
-        time.sleep(0.02)

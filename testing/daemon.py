@@ -29,9 +29,8 @@ from grpc_health.v1 import health_pb2
 from regatta.pb import regatta_pb2
 from testing.program import Program
 from testing.program import ProgramError
+from testing.waiting import TIMEOUT_S
 
-START_TIMEOUT_S = 120.0  # a busy machine may take long
-LINE_TIMEOUT_S = 60.0
 PORTS = range(10_000, 32_000)  # the kernel gives those above to outgoing connections
 
 # A retry inside the client could turn one request into two writes.
@@ -117,7 +116,7 @@ class Server(Program):
 
     def wait_for_line(self, text: str) -> None:
         """Return once *text* is in standard error, to which the log is written a little later."""
-        deadline_s = time.monotonic() + LINE_TIMEOUT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while text not in self.stderr:
             if time.monotonic() > deadline_s:
                 raise ProgramError(f"there is no {text!r} in:\n{self.stderr}")
@@ -135,7 +134,7 @@ class Server(Program):
 
     def wait_until_serving(self) -> None:
         """Return once the health check answers SERVING; raise ProgramError after two minutes."""
-        deadline_s = time.monotonic() + START_TIMEOUT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline_s:
             if not self.is_running():
                 raise ProgramError(f"the server ended while starting:\n{self.stderr}")

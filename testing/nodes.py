@@ -1,6 +1,5 @@
 """A cluster of daemons on this machine, for tests and for people who want to try one."""
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,8 +12,6 @@ from regatta.pb.regatta_pb2 import MembersResponse
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
-
-WAIT_S = 120.0  # a busy machine may take long; what hangs fails here
 
 
 def make_nodes(directory: Path, count: int, *flags: str) -> list[Daemon]:
@@ -91,12 +88,3 @@ def cluster(directory: Path, count: int = 3, *flags: str) -> Iterator[list[Daemo
     nodes = make_nodes(directory, count, *flags)
     with running(nodes):
         yield nodes
-
-
-def wait_until(holds: Callable[[], object], what: str | Callable[[], str]) -> None:
-    """Return once *holds* returns something true; raise TimeoutError, which names *what*."""
-    deadline_s = time.monotonic() + WAIT_S
-    while not holds():
-        if time.monotonic() > deadline_s:
-            raise TimeoutError(what if isinstance(what, str) else what())
-        time.sleep(0.02)

@@ -8,8 +8,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-STOP_TIMEOUT_S = 40.0  # the daemon gives calls in flight 30 s
-OUTPUT_TIMEOUT_S = 25.0
+from testing.waiting import TIMEOUT_S
 
 
 class ProgramError(Exception):
@@ -24,7 +23,7 @@ async def output_of(*command: str | Path) -> bytes:
     ever for its thread, which only the original has, and the original waits for the fork in C.
     """
     done = await asyncio.to_thread(
-        subprocess.run, command, stdout=subprocess.PIPE, check=True, timeout=OUTPUT_TIMEOUT_S
+        subprocess.run, command, stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_S
     )
     return done.stdout
 
@@ -77,7 +76,7 @@ class Program:
             self._process.wait(patience_s)
         return self._process.poll() is None
 
-    def wait_for_end(self, timeout_s: float = STOP_TIMEOUT_S) -> int:
+    def wait_for_end(self, timeout_s: float = TIMEOUT_S) -> int:
         """Wait until the process ends; return its exit code, negative for a signal."""
         code = self.process.wait(timeout_s)
         self._process = None

@@ -20,7 +20,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.nodes import cluster
 from testing.nodes import hash_of
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 HASH_S = 120.0
 

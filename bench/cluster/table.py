@@ -25,7 +25,7 @@ from testing.daemon import Certificate
 from testing.daemon import Server
 from testing.daemon import free_port
 from testing.nodes import make_nodes
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 PAIRS = 10_000
 LINEARIZABLE = ("--linearizable",)

@@ -13,11 +13,11 @@ import lmdb
 from bench.load import baseline
 from bench.load import pairs
 from bench.load.pairs import Family
-from testing.daemon import START_TIMEOUT_S
 from testing.daemon import Certificate
 from testing.daemon import Server
 from testing.daemon import free_port
 from testing.program import ProgramError
+from testing.waiting import TIMEOUT_S
 
 
 def everything(options: tuple[str, ...]) -> bool:
@@ -115,7 +115,7 @@ class Prototype(Server):
 
     def wait_until_serving(self) -> None:
         """Return once it takes connections, for it has no health check; raise ProgramError."""
-        deadline_s = time.monotonic() + START_TIMEOUT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline_s:
             try:
                 socket.create_connection(("127.0.0.1", self.port), timeout=1).close()

@@ -16,13 +16,13 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.access import files
 from tests.access.files import bearer
 from tests.access.files import subject
 from tests.access.ways import by_grpc
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import frame
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import frame
 from tests.workers.processes import Node
 
 PUT = pb.PutRequest(table=b"orders", key=b"k", value=b"v")

@@ -22,9 +22,9 @@ from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.access import files
-from tests.cluster.test_bad_input import H2
+from tests.cluster.raw_http2 import H2
 from tests.following.clusters import Site
 from tests.following.clusters import content
 

@@ -11,9 +11,9 @@ from regatta.api.rest import ROUTES
 from regatta.errors import HTTP_STATUS
 from regatta.errors import Code
 from tests.access.files import Headers
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import connected
-from tests.cluster.test_bad_input import frame
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import connected
+from tests.cluster.raw_http2 import frame
 from tests.workers.processes import Node
 
 REST_PATHS = {route.grpc_path: path for path, route in ROUTES.items()}

@@ -28,6 +28,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.waiting import TIMEOUT_S
 from tests.access.files import write_all
 from tests.api.peer import router_of
 from tests.needs import needs_curl
@@ -35,7 +36,6 @@ from tests.workers.processes import Node
 
 pytestmark = needs_curl
 certificate = fixtures.certificate
-WAIT_S = 60.0  # a busy machine may take long
 VERSIONS = ["--http1.1", "--http2"]
 
 
@@ -72,19 +72,19 @@ class Follower:
 
     def status(self) -> int:
         """Return the status, if curl prints the headers."""
-        found = int(self._lines.get(timeout=WAIT_S).split()[1])
-        while self._lines.get(timeout=WAIT_S):
+        found = int(self._lines.get(timeout=TIMEOUT_S).split()[1])
+        while self._lines.get(timeout=TIMEOUT_S):
             pass
         return found
 
     def body(self) -> str:
         """Return the body of an error."""
-        return self._lines.get(timeout=WAIT_S)
+        return self._lines.get(timeout=TIMEOUT_S)
 
     def next(self) -> Event:
         """Return the next event."""
         fields: dict[str, str] = {}
-        while line := self._lines.get(timeout=WAIT_S):
+        while line := self._lines.get(timeout=TIMEOUT_S):
             name, colon, value = line.partition(": ")
             assert colon, line
             fields[name] = value
@@ -99,7 +99,7 @@ class Follower:
 
     def end(self) -> int:
         """Return curl's exit code once the node has ended the response."""
-        assert self._lines.get(timeout=WAIT_S) == "the end"
+        assert self._lines.get(timeout=TIMEOUT_S) == "the end"
         return self._process.wait()
 
     def pause(self) -> None:
@@ -236,7 +236,7 @@ def test_errors_come_as_such_before_the_first_event(node: Daemon, kv: KV, versio
             capture_output=True,
             check=True,
             text=True,
-            timeout=WAIT_S,
+            timeout=TIMEOUT_S,
         ).stdout
         body, _, found = answer.rpartition("\n")
         assert (found, bool(re.search(text, json.loads(body)["message"]))) == (str(status), True)

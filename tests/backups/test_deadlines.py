@@ -18,8 +18,8 @@ from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.replication_pb2 import SnapshotChunk
-from tests.backups.test_restoring import backup
-from tests.backups.test_restoring import messages
+from tests.backups.streams import backup
+from tests.backups.streams import messages
 from tests.replica.deadlines import FUTURE_MS
 from tests.replica.deadlines import content_of
 from tests.replica.deadlines import write_at_random

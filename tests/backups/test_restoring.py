@@ -8,40 +8,27 @@ import pytest
 
 from regatta import limits
 from regatta.backups.restoring import restore
-from regatta.backups.taking import take
 from regatta.engine import Engine
 from regatta.errors import DataLoss
 from regatta.errors import FailedPrecondition
 from regatta.errors import InvalidArgument
 from regatta.errors import ResourceExhausted
-from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.maintenance_pb2 import RestoreMessage
 from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.store.disk_reserve import DiskReserve
+from tests.backups.streams import backup
+from tests.backups.streams import messages
+from tests.backups.streams import put_back
+from tests.backups.streams import with_end
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
 from tests.replica.nodes import write
 from tests.store.storage import damage
-
-
-async def backup(engine: Engine, **options: object) -> list[SnapshotChunk]:
-    request = BackupRequest(table=TABLE, **options)  # type: ignore[arg-type]
-    return [chunk async for chunk in take(engine, request)]
-
-
-async def messages(chunks: list[SnapshotChunk]) -> AsyncIterator[RestoreMessage]:
-    for chunk in chunks:
-        yield RestoreMessage(chunk=chunk)
-
-
-async def put_back(engine: Engine, chunks: list[SnapshotChunk], **options: object) -> int:
-    info = RestoreInfo(table=TABLE, **options)  # type: ignore[arg-type]
-    return (await restore(engine, info, messages(chunks), "")).key_count
 
 
 async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
@@ -53,14 +40,6 @@ async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
             with_end(chunks, RestoreMessage()),
             "",
         )
-
-
-async def with_end(
-    chunks: list[SnapshotChunk], last: RestoreMessage
-) -> AsyncIterator[RestoreMessage]:
-    async for message in messages(chunks):
-        yield message
-    yield last
 
 
 async def ask(engine: Engine) -> PieceAnswer:

@@ -24,10 +24,10 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.store._due import due_keys
-from tests.backups.test_restoring import backup
-from tests.backups.test_restoring import messages
-from tests.backups.test_restoring import put_back
-from tests.backups.test_restoring import with_end
+from tests.backups.streams import backup
+from tests.backups.streams import messages
+from tests.backups.streams import put_back
+from tests.backups.streams import with_end
 from tests.replica.deadlines import FUTURE_MS
 from tests.replica.deadlines import content_of
 from tests.replica.nodes import TABLE

@@ -17,7 +17,7 @@ from regatta_client import Table
 from regatta_client import Unavailable
 from testing.daemon import Daemon
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 CALL_S = 20.0  # enough for an election on a busy machine
 

@@ -24,10 +24,10 @@ from regatta_client import async_direct
 from regatta_client import settings
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import WAIT_S
-from testing.nodes import wait_until
-from tests.client_python.test_sharing import options
-from tests.client_python.test_sharing import stopped
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
+from tests.client_python.shared_node import options
+from tests.client_python.shared_node import stopped
 
 ONE_WAY = True
 BEGIN = """
@@ -57,13 +57,13 @@ def program(node: Daemon, rest: str) -> list:
 
 
 def test_forked_processes_go_on_with_the_client_of_their_parent(node: Daemon) -> None:
-    done = subprocess.run(program(node, FORKS), capture_output=True, text=True, timeout=WAIT_S)
+    done = subprocess.run(program(node, FORKS), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
 
 
 def test_a_child_can_scan_after_its_parent_has(node: Daemon) -> None:
     command = program(node, f"assert list(table.scan())\n{FORKS}")
-    assert subprocess.check_output(command, timeout=WAIT_S) == b"[0, 0, 0] b'1' True\n"
+    assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"[0, 0, 0] b'1' True\n"
 
 
 def test_a_call_can_be_made_while_the_program_ends(node: Daemon) -> None:
@@ -71,7 +71,7 @@ def test_a_call_can_be_made_while_the_program_ends(node: Daemon) -> None:
 import atexit
 atexit.register(lambda: print(len(Client(sys.argv[1], ca=sys.argv[2]).members())))
 """
-    assert subprocess.check_output(program(node, rest), timeout=WAIT_S) == b"1\n"
+    assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"1\n"
 
 
 def test_ctrl_c_ends_a_call_and_the_client_goes_on(node: Daemon) -> None:
@@ -87,7 +87,7 @@ except KeyboardInterrupt:
     print(table["key"])
 """
     try:
-        assert subprocess.check_output(program(node, rest), timeout=WAIT_S) == b"b'1'\n"
+        assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"b'1'\n"
     finally:
         os.kill(node.process_id, signal.SIGCONT)
 

@@ -23,7 +23,7 @@ from regatta_client.blocking.session import job_keys_min
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 THREADS, STEPS = 8, 50
 

@@ -23,9 +23,9 @@ from regatta_client import NotFound
 from regatta_client import Put
 from regatta_client import Table
 from testing.daemon import Daemon
-from testing.nodes import WAIT_S
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 
 @pytest.fixture
@@ -221,5 +221,5 @@ def test_a_mirror_leaves_a_node_that_stands_still(tmp_path: Path) -> None:
             # Its error lasts only until the next node answers, which may be too short to see.
             wait_until(lambda: time.monotonic() - mirror.age_s > stopped_s + 1.0, "another node")
             assert time.monotonic() - stopped_s > 2.0, "it was not at the node that stands still"
-            mirror.wait_for(table.put("key", "1").revision, WAIT_S)
+            mirror.wait_for(table.put("key", "1").revision, TIMEOUT_S)
             assert (mirror["key"], mirror.error) == (b"1", None)

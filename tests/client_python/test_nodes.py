@@ -16,11 +16,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import free_port
 from tests.access import files
-
-
-def reaches(address: str, **options: str | float | Path | None) -> bool:
-    with Client(address, **options) as db:  # type: ignore[arg-type]
-        return db.table("orders").put("eu/1", "value").revision > 0
+from tests.client_python.connecting import reaches
 
 
 @pytest.mark.parametrize("scheme", ["http", "unix", "unixs"])

@@ -12,7 +12,7 @@ from regatta_client.proxies import PROXIES
 from regatta_client.proxies import proxy_variable
 from testing.daemon import Daemon
 from testing.daemon import free_port
-from tests.client_python.test_nodes import reaches
+from tests.client_python.connecting import reaches
 
 
 @pytest.fixture(autouse=True)

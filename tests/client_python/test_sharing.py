@@ -1,11 +1,7 @@
 """One client for many threads or tasks."""
 
 import asyncio
-import os
-import signal
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
 import pytest
 
@@ -15,22 +11,8 @@ from regatta_client import DeadlineExceeded
 from regatta_client import ResourceExhausted
 from regatta_client import Table
 from testing.daemon import Daemon
-from testing.nodes import WAIT_S
-
-
-def options(node: Daemon, timeout_s: float = WAIT_S) -> dict:
-    address, ca = f"localhost:{node.port}", node.certificate.certificate_path
-    return {"address": address, "ca": ca, "timeout_s": timeout_s}
-
-
-@contextmanager
-def stopped(node: Daemon) -> Iterator[None]:
-    os.kill(node.process_id, signal.SIGSTOP)
-    os.waitpid(node.process_id, os.WUNTRACED)
-    try:
-        yield
-    finally:
-        os.kill(node.process_id, signal.SIGCONT)
+from tests.client_python.shared_node import options
+from tests.client_python.shared_node import stopped
 
 
 def test_each_thread_gets_its_own_answers(table: Table) -> None:

@@ -13,7 +13,7 @@ from regatta_client import trust
 from testing.authority import Authority
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from tests.client_python.test_nodes import reaches
+from tests.client_python.connecting import reaches
 
 
 @pytest.fixture(scope="module")

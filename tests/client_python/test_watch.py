@@ -20,8 +20,8 @@ from regatta_client import Table
 from regatta_client import Watch
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
-from tests.cluster.test_copies import FLAGS as SHORT_LOGS
+from testing.waiting import wait_until
+from tests.cluster.filling import FLAGS as SHORT_LOGS
 
 
 def take(watch: Watch, count: int) -> list[tuple[bytes, bytes | None]]:

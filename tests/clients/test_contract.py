@@ -15,6 +15,7 @@ from regatta.pb import regatta_pb2 as pb
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.clients.contract import CASES
 from tests.clients.contract import FINE
 from tests.clients.contract import TABLE
@@ -22,7 +23,6 @@ from tests.clients.contract import TOKEN
 from tests.clients.contract import Case
 from tests.needs import grpcurl_path
 
-CALL_S = 20.0
 STREAM_S = 1.0  # at the first try, for a stream that only the client ends
 shown_bytes_max = 300  # of a request or an answer
 
@@ -56,7 +56,7 @@ def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
             response_deserializer=GetMessageClass(method.output_type).FromString,
         )
         try:
-            answer = call(request, timeout=CALL_S, metadata=case.metadata)
+            answer = call(request, timeout=TIMEOUT_S, metadata=case.metadata)
             if method.server_streaming:
                 assert next(answer) if is_endless(case) else list(answer)
         except grpc.RpcError as error:
@@ -73,7 +73,7 @@ def by_grpcurl(node: Daemon, case: Case) -> tuple[str, str]:
     """Call a node with grpcurl, which knows no more than reflection tells."""
     if is_endless(case) and case.outcome == FINE and run_grpcurl(node, case, STREAM_S).stdout:
         return "OK", ""
-    done = run_grpcurl(node, case, CALL_S)
+    done = run_grpcurl(node, case, TIMEOUT_S)
     if done.returncode == 0 or (is_endless(case) and done.stdout):
         return "OK", ""
     code = done.stderr.partition("Code: ")[2].partition("\n")[0]

@@ -6,13 +6,12 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
+from testing.waiting import TIMEOUT_S
 from tests.cluster.history import DeleteRange
 from tests.cluster.history import History
 from tests.cluster.history import Operation
 from tests.cluster.history import Put
 from tests.cluster.history import Txn
-
-CALL_TIMEOUT_S = 30.0
 
 
 def step_request(step: Put | DeleteRange) -> RequestOp:
@@ -35,13 +34,13 @@ async def send(calls: KV, table: bytes, history: History, operation: Operation) 
     """Send one operation, check what is answered, return the revision of the write."""
     if isinstance(operation, Put):
         request = PutRequest(table=table, key=operation.key, value=operation.value)
-        answer = await calls.put(request, timeout=CALL_TIMEOUT_S)
+        answer = await calls.put(request, timeout=TIMEOUT_S)
     elif isinstance(operation, DeleteRange):
         answer = await calls.delete_range(
             DeleteRangeRequest(
                 table=table, key=operation.start, range_end=operation.end, count=True
             ),
-            timeout=CALL_TIMEOUT_S,
+            timeout=TIMEOUT_S,
         )
         before = history.acknowledged
         assert answer.deleted == len(before) - len(operation.apply(before))
@@ -55,7 +54,7 @@ async def send(calls: KV, table: bytes, history: History, operation: Operation) 
                 success=[step_request(step) for step in operation.steps],
                 failure=[step_request(poison)],
             ),
-            timeout=CALL_TIMEOUT_S,
+            timeout=TIMEOUT_S,
         )
         assert answer.succeeded
         assert len(answer.responses) == len(operation.steps)

@@ -7,8 +7,7 @@ from dataclasses import dataclass
 from prometheus_client.parser import text_string_to_metric_families
 
 from testing.daemon import Daemon
-
-TIMEOUT_S = 10.0
+from testing.waiting import TIMEOUT_S
 
 
 @dataclass(frozen=True)

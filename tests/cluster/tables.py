@@ -21,8 +21,8 @@ from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.pb.regatta_pb2 import TxnResponse
 from testing.daemon import KV
+from testing.waiting import TIMEOUT_S
 
-CALL_TIMEOUT_S = 20.0
 ZERO = b"\0"  # as key with itself as range_end: every key
 
 EQUAL = Compare.CompareResult.EQUAL
@@ -41,7 +41,7 @@ class Table:
     def put(self, key: bytes, value: bytes = b"", **options: Any) -> PutResponse:
         """Store a pair."""
         request = PutRequest(table=self.name, key=key, value=value, **options)
-        answer: PutResponse = self.calls.put(request, timeout=CALL_TIMEOUT_S)
+        answer: PutResponse = self.calls.put(request, timeout=TIMEOUT_S)
         return answer
 
     def put_all(self, *keys: bytes) -> None:
@@ -51,18 +51,18 @@ class Table:
     def range(self, key: bytes, range_end: bytes = b"", **options: Any) -> RangeResponse:
         """Read one page."""
         request = RangeRequest(table=self.name, key=key, range_end=range_end, **options)
-        answer: RangeResponse = self.calls.range(request, timeout=CALL_TIMEOUT_S)
+        answer: RangeResponse = self.calls.range(request, timeout=TIMEOUT_S)
         return answer
 
     def pages(self, key: bytes, range_end: bytes = b"", **options: Any) -> list[RangeResponse]:
         """Read every page of an IterateRange."""
         request = RangeRequest(table=self.name, key=key, range_end=range_end, **options)
-        return list(self.calls.iterate_range(request, timeout=CALL_TIMEOUT_S))
+        return list(self.calls.iterate_range(request, timeout=TIMEOUT_S))
 
     def delete(self, key: bytes, range_end: bytes = b"", **options: Any) -> DeleteRangeResponse:
         """Delete one pair or a range of them."""
         request = DeleteRangeRequest(table=self.name, key=key, range_end=range_end, **options)
-        answer: DeleteRangeResponse = self.calls.delete_range(request, timeout=CALL_TIMEOUT_S)
+        answer: DeleteRangeResponse = self.calls.delete_range(request, timeout=TIMEOUT_S)
         return answer
 
     def txn(
@@ -73,7 +73,7 @@ class Table:
     ) -> TxnResponse:
         """Run a transaction."""
         request = TxnRequest(table=self.name, compare=compare, success=success, failure=failure)
-        answer: TxnResponse = self.calls.txn(request, timeout=CALL_TIMEOUT_S)
+        answer: TxnResponse = self.calls.txn(request, timeout=TIMEOUT_S)
         return answer
 
     def holds(self, *compare: Compare) -> bool:

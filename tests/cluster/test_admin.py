@@ -22,10 +22,10 @@ from regatta.limits import operators_descriptors
 from regatta.net.listener import bind
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
-from testing.daemon import START_TIMEOUT_S
 from testing.daemon import Daemon
 from testing.daemon import free_port
-from testing.nodes import wait_until
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.scrape import Answer
 from tests.cluster.scrape import Metrics
 from tests.cluster.scrape import fetch
@@ -186,7 +186,7 @@ def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
     daemon.command_prefix += ("-e", "trace=flock", "-e", "inject=flock:delay_enter=60000000")
     daemon.launch()
     reasons = set()
-    deadline_s = time.monotonic() + START_TIMEOUT_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while time.monotonic() < deadline_s:
         try:
             answer = fetch(daemon, "/readyz")

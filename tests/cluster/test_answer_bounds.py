@@ -15,9 +15,9 @@ from testing.daemon import Daemon
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
-from tests.cluster.test_members import Patched
-from tests.cluster.test_members import is_known
+from testing.waiting import wait_until
+from tests.cluster.members import Patched
+from tests.cluster.members import is_known
 
 MIB = 1 << 20
 

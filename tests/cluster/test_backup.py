@@ -40,27 +40,14 @@ from testing.nodes import cluster
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
-from tests.cluster.test_copies import FLAGS as SHORT_LOGS
+from testing.waiting import wait_until
+from tests.cluster.backup_commands import command
+from tests.cluster.backup_commands import run
+from tests.cluster.filling import FLAGS as SHORT_LOGS
 
 MIB = 1 << 20
 SERVICE = "maintenance.v1.Maintenance"
 Pairs = dict[bytes, bytes]
-
-
-def command(word: str, node: Daemon, directory: Path, *flags: str) -> list[str]:
-    return node.asking(word, f"--dir={directory}", *flags)
-
-
-def run(word: str, node: Daemon, directory: Path, *flags: str, **options: Any) -> tuple[int, str]:
-    """Run a command and return its exit code and all that it says."""
-    directory.mkdir(exist_ok=True)
-    done = subprocess.run(
-        command(word, node, directory, *flags),
-        **{"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True},
-        **{"check": False, "timeout": 120, **options},
-    )
-    return done.returncode, done.stdout
 
 
 def fill(node: Daemon, table: bytes, count: int, size: int) -> None:

@@ -19,12 +19,11 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 
 pytestmark = pytest.mark.long
-
-CALL_S = 10.0
 
 
 class Pod(Daemon):
@@ -115,7 +114,7 @@ class Pod(Daemon):
         """Return the answer of a unary method."""
         service, name = method.split("/")
         with self.channel() as channel:
-            return unary(channel, service, name, answer)(request, timeout=CALL_S)
+            return unary(channel, service, name, answer)(request, timeout=TIMEOUT_S)
 
     def tables(self) -> list[str]:
         """Return the names of all tables."""
@@ -174,10 +173,10 @@ def test_pods_that_start_one_after_the_other_make_a_cluster(
         listed = pod.ask("regatta.v1.Cluster/MemberList", MemberListRequest(), MemberListResponse)
         assert [member.name for member in listed.members] == [pod.name for pod in pods]
     with pods[0].channel() as channel:
-        KV(channel).put(PutRequest(table=b"table-1", key=b"key", value=b"v"), timeout=CALL_S)
+        KV(channel).put(PutRequest(table=b"table-1", key=b"key", value=b"v"), timeout=TIMEOUT_S)
     request = RangeRequest(table=b"table-1", key=b"key", linearizable=True)
     with pods[2].channel() as channel:
-        assert KV(channel).range(request, timeout=CALL_S).kvs[0].value == b"v"
+        assert KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value == b"v"
 
 
 def test_tables_are_deleted_at_the_start(stopped_daemon: Daemon) -> None:
@@ -186,7 +185,7 @@ def test_tables_are_deleted_at_the_start(stopped_daemon: Daemon) -> None:
         stopped_daemon.start()
         with stopped_daemon.channel() as channel:
             listing = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
-            listed = listing(ListTablesRequest(), timeout=CALL_S)
+            listed = listing(ListTablesRequest(), timeout=TIMEOUT_S)
         assert [table.name for table in listed.tables] == names
         assert stopped_daemon.stop() == 0
     stopped_daemon.flags = ("--tables.names=a/b",)

@@ -15,7 +15,7 @@ from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import KV
 from testing.daemon import unary
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import scrape
 
 pytestmark = pytest.mark.long

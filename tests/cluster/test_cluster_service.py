@@ -15,9 +15,8 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
-from testing.nodes import wait_until
-
-CALL_S = 20.0
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 
 class Calls:
@@ -31,7 +30,7 @@ class Calls:
         service, _, name = method.partition("/")
         kind = pb.DESCRIPTOR.services_by_name[service].methods_by_name[name].output_type
         call = unary(self.channel, f"regatta.v1.{service}", name, getattr(pb, kind.name))
-        return call(request, timeout=CALL_S)
+        return call(request, timeout=TIMEOUT_S)
 
 
 def refusal(calls: Calls, method: str, request: Message) -> tuple[str, str]:

@@ -12,10 +12,10 @@ from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster.filling import writing
 from tests.cluster.scrape import fetch
 from tests.cluster.scrape import scrape
-from tests.cluster.test_copies import writing
 from tests.store.storage import tamper
 
 TABLE = b"orders"

@@ -11,11 +11,11 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from testing.daemon import Daemon
-from tests.cluster.tables import CALL_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import frame
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import frame
 
 CODINGS: dict[str, tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]] = {
     "gzip": (gzip.compress, gzip.decompress),
@@ -94,16 +94,16 @@ def test_the_gzip_of_the_grpc_library(shared_daemon: Daemon, table: Table) -> No
             response_deserializer=RangeResponse.FromString,
         )
         request = RangeRequest(table=table.name, key=b"large-", range_end=b"large.")
-        assert len(read(request, timeout=CALL_TIMEOUT_S).kvs) == 600
+        assert len(read(request, timeout=TIMEOUT_S).kvs) == 600
         request = RangeRequest(table=table.name, key=b"small")
-        assert read(request, timeout=CALL_TIMEOUT_S).kvs[0].value == SMALL
+        assert read(request, timeout=TIMEOUT_S).kvs[0].value == SMALL
         iterate = channel.unary_stream(
             "/regatta.v1.KV/IterateRange",
             request_serializer=RangeRequest.SerializeToString,
             response_deserializer=RangeResponse.FromString,
         )
         request = RangeRequest(table=table.name, key=ZERO, range_end=ZERO)
-        pages = list(iterate(request, timeout=CALL_TIMEOUT_S))
+        pages = list(iterate(request, timeout=TIMEOUT_S))
         assert sum(page.count for page in pages) >= 601
 
 

@@ -10,10 +10,10 @@ import pytest
 from regatta_client import Client
 from regatta_client import Pair
 from testing.daemon import Daemon
-from testing.nodes import wait_until
-from tests.cluster import test_copies
+from testing.waiting import wait_until
+from tests.cluster import filling
 
-nodes = test_copies.nodes
+nodes = filling.nodes
 
 SESSIONS = [f"session {number}" for number in range(20)]
 TTL_S = 15.0  # of a session, which a busy machine renews in time

@@ -2,17 +2,12 @@
 
 import os
 import signal
-import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from contextlib import suppress
-from pathlib import Path
 
 import grpc
 import pytest
 
-from regatta.pb.regatta_pb2 import DeleteRangeRequest
 from regatta.pb.regatta_pb2 import DeleteTableRequest
 from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import ListTablesRequest
@@ -27,52 +22,14 @@ from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import hash_of
-from testing.nodes import make_nodes
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster import filling
+from tests.cluster.filling import TABLE
+from tests.cluster.filling import fill
+from tests.cluster.filling import writing
 from tests.store.storage import damage
 
-TABLE = b"table"
-# The logs keep next to nothing.
-FLAGS = (
-    "--raft.log-kept-bytes=100000",
-    "--raft.log-max-bytes=100000",
-    "--raft.snapshot-entries=10",
-    "--raft.compaction-overhead=10",
-)
-
-
-@pytest.fixture
-def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
-    """Three nodes, of which the last one has never run."""
-    nodes = make_nodes(tmp_path, 3, *FLAGS)
-    try:
-        for node in nodes[:2]:
-            node.launch()
-        for node in nodes[:2]:
-            node.wait_until_serving()
-        yield nodes
-    finally:
-        for node in nodes:
-            node.kill_9()
-
-
-def fill(node: Daemon, count: int, size: int, *, tables: int = 1) -> None:
-    """Write *count* pairs of *size* bytes to each table, and delete some of them."""
-    with node.channel() as channel:
-        stub = KV(channel)
-        for number in range(tables):
-            table = TABLE if tables == 1 else b"table %d" % number
-            calls = [
-                stub.put.future(
-                    PutRequest(table=table, key=b"%06d" % key, value=b"%d" % key * (size // 6)),
-                    timeout=30,
-                )
-                for key in range(count)
-            ]
-            for call in calls:
-                call.result()
-            gone = DeleteRangeRequest(table=table, key=b"000010", range_end=b"000020")
-            stub.delete_range(gone, timeout=30)
+nodes = filling.nodes
 
 
 def is_copying(node: Daemon) -> bool:
@@ -99,35 +56,6 @@ def test_a_node_that_is_new_gets_what_logs_have_no_more(nodes: list[Daemon]) -> 
     nodes[2].kill_9()
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
-
-
-@contextmanager
-def writing(node: Daemon) -> Iterator[None]:
-    """Put and delete pairs all the time."""
-    stop = threading.Event()
-
-    def write() -> None:
-        with node.channel() as channel:
-            stub = KV(channel)
-            number = 0
-            while not stop.is_set():
-                number += 1
-                key = b"%06d" % (number * 7919 % 4000)
-                try:
-                    if number % 5:
-                        stub.put(PutRequest(table=TABLE, key=key, value=key * 100), timeout=10)
-                    else:
-                        stub.delete_range(DeleteRangeRequest(table=TABLE, key=key), timeout=10)
-                except grpc.RpcError:
-                    continue
-
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        writer.join()
 
 
 def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:

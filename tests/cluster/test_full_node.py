@@ -14,10 +14,10 @@ from testing.daemon import Daemon
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
-from tests.cluster.test_three_nodes import keys
-from tests.cluster.test_three_nodes import metrics
-from tests.cluster.test_three_nodes import readiness
+from testing.waiting import wait_until
+from tests.cluster.node_calls import keys
+from tests.cluster.node_calls import metrics
+from tests.cluster.node_calls import readiness
 from tests.nemesis.faults import fill
 from tests.nemesis.faults import on_small_disk
 

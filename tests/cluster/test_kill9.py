@@ -20,12 +20,12 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.store.checkpoint import restore
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.cluster.history import DeleteRange
 from tests.cluster.history import History
 from tests.cluster.history import Put
 from tests.cluster.history import Txn
 from tests.cluster.history import Workload
-from tests.cluster.requests import CALL_TIMEOUT_S
 from tests.cluster.requests import send
 
 ROUND_COUNT = int(os.environ.get("REGATTA_KILL_ROUNDS", "3"))
@@ -92,7 +92,7 @@ def read_all(daemon: Daemon) -> dict[bytes, bytes]:
     everything = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
     with daemon.channel() as channel:
         try:
-            pages = KV(channel).iterate_range(everything, timeout=CALL_TIMEOUT_S)
+            pages = KV(channel).iterate_range(everything, timeout=TIMEOUT_S)
             return {pair.key: pair.value for page in pages for pair in page.kvs}
         except grpc.RpcError as error:
             # The first write makes the table; a kill may come before it.

@@ -11,8 +11,8 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import PutResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.cluster.model import too_long
-from tests.cluster.tables import CALL_TIMEOUT_S
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import exists
@@ -203,7 +203,7 @@ def test_the_first_put_makes_a_table(calls: KV, table: Table) -> None:
 
 def test_a_table_that_many_make_at_once_is_one(calls: KV, table: Table) -> None:
     requests = [PutRequest(table=table.name, key=b"%d" % number) for number in range(32)]
-    futures = [calls.put.future(request, timeout=CALL_TIMEOUT_S) for request in requests]
+    futures = [calls.put.future(request, timeout=TIMEOUT_S) for request in requests]
     headers = [future.result().header for future in futures]
     assert len({header.shard_id for header in headers}) == 1
     assert sorted(header.revision for header in headers) == list(range(2, 34))
@@ -264,7 +264,7 @@ def raw_put(shared_daemon: Daemon) -> Iterator[Callable[[bytes], PutResponse]]:
         method: Any = channel.unary_unary(
             "/regatta.v1.KV/Put", response_deserializer=PutResponse.FromString
         )
-        yield lambda request: method(request, timeout=CALL_TIMEOUT_S)
+        yield lambda request: method(request, timeout=TIMEOUT_S)
 
 
 def request_of(size: int) -> bytes:

@@ -9,7 +9,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
-from tests.cluster.tables import CALL_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import keys_of
@@ -110,7 +110,7 @@ def test_a_filter_that_passes_nothing_more_ends_the_last_page(large: Table) -> N
 def pages_of(calls: KV, table: Table) -> Iterator[RangeResponse]:
     """Begin a stream over the whole table."""
     request = RangeRequest(table=table.name, key=ZERO, range_end=ZERO)
-    pages: Iterator[RangeResponse] = calls.iterate_range(request, timeout=CALL_TIMEOUT_S)
+    pages: Iterator[RangeResponse] = calls.iterate_range(request, timeout=TIMEOUT_S)
     return pages
 
 

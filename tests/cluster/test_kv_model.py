@@ -32,6 +32,7 @@ from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.cluster.model import MIB
 from tests.cluster.model import ZERO
 from tests.cluster.model import Model
@@ -42,7 +43,6 @@ from tests.cluster.model import check_size
 
 EXAMPLE_COUNT = int(os.environ.get("REGATTA_MODEL_EXAMPLES", "5"))
 TABLE_COUNT = 3  # in each example
-CALL_TIMEOUT_S = 30.0
 
 METHODS: dict[type, str] = {
     RangeRequest: "range",
@@ -278,7 +278,7 @@ class Subject:
         self.calls = KV(self.channel)
         trust = ssl.create_default_context(cafile=str(self.daemon.certificate.certificate_path))
         self.rest = http.client.HTTPSConnection(
-            "localhost", self.daemon.port, timeout=CALL_TIMEOUT_S, context=trust
+            "localhost", self.daemon.port, timeout=TIMEOUT_S, context=trust
         )
 
     def end(self, kind: str) -> None:
@@ -315,7 +315,7 @@ class Subject:
         """Make a call over gRPC."""
         answer: Any
         try:
-            answer = getattr(self.calls, method)(request, timeout=CALL_TIMEOUT_S)
+            answer = getattr(self.calls, method)(request, timeout=TIMEOUT_S)
             if method == "iterate_range":
                 answer = list(answer)
         except grpc.RpcError as error:
@@ -390,7 +390,7 @@ class Subject:
         for name, template in zip(names, interruption.in_flight, strict=False):
             request = complete(template, name)
             send = getattr(self.calls, METHODS[type(request)])
-            futures.append((request, send.future(request, timeout=CALL_TIMEOUT_S)))
+            futures.append((request, send.future(request, timeout=TIMEOUT_S)))
         time.sleep(interruption.delay_s)
         self.end(interruption.kind)
         # Before the channel closes, which would hide answers that have come.
@@ -431,9 +431,9 @@ class Subject:
 
     def learn(self, name: bytes) -> None:
         """Ask a table, made when the daemon was ended, how far its log came before that."""
-        put = self.calls.put(PutRequest(table=name, key=b"asked"), timeout=CALL_TIMEOUT_S)
+        put = self.calls.put(PutRequest(table=name, key=b"asked"), timeout=TIMEOUT_S)
         delete = DeleteRangeRequest(table=name, key=b"asked")
-        header = self.calls.delete_range(delete, timeout=CALL_TIMEOUT_S).header
+        header = self.calls.delete_range(delete, timeout=TIMEOUT_S).header
         assert header.revision == put.header.revision + 1 <= 4
         assert 1 <= header.raft_term <= 2
         table = self.model.tables[name]
@@ -443,7 +443,7 @@ class Subject:
         """Return all that a table of the daemon holds; None if there is no such table."""
         request = RangeRequest(table=name, key=ZERO, range_end=ZERO)
         try:
-            pages = list(self.calls.iterate_range(request, timeout=CALL_TIMEOUT_S))
+            pages = list(self.calls.iterate_range(request, timeout=TIMEOUT_S))
         except grpc.RpcError as error:
             if error.details() != "table not found":
                 raise

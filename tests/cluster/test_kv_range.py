@@ -11,7 +11,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
-from tests.cluster.tables import CALL_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import exists
@@ -155,7 +155,7 @@ def raw_range(shared_daemon: Daemon) -> Iterator[Callable[[bytes], RangeResponse
         method: Any = channel.unary_unary(
             "/regatta.v1.KV/Range", response_deserializer=RangeResponse.FromString
         )
-        yield lambda request: method(request, timeout=CALL_TIMEOUT_S)
+        yield lambda request: method(request, timeout=TIMEOUT_S)
 
 
 def test_an_empty_range_end_on_the_wire_is_the_same_as_none(

@@ -15,8 +15,8 @@ from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.waiting import TIMEOUT_S
 from tests.cluster.scrape import scrape
-from tests.cluster.tables import CALL_TIMEOUT_S
 from tests.cluster.tables import op_put
 
 PAIR_COUNT = 5000
@@ -30,7 +30,7 @@ def filled(daemon: Daemon) -> Daemon:
     with daemon.channel() as channel:
         for first in range(0, PAIR_COUNT, 500):
             puts = [op_put(b"%05d" % number, b"value") for number in range(first, first + 500)]
-            KV(channel).txn(TxnRequest(table=b"t", success=puts), timeout=CALL_TIMEOUT_S)
+            KV(channel).txn(TxnRequest(table=b"t", success=puts), timeout=TIMEOUT_S)
     return daemon
 
 
@@ -47,13 +47,13 @@ def test_any_number_of_long_reads_takes_few_snapshots(filled: Daemon) -> None:
         calls = []
         for _ in range(CALL_COUNT):
             calls += [
-                kv.range.future(RangeRequest(table=b"t", **ALL), timeout=CALL_TIMEOUT_S),
-                kv.txn.future(count, timeout=CALL_TIMEOUT_S),
-                hash_of_all.future(HashRequest(), timeout=CALL_TIMEOUT_S),
+                kv.range.future(RangeRequest(table=b"t", **ALL), timeout=TIMEOUT_S),
+                kv.txn.future(count, timeout=TIMEOUT_S),
+                hash_of_all.future(HashRequest(), timeout=TIMEOUT_S),
             ]
         # Writes and checkpoints go on meanwhile.
         for number in range(20):
-            kv.put(PutRequest(table=b"t", key=b"%05d" % number), timeout=CALL_TIMEOUT_S)
+            kv.put(PutRequest(table=b"t", key=b"%05d" % number), timeout=TIMEOUT_S)
         answers = {outcome(call) for call in calls}
         assert grpc.StatusCode.OK in answers
         assert answers <= {grpc.StatusCode.OK, grpc.StatusCode.RESOURCE_EXHAUSTED}

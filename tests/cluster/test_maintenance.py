@@ -1,18 +1,13 @@
 """Hash and Reset."""
 
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
 
-from regatta.pb.regatta_pb2 import HashRequest
-from regatta.pb.regatta_pb2 import HashResponse
 from regatta.pb.regatta_pb2 import ResetRequest
-from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
-from testing.daemon import unary
-from tests.cluster.tables import CALL_TIMEOUT_S
+from tests.cluster.maintenance import Maintenance
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import op_put
@@ -25,29 +20,6 @@ FILLED: Tables = {
     b"a": {b"k2": b"v2", b"k1": b"v1", b"\xff": b"", b"\0": b"\0"},
     b"ab": {b"c": b"large" * 10_000},
 }
-
-
-class Maintenance:
-    """The calls of regatta.v1.Maintenance on a channel."""
-
-    def __init__(self, channel: Any) -> None:
-        service = "regatta.v1.Maintenance"
-        self._hash = unary(channel, service, "Hash", HashResponse)
-        self._reset = unary(channel, service, "Reset", ResetResponse)
-
-    def hash(self) -> int:
-        """Return the hash of everything."""
-        value: int = self._hash(HashRequest(), timeout=CALL_TIMEOUT_S).hash
-        return value
-
-    def header(self) -> Any:
-        """Return the header of a Hash."""
-        return self._hash(HashRequest(), timeout=CALL_TIMEOUT_S).header
-
-    def reset(self, **options: Any) -> ResetResponse:
-        """Empty all tables."""
-        answer: ResetResponse = self._reset(ResetRequest(**options), timeout=CALL_TIMEOUT_S)
-        return answer
 
 
 def fnv1(data: bytes, value: int = 0xCBF29CE484222325) -> int:

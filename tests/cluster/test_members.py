@@ -1,7 +1,6 @@
 """Nodes come into a cluster, leave it and move, while it serves."""
 
 import re
-import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +10,6 @@ import grpc
 import pytest
 
 from regatta.command.members import followed
-from regatta.pb.regatta_pb2 import ListMembersRequest
 from regatta.pb.regatta_pb2 import MemberStatus
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta_client.cluster import to_member_status
@@ -19,24 +17,23 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import free_port
-from testing.nodes import call_members
 from testing.nodes import cluster
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
-from tests.cluster.test_three_nodes import keys
-from tests.cluster.test_three_nodes import metrics
-from tests.cluster.test_three_nodes import put
-from tests.cluster.test_three_nodes import readiness
+from testing.waiting import wait_until
+from tests.cluster.members import Patched
+from tests.cluster.members import change
+from tests.cluster.members import command
+from tests.cluster.members import is_known
+from tests.cluster.members import members
+from tests.cluster.members import put_in_place
+from tests.cluster.node_calls import keys
+from tests.cluster.node_calls import metrics
+from tests.cluster.node_calls import put
+from tests.cluster.node_calls import readiness
 
 EXTRA = 1 << 20  # a feature that no version has
-PATCHED = """\
-import sys
-from regatta.peer import identity
-identity.features = {features}
-from regatta.cli import main
-sys.exit(main())"""
 
 
 @pytest.fixture
@@ -44,36 +41,6 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
     """Three nodes that serve, and any that a test adds to the list."""
     with cluster(tmp_path) as nodes:
         yield nodes
-
-
-def members(node: Daemon) -> dict[int, MemberStatus]:
-    """Return the members as a node has them, by id."""
-    listed = call_members(node, "List", ListMembersRequest())
-    return {one.id: one for one in listed.members}
-
-
-def command(node: Daemon, *arguments: object) -> subprocess.CompletedProcess[str]:
-    """Run `regatta members` against a node."""
-    return subprocess.run(
-        node.asking("members", *arguments),
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
-
-
-def change(node: Daemon, *arguments: object) -> str:
-    """Run it until all tables have followed, and return what it says."""
-    done = command(node, *arguments, "--wait")
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
-def is_known(nodes: list[Daemon]) -> bool:
-    """Tell whether all nodes are in the catalogue's record, with what they say of themselves."""
-    found = members(nodes[0])
-    return len(found) == len(nodes) and all(one.version for one in found.values())
 
 
 @pytest.mark.parametrize(
@@ -220,16 +187,6 @@ def test_a_node_moves_to_another_port(nodes: list[Daemon]) -> None:
     assert keys(moved, linearizable=True) == [b"key", b"more"]
 
 
-def put_in_place(nodes: list[Daemon], asked: Daemon, old: int, new: int) -> Daemon:
-    """Replace a node by a new one, and return that; *asked* is told."""
-    made = make_joining_node(nodes, new)
-    made.launch()
-    nodes.append(made)
-    change(asked, "replace", old, new, f"127.0.0.1:{made.raft_port}")
-    made.wait_until_serving()
-    return made
-
-
 @pytest.mark.long
 def test_the_first_list_is_enough_for_a_new_node(nodes: list[Daemon]) -> None:
     """Of that one node is left, which does not lead."""
@@ -310,16 +267,6 @@ def test_one_node_becomes_three(tmp_path: Path) -> None:
         first.kill_9()
         put(nodes[2], b"without it")
         assert keys(nodes[1], linearizable=True) == [b"key", b"more", b"without it"]
-
-
-class Patched(Daemon):
-    """A node of a version with other features."""
-
-    features = 0
-
-    def command(self) -> list[str]:
-        python, _, _, *flags = super().command()
-        return [python, "-c", PATCHED.format(features=self.features), *flags]
 
 
 @pytest.mark.long

@@ -15,9 +15,9 @@ from regatta_client import TableStatus
 from regatta_client.cluster import to_member_status
 from testing.daemon import Daemon
 from testing.nodes import cluster
-from testing.nodes import wait_until
-from tests.cluster.test_members import is_known
-from tests.cluster.test_three_nodes import put
+from testing.waiting import wait_until
+from tests.cluster.members import is_known
+from tests.cluster.node_calls import put
 
 
 def answer(node: int, applied: int, committed: int, *there: int, problem: str = "") -> Answer:

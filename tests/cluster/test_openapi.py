@@ -16,8 +16,8 @@ from openapi_spec_validator import validate
 from regatta.api.rest import ROUTES
 from regatta.api.rest import WATCH
 from testing.daemon import Daemon
-from tests.cluster.test_rest_daemon import Answer
-from tests.cluster.test_rest_daemon import send_http1
+from tests.cluster.rest import Answer
+from tests.cluster.rest import send_http1
 
 FILE = Path(__file__).parents[2] / "docs/openapi/regatta.json"
 DESCRIPTION: dict[str, Any] = json.loads(FILE.read_text())

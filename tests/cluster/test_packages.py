@@ -16,7 +16,7 @@ import pytest
 
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 
 ROOT = Path(__file__).parents[2]

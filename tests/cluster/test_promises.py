@@ -13,14 +13,14 @@ from testing.nodes import cluster
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster.members import command
+from tests.cluster.members import is_known
+from tests.cluster.members import put_in_place
+from tests.cluster.node_calls import keys
+from tests.cluster.node_calls import put
+from tests.cluster.node_calls import readiness
 from tests.cluster.scrape import fetch
-from tests.cluster.test_members import command
-from tests.cluster.test_members import is_known
-from tests.cluster.test_members import put_in_place
-from tests.cluster.test_three_nodes import keys
-from tests.cluster.test_three_nodes import put
-from tests.cluster.test_three_nodes import readiness
 
 REMEDY = "`regatta members replace 3 <new id> <host:port>`"
 STAYING_S = 3.0  # that a node must keep to itself: some election timeouts

@@ -13,12 +13,12 @@ from testing.daemon import Daemon
 from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.test_three_nodes import CALL_S
-from tests.cluster.test_three_nodes import TABLE
-from tests.cluster.test_three_nodes import keys
-from tests.cluster.test_three_nodes import metrics
-from tests.cluster.test_three_nodes import put
+from testing.waiting import wait_until
+from tests.cluster.node_calls import CALL_S
+from tests.cluster.node_calls import TABLE
+from tests.cluster.node_calls import keys
+from tests.cluster.node_calls import metrics
+from tests.cluster.node_calls import put
 from tests.nemesis.network import Line
 from tests.nemesis.network import Network
 

@@ -35,9 +35,9 @@ from testing.daemon import Daemon
 from testing.nodes import hash_of
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
-from testing.nodes import wait_until
-from tests.cluster.test_copies import fill
-from tests.cluster.test_members import is_known
+from testing.waiting import wait_until
+from tests.cluster.filling import fill
+from tests.cluster.members import is_known
 
 # Runs the command, and dies after a step of it.
 DYING = """

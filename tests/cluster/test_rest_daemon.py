@@ -1,13 +1,10 @@
 """The REST routes of a running daemon, over HTTP/1.1 by the standard library and HTTP/2 by curl."""
 
-import base64
-import http.client
 import json
 import shutil
-import ssl
 import subprocess
-from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple
+from collections.abc import Mapping
+from typing import Any
 
 import pytest
 
@@ -16,48 +13,19 @@ from regatta.api.rest import USE_POST
 from regatta.limits import MIB
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+from tests.cluster.rest import DELETE
+from tests.cluster.rest import PUT
+from tests.cluster.rest import RANGE
+from tests.cluster.rest import Answer
+from tests.cluster.rest import Client
+from tests.cluster.rest import encoded
+from tests.cluster.rest import send_http1
 from tests.cluster.tables import Table
 from tests.cluster.tables import op_put
 from tests.cluster.tables import refusal
 
-CALL_TIMEOUT_S = 20
-
-RANGE, PUT, DELETE = "/v1/kv/range", "/v1/kv/put", "/v1/kv/deleterange"
 HASH, RESET = "/v1/maintenance/hash", "/v1/maintenance/reset"
-
-
-class Answer(NamedTuple):
-    """An HTTP answer; the names of its headers are in lower case."""
-
-    status: int
-    headers: dict[str, str]
-    body: bytes
-
-    @property
-    def json(self) -> Any:
-        """The body, decoded."""
-        return json.loads(self.body)
-
-
-Send = Callable[[Daemon, str, str, Mapping[str, str], bytes], Answer]
-
-
-def send_http1(
-    daemon: Daemon, method: str, path: str, headers: Mapping[str, str], body: bytes
-) -> Answer:
-    """Send one request over HTTP/1.1."""
-    trust = ssl.create_default_context(cafile=str(daemon.certificate.certificate_path))
-    trust.set_alpn_protocols(["http/1.1"])
-    connection = http.client.HTTPSConnection(
-        "localhost", daemon.port, timeout=CALL_TIMEOUT_S, context=trust
-    )
-    try:
-        connection.request(method, path, body, dict(headers))
-        answer = connection.getresponse()
-        found = {name.lower(): value for name, value in answer.getheaders()}
-        return Answer(answer.status, found, answer.read())
-    finally:
-        connection.close()
 
 
 def send_http2(
@@ -65,13 +33,13 @@ def send_http2(
 ) -> Answer:
     """Send one request over HTTP/2."""
     command = ["curl", "--silent", "--show-error", "--http2", "--include", "--request", method]
-    command += ["--max-time", str(CALL_TIMEOUT_S)]
+    command += ["--max-time", str(TIMEOUT_S)]
     command += ["--cacert", str(daemon.certificate.certificate_path), "--data-binary", "@-"]
     for name, value in headers.items():
         command += ["--header", f"{name}: {value}"]
     command.append(f"https://localhost:{daemon.port}{path}")
     output = subprocess.run(
-        command, input=body, check=True, capture_output=True, timeout=2 * CALL_TIMEOUT_S
+        command, input=body, check=True, capture_output=True, timeout=2 * TIMEOUT_S
     ).stdout
     head, _, answer = output.partition(b"\r\n\r\n")
     status, *lines = head.decode().split("\r\n")
@@ -79,33 +47,6 @@ def send_http2(
     assert version == "HTTP/2"
     found = dict(line.split(": ", 1) for line in lines)
     return Answer(int(number), found, answer)
-
-
-class Client:
-    """A daemon's REST routes by one version of HTTP."""
-
-    def __init__(self, daemon: Daemon, send: Send) -> None:
-        self.daemon = daemon
-        self._send = send
-
-    def send(
-        self, method: str, path: str, body: bytes = b"", headers: Mapping[str, str] | None = None
-    ) -> Answer:
-        """Send any request."""
-        return self._send(self.daemon, method, path, headers or {}, body)
-
-    def post(self, path: str, **fields: Any) -> Answer:
-        """Send *fields* as JSON, bytes as base64."""
-        message = {
-            name: encoded(value) if isinstance(value, bytes) else value
-            for name, value in fields.items()
-        }
-        return self.send("POST", path, json.dumps(message).encode())
-
-
-def encoded(data: bytes) -> str:
-    """Return base64."""
-    return base64.b64encode(data).decode()
 
 
 @pytest.fixture(params=["HTTP/1.1", "HTTP/2"])

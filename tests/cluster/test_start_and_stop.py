@@ -12,11 +12,10 @@ import pytest
 
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
-from testing.daemon import START_TIMEOUT_S
 from testing.daemon import Daemon
 from testing.daemon import free_port
-from testing.nodes import wait_until
-from testing.program import STOP_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 
 # The tests may run under nohup, and a node leaves alone what it is told to ignore.
@@ -43,7 +42,7 @@ def test_a_node_ends_with_its_terminal(stopped_daemon: Daemon) -> None:
     assert process.stdout is not None
     assert any(b"Regatta is ready" in line for line in process.stdout)
     os.close(terminal)
-    _, log = process.communicate(timeout=STOP_TIMEOUT_S)
+    _, log = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == 0
     assert b"SIGHUP: waiting up to" in log
     assert log.endswith(b"stopped\n")
@@ -56,7 +55,7 @@ def test_systemd_is_told_when_a_node_is_ready_and_when_it_stops(
     name = f"@regatta-{os.getpid()}" if is_abstract else str(tmp_path / "notify")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(name.replace("@", "\0"))
-        manager.settimeout(START_TIMEOUT_S)
+        manager.settimeout(TIMEOUT_S)
         stopped_daemon.command_prefix = ("env", f"NOTIFY_SOCKET={name}")
         stopped_daemon.launch()
         assert manager.recv(100) == b"READY=1"

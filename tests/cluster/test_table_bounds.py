@@ -10,8 +10,8 @@ from regatta import limits
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from tests.cluster.rest import send_http1
 from tests.cluster.tables import Table
-from tests.cluster.test_rest_daemon import send_http1
 
 pytestmark = pytest.mark.long
 

@@ -13,10 +13,9 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.needs import needs_curl
-
-CALL_S = 20.0
 
 
 class Tables:
@@ -31,24 +30,26 @@ class Tables:
 
     def create(self, name: str) -> str:
         answer: pb.CreateTableResponse = self._create(
-            pb.CreateTableRequest(name=name), timeout=CALL_S
+            pb.CreateTableRequest(name=name), timeout=TIMEOUT_S
         )
         return answer.id
 
     def delete(self, name: str) -> None:
-        self._delete(pb.DeleteTableRequest(name=name), timeout=CALL_S)
+        self._delete(pb.DeleteTableRequest(name=name), timeout=TIMEOUT_S)
 
     def names(self) -> list[str]:
-        return [table.name for table in self._list(pb.ListTablesRequest(), timeout=CALL_S).tables]
+        return [
+            table.name for table in self._list(pb.ListTablesRequest(), timeout=TIMEOUT_S).tables
+        ]
 
     def put(self, name: str, key: bytes) -> int:
         """Write a pair and return its revision."""
         request = pb.PutRequest(table=name.encode(), key=key, value=b"value")
-        return int(self._kv.put(request, timeout=CALL_S).header.revision)
+        return int(self._kv.put(request, timeout=TIMEOUT_S).header.revision)
 
     def keys(self, name: str) -> list[bytes]:
         request = pb.RangeRequest(table=name.encode(), key=b"\0", range_end=b"\0")
-        return [pair.key for pair in self._kv.range(request, timeout=CALL_S).kvs]
+        return [pair.key for pair in self._kv.range(request, timeout=TIMEOUT_S).kvs]
 
 
 @pytest.fixture

@@ -5,9 +5,6 @@ import subprocess
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from urllib.error import HTTPError
-from urllib.error import URLError
-from urllib.request import urlopen
 
 import grpc
 import pytest
@@ -16,58 +13,25 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
-from regatta.pb.regatta_pb2 import ResponseHeader
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster.node_calls import CALL_S
+from tests.cluster.node_calls import TABLE
+from tests.cluster.node_calls import keys
+from tests.cluster.node_calls import metrics
+from tests.cluster.node_calls import put
+from tests.cluster.node_calls import readiness
 from tests.needs import needs_tracing
-
-TABLE = b"table"
-CALL_S = 10.0
 
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
     with cluster(tmp_path) as nodes:
         yield nodes
-
-
-def put(node: Daemon, key: bytes, value: bytes = b"value") -> ResponseHeader:
-    """Write a pair, again and again while there is no leader."""
-    with node.channel() as channel:
-        header: ResponseHeader | None = None
-
-        def is_done() -> bool:
-            nonlocal header
-            try:
-                request = PutRequest(table=TABLE, key=key, value=value)
-                header = KV(channel).put(request, timeout=CALL_S).header
-            except grpc.RpcError as error:
-                if error.code() not in (
-                    grpc.StatusCode.UNAVAILABLE,
-                    grpc.StatusCode.DEADLINE_EXCEEDED,
-                ):
-                    raise
-                return False
-            return True
-
-        wait_until(is_done, f"a Put of {key!r}")
-        assert header is not None
-        return header
-
-
-def keys(node: Daemon, *, linearizable: bool = False, **metadata: str) -> list[bytes]:
-    """Return the keys that a node answers."""
-    everything = RangeRequest(
-        table=TABLE, key=b"\0", range_end=b"\0", linearizable=linearizable, keys_only=True
-    )
-    with node.channel() as channel:
-        named = [(f"regatta-{name.replace('_', '-')}", value) for name, value in metadata.items()]
-        answer = KV(channel).range(everything, timeout=CALL_S, metadata=named)
-    return [pair.key for pair in answer.kvs]
 
 
 def test_any_node_takes_writes_and_reads_what_any_other_took(nodes: list[Daemon]) -> None:
@@ -174,16 +138,6 @@ def answered(node: Daemon, request: RangeRequest) -> bytes:
             return b""
 
 
-def metrics(node: Daemon) -> dict[str, float]:
-    """Return the metrics of a node by their names, with labels if they have any."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=CALL_S) as answer:
-        lines = answer.read().decode().splitlines()
-    return {
-        name: float(value)
-        for name, _, value in (line.rpartition(" ") for line in lines if line[0] != "#")
-    }
-
-
 def test_a_cluster_is_reset_by_any_node(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     with nodes[1].channel() as channel:
@@ -206,17 +160,6 @@ def test_a_node_that_has_lost_its_directories_is_refused(nodes: list[Daemon]) ->
     lost.wait_for_line("node 3 has other directories than before")
     put(nodes[0], b"more")
     wait_until(lambda: "`regatta members replace 3" in readiness(lost), "what to do")
-
-
-def readiness(node: Daemon) -> str:
-    """Return what /readyz says."""
-    try:
-        with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=CALL_S) as answer:
-            return str(answer.read().decode())
-    except HTTPError as error:
-        return error.read().decode()
-    except URLError:
-        return ""  # it is on its way up
 
 
 def test_other_members_than_those_of_the_directories_stop_the_start(nodes: list[Daemon]) -> None:

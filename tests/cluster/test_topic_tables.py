@@ -18,6 +18,13 @@ from regatta.pb.mvcc_pb2 import RequestOp
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+from tests.cluster.maintenance import Maintenance
+from tests.cluster.rest import DELETE
+from tests.cluster.rest import PUT
+from tests.cluster.rest import RANGE
+from tests.cluster.rest import Client
+from tests.cluster.rest import send_http1
 from tests.cluster.scrape import fetch
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
@@ -26,16 +33,9 @@ from tests.cluster.tables import op_delete
 from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
 from tests.cluster.tables import refusal
-from tests.cluster.test_maintenance import Maintenance
-from tests.cluster.test_rest_daemon import DELETE
-from tests.cluster.test_rest_daemon import PUT
-from tests.cluster.test_rest_daemon import RANGE
-from tests.cluster.test_rest_daemon import Client
-from tests.cluster.test_rest_daemon import send_http1
 
 READ_ONLY = ("INVALID_ARGUMENT", "table is read-only")
 NOBODY = "--kafka.brokers=127.0.0.1:1"
-TIMEOUT_S = 20.0
 
 filled, never_made = b"filled", b"never_made"  # both are topics
 

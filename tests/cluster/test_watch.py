@@ -9,11 +9,11 @@ import pytest
 
 from testing.daemon import KV
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster.filling import FLAGS as SHORT_LOGS
 from tests.cluster.tables import Table
 from tests.cluster.tables import op_delete
 from tests.cluster.tables import op_put
-from tests.cluster.test_copies import FLAGS as SHORT_LOGS
 from tests.cluster.watches import Watch
 from tests.cluster.watches import told
 from tests.nemesis.follower import Follower

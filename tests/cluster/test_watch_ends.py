@@ -13,8 +13,8 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
+from tests.cluster.backup_commands import run
 from tests.cluster.tables import Table
-from tests.cluster.test_backup import run
 from tests.cluster.watches import Watch
 from tests.cluster.watches import told
 from tests.workers.processes import Node

@@ -11,9 +11,9 @@ from testing.daemon import CHANNEL_OPTIONS
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from tests.cluster.filling import FLAGS as SHORT_LOGS
 from tests.cluster.tables import Table
-from tests.cluster.test_copies import FLAGS as SHORT_LOGS
 from tests.cluster.watches import Watch
 from tests.workers.processes import Node
 

@@ -17,8 +17,8 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
 from testing.daemon import free_port
-from testing.nodes import wait_until
 from testing.program import Program
+from testing.waiting import wait_until
 from tests.command.user import ROOT
 from tests.command.user import Done
 from tests.command.user import User

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 ROOT = Path(__file__).parents[2]
-TIMEOUT_S = 60
 
 
 class Done(NamedTuple):

@@ -8,8 +8,7 @@ from base64 import b64encode
 from typing import Any, NamedTuple
 
 from testing.daemon import Daemon
-
-TIMEOUT_S = 10.0
+from testing.waiting import TIMEOUT_S
 
 
 class Answer(NamedTuple):

@@ -14,7 +14,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.console.looking import keep_picture
 from tests.console.looking import opened

@@ -13,6 +13,7 @@ from regatta.copies.suspects import Part
 from regatta.copies.suspects import PartDigest
 from regatta.engine import Engine
 from regatta.pb.mvcc_pb2 import Command
+from testing.waiting import wait_until_async
 from tests.replica.neighbours import TICK_S
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
@@ -29,15 +30,12 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "compare_wait_s", 0.5)
 
 
-async def until(holds: Callable[[], object]) -> None:
-    while not holds():
-        await asyncio.sleep(TICK_S)
-
-
 async def wait_for_comparisons(*engines: Engine, count: int = 4) -> None:
     """Return once each has read *count* parts from now on."""
     wanted = {engine: engine.peers.comparer.compared_count + count for engine in engines}
-    await until(lambda: all(e.peers.comparer.compared_count >= n for e, n in wanted.items()))
+    await wait_until_async(
+        lambda: all(e.peers.comparer.compared_count >= n for e, n in wanted.items())
+    )
 
 
 def run(root: Path, work: Callable[[Neighbours, list[Engine]], object], *silent: int) -> None:
@@ -73,10 +71,10 @@ def test_a_difference_in_any_part_is_found_and_forgotten_when_it_is_mended(
         assert reasons(engines) == [[], [], []]
         for key in (b"000", b"100", b"199"):
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456789", b"0123456780")
-            await until(lambda: engines[2].peers.comparer.differences)
+            await wait_until_async(lambda: engines[2].peers.comparer.differences)
             assert reasons(engines) == [[], [], ["it differs from that of nodes 1, 2"]]
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456780", b"0123456789")
-            await until(lambda: not engines[2].peers.comparer.differences)
+            await wait_until_async(lambda: not engines[2].peers.comparer.differences)
 
     with caplog.at_level(logging.ERROR, "regatta.copies"):
         run(tmp_path, work)
@@ -95,7 +93,7 @@ def test_nodes_of_older_versions_are_left_out(tmp_path: Path) -> None:
             await asyncio.sleep(TICK_S)
         await wait_for_comparisons(*engines[:2])
         tamper(tmp_path / "2/state-machine-1-2", b"100", b"0123456789", b"0123456780")
-        await until(lambda: all(reasons(engines)[:2]))
+        await wait_until_async(lambda: all(reasons(engines)[:2]))
         assert reasons(engines)[0] == ["it differs from that of node 2"]
         assert engines[2].peers.comparer.compared_count == 0
         # All go on with the same log.
@@ -114,7 +112,7 @@ def test_a_table_that_sleeps_is_woken_for_a_comparison_only(
         tables = [await engine.tables.for_write(TABLE) for engine in engines]
         for _ in range(2):
             await wait_for_comparisons(*engines, count=1)
-            await until(lambda: all(table.is_asleep for table in tables))
+            await wait_until_async(lambda: all(table.is_asleep for table in tables))
 
     run(tmp_path, work)
 

@@ -16,6 +16,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 # The quick form leaves out what takes long and what is the same in another place.
 long_form = pytest.mark.skipif(
@@ -24,7 +25,6 @@ long_form = pytest.mark.skipif(
 
 TABLE = b"table"
 CALL_TIMEOUT_S = 20.0
-END_TIMEOUT_S = 30.0
 OK = "OK"
 
 
@@ -82,7 +82,7 @@ class DiskDaemon(Daemon):
 
     def end(self) -> int:
         """Wait until the process ends by itself; return its exit code, negative for a signal."""
-        return self.wait_for_end(END_TIMEOUT_S)
+        return self.wait_for_end(TIMEOUT_S)
 
     def refusal(self) -> str:
         """Start what must not start, and return what it said, remedy included."""

@@ -22,7 +22,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from tests.store.storage import damage
-from tests.store.test_scrub import Trees
+from tests.store.trees import Trees
 
 pytestmark = pytest.mark.long
 

@@ -1,7 +1,6 @@
 """A node looks for damage while it serves, refuses the tables that have some, and is mended."""
 
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import grpc
@@ -13,11 +12,12 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.store.storage import damage
 from tests.workers.processes import Node
 
-TIMEOUT_S = 10.0
 DAMAGED = "pages of this table are damaged: delete all its pairs, or restore the node from a copy"
 
 
@@ -34,13 +34,6 @@ def node(
 def data_dir(node: Node) -> Path:
     (path,) = node.directory.glob("state-machine*")
     return path
-
-
-def wait_for(holds: Callable[[], bool]) -> None:
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while not holds():
-        assert time.monotonic() < deadline_s, "waited too long"
-        time.sleep(0.01)
 
 
 def error_of(call: grpc.UnaryUnaryMultiCallable, request: object) -> str:
@@ -68,7 +61,7 @@ def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node
     with node.channel() as channel:
         calls = KV(channel)
         lost = RangeRequest(table=b"second", key=b"second-00050")
-        wait_for(lambda: "regatta_damaged_tables 1.0\n" in fetch(node, "/metrics").text)
+        wait_until(lambda: "regatta_damaged_tables 1.0\n" in fetch(node, "/metrics").text)
         told = error_of(calls.range, lost)
         assert told == f"DATA_LOSS: {DAMAGED}"
         everything = RangeRequest(table=b"second", key=b"\0", range_end=b"\0")
@@ -86,7 +79,7 @@ def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node
             other = PutRequest(table=table, key=b"key", value=b"value")
             assert error_of(calls.put, other) == ""
         assert "1 tables are damaged" in fetch(node, "/readyz").text
-        wait_for(lambda: "table second is damaged" in node.stderr)
+        wait_until(lambda: "table second is damaged" in node.stderr)
     # Whichever process they come to.
     for _ in range(8):
         with node.channel() as channel:

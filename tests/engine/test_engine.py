@@ -30,9 +30,9 @@ from tests.replica.nodes import pairs
 from tests.replica.nodes import put
 from tests.replica.nodes import write
 from tests.store.storage import damage
-from tests.store.test_scrub import PAGE
-from tests.store.test_scrub import Trees
-from tests.store.test_scrub import put_bytes
+from tests.store.trees import PAGE
+from tests.store.trees import Trees
+from tests.store.trees import put_bytes
 
 
 def test_a_table_appears_on_its_first_write(tmp_path: Path) -> None:

@@ -13,7 +13,7 @@ from regatta_client import Client
 from regatta_client import RegattaError
 from testing.daemon import Daemon
 from testing.nodes import cluster
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 TTL_S = 6.0
 late_s_max = 3.0  # nodes in tests share a processor

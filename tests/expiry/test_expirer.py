@@ -13,12 +13,11 @@ from regatta.expiry import expirer
 from regatta.expiry.expirer import TableLog
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
+from testing.waiting import TIMEOUT_S
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
 from tests.replica.nodes import write
-
-PATIENCE_S = 20.0
 
 
 async def write_due(engine: Engine, *tables: bytes) -> None:
@@ -29,7 +28,7 @@ async def write_due(engine: Engine, *tables: bytes) -> None:
 
 
 async def is_gone(engine: Engine, table: bytes) -> None:
-    async with asyncio.timeout(PATIENCE_S):
+    async with asyncio.timeout(TIMEOUT_S):
         while b"due" in pairs(engine, table):
             await asyncio.sleep(0.01)
 

@@ -12,7 +12,7 @@ from regatta_client import Table
 from testing import fixtures
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 certificate = fixtures.certificate
 TTL_S = 2.0

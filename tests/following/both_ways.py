@@ -24,8 +24,8 @@ from regatta_client import RegattaError
 from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import free_port
-from testing.nodes import wait_until
 from testing.program import Program
+from testing.waiting import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import wait_for_state
 from tests.following.clusters import write_anything

@@ -19,7 +19,7 @@ from regatta_client import RegattaError
 from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 
 SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
 

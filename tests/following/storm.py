@@ -24,7 +24,7 @@ from regatta_client import Client
 from regatta_client import RegattaError
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import standing_still
 from tests.following.clusters import wait_until_equal

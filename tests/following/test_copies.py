@@ -19,12 +19,13 @@ from testing.nodes import call_members
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
 from tests.following.clusters import compact_beyond
 from tests.following.clusters import wait_until_equal
+from tests.following.directories import data_bytes
 
 pytestmark = pytest.mark.long
 PAIRS = 600
@@ -83,11 +84,6 @@ def test_a_copy_goes_on_after_a_kill_and_is_not_read_before_its_end(site: Site) 
         wait_until(lambda: fetch(follower, "/readyz").status == 200, "the end of the copy")
     wait_until_equal(there, here, "table")
     assert pieces_sent(core) - before < 32, "it has begun anew: the whole table has some 38"
-
-
-def data_bytes(node: Daemon) -> int:
-    (path,) = node.directory.glob("state-machine*/**/data.mdb")
-    return path.stat().st_size
 
 
 def test_a_follower_that_was_away_for_too_long_copies_what_differs(site: Site) -> None:

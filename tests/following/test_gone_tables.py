@@ -10,8 +10,8 @@ from regatta.config import FLAGS
 from regatta.config import load
 from regatta.following.follower import Follower
 from regatta.following.link import Link
+from testing.waiting import wait_until_async
 from tests.following.clusters import Site
-from tests.kafka.test_consumer import until
 from tests.replica.nodes import engine_in
 
 
@@ -28,13 +28,15 @@ def test_a_table_goes_after_its_time_if_the_leader_has_others(
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             follower = Follower(engine, settings, Link(settings))
-            await until(lambda: not follower.lack)
+            await wait_until_async(lambda: not follower.lack)
             there.tables.delete("gone")
-            await until(lambda: follower.is_gone(b"gone"))
+            await wait_until_async(lambda: follower.is_gone(b"gone"))
             await asyncio.sleep(3 * limits.follower_beat_s)
             assert b"gone" in engine.tables
             there.tables.create("other")
-            await until(lambda: list(engine.tables.groups()) == list(follower.tables) == [b"other"])
+            await wait_until_async(
+                lambda: list(engine.tables.groups()) == list(follower.tables) == [b"other"]
+            )
             await follower.close()
 
     asyncio.run(run())

@@ -6,7 +6,7 @@ import pytest
 
 from regatta_client import FailedPrecondition
 from regatta_client import NotFound
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.following.clusters import Site
 from tests.following.clusters import content

@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from regatta.pb import replication_pb2 as pb
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.access import files
 from tests.following.clusters import Site
 from tests.following.clusters import wait_until_equal

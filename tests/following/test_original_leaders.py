@@ -15,7 +15,7 @@ from regatta_client import FailedPrecondition
 from regatta_client import Key
 from regatta_client import Put
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import content
 from tests.following.clusters import state_of

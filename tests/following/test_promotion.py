@@ -10,7 +10,7 @@ from regatta_client import FailedPrecondition
 from regatta_client import OutOfRange
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.following.clusters import Site
 from tests.following.clusters import content

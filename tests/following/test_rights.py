@@ -3,7 +3,7 @@
 import pytest
 
 from regatta_client import PermissionDenied
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.access import files
 from tests.following.clusters import Site
 from tests.following.clusters import content

@@ -17,7 +17,7 @@ from regatta_client import Unimplemented
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.following.clusters import content
 from tests.following.clusters import sites
 from tests.following.clusters import standing_still

@@ -18,7 +18,7 @@ from regatta_client import NotFound
 from regatta_client import OutOfRange
 from regatta_client import Put
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import content
 from tests.following.clusters import wait_for_state

@@ -10,7 +10,7 @@ from regatta_client import DeadlineExceeded
 from regatta_client import FailedPrecondition
 from regatta_client import Unavailable
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.access import files
 from tests.cluster.scrape import fetch
 from tests.following.clusters import SHORT_LOG
@@ -22,6 +22,7 @@ from tests.following.clusters import standing_still
 from tests.following.clusters import wait_for_problem
 from tests.following.clusters import wait_for_state
 from tests.following.clusters import wait_until_equal
+from tests.following.directories import put_back
 
 pytestmark = pytest.mark.long
 
@@ -61,16 +62,6 @@ def two(site: Site) -> Two:
 def copy_directories(node: Daemon, to: Path) -> None:
     node.stop()
     shutil.copytree(node.directory, to)
-    node.start()
-
-
-def put_back(node: Daemon, copy: Path | None) -> None:
-    """Start a node with an old copy of its directories, or with none."""
-    node.kill_9()
-    for directory in node.environments():
-        shutil.rmtree(directory)
-        if copy is not None:
-            shutil.copytree(copy / directory.relative_to(node.directory), directory)
     node.start()
 
 

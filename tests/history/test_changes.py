@@ -24,6 +24,7 @@ from regatta.store import StateMachine
 from regatta.store._env import Environment
 from regatta.store._migration import update_catalogue
 from regatta.wire import checksum as crc32c
+from testing.waiting import wait_until
 from tests.store.commands import END
 from tests.store.commands import delete_op
 from tests.store.commands import keys
@@ -37,7 +38,6 @@ from tests.store.storage import delete
 from tests.store.storage import put
 from tests.store.storage import running
 from tests.store.storage import settle
-from tests.store.storage import wait_until
 
 DEPTH_MAX = 4  # of nested sequences
 KEPT = -1  # the deadline that the pair has

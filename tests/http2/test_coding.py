@@ -21,6 +21,7 @@ from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from tests.http2.packing import pack
 
 MIB = 1 << 20
 PATHS = [b"/test/Echo", b"/test/Call"]
@@ -29,17 +30,6 @@ KNOWN = b"identity,gzip,snappy,zstd"
 PACKED_BYTES_MIN = 4096
 PACKED_BYTES_MAX = 512 << 10  # in an iteration of the event loop
 WIDE = {"settings": {4: 16 * MIB}}  # the client's windows
-
-
-def pack(coding: str, message: bytes) -> bytes:
-    match coding:
-        case "gzip":
-            return gzip.compress(message)
-        case "snappy":
-            return bytes(cramjam.snappy.compress(message))
-        case "zstd":
-            return bytes(cramjam.zstd.compress(message))
-    return message
 
 
 def unpack(coding: str, message: bytes) -> bytes:

@@ -23,8 +23,8 @@ from testing.broker import Broker
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from testing.nodes import WAIT_S
-from testing.nodes import wait_until
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.kafka.records import Account
 from tests.kafka.records import Pair
 from tests.kafka.records import Writer
@@ -151,7 +151,7 @@ class Scene:
     def wait_until_consumed(self, topic: str) -> None:
         """Return once the group has committed every record, which comes after it was applied."""
         ends = self.account.ends(topic)
-        deadline_s = time.monotonic() + WAIT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while True:
             found = self.broker.committed(self.daemon.group_id, topic)
             if all(found.get(partition, -1) >= end for partition, end in ends.items()):

@@ -1,6 +1,5 @@
 """A broker inside librdkafka, for the tests that need no real one."""
 
-import time
 from collections.abc import Callable
 
 from confluent_kafka import Consumer
@@ -70,11 +69,3 @@ def with_client(address: str, group: str, act: Callable[[Consumer], object]) -> 
         act(client)
     finally:
         client.close()
-
-
-def wait_until(condition: Callable[[], bool], timeout_s: float = 30.0) -> None:
-    """Return when *condition* holds."""
-    deadline_s = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline_s, "waited too long"
-        time.sleep(0.02)

@@ -13,10 +13,10 @@ from confluent_kafka import Message
 from confluent_kafka import Producer
 
 from testing.broker import MESSAGE_BYTES_MAX
+from testing.waiting import TIMEOUT_S
 
 Pair = tuple[bytes | None, bytes | None]  # key and value
 
-FLUSH_TIMEOUT_S = 60.0
 KEY_BYTES_MAX = 1024
 VALUE_BYTES_MAX = 2 << 20
 
@@ -126,7 +126,7 @@ class Writer:
                 "message.max.bytes": MESSAGE_BYTES_MAX,
                 "queue.buffering.max.messages": 1_000_000,
                 "linger.ms": 5,
-                "message.timeout.ms": int(FLUSH_TIMEOUT_S * 1000),
+                "message.timeout.ms": int(TIMEOUT_S * 1000),
                 "reconnect.backoff.max.ms": 500,
                 "log_level": 0,
                 **(properties or {}),
@@ -152,7 +152,7 @@ class Writer:
 
     def flush(self) -> None:
         """Wait until every record is committed; fails if one is not."""
-        left = self._producer.flush(FLUSH_TIMEOUT_S)
+        left = self._producer.flush(TIMEOUT_S)
         assert left == 0, f"{left} records are not delivered"
         assert not self._failures, self._failures
 
@@ -163,16 +163,16 @@ class Writer:
         Needs the property "transactional.id".
         """
         if self._pending is None:
-            self._producer.init_transactions(FLUSH_TIMEOUT_S)
+            self._producer.init_transactions(TIMEOUT_S)
         self._pending = []
         self._producer.begin_transaction()
         yield
         self.flush()
         if commits:
-            self._producer.commit_transaction(FLUSH_TIMEOUT_S)
+            self._producer.commit_transaction(TIMEOUT_S)
             self._account.records.extend(self._pending)
         else:
-            self._producer.abort_transaction(FLUSH_TIMEOUT_S)
+            self._producer.abort_transaction(TIMEOUT_S)
         self._pending = []
 
     def _on_delivery(self, error: KafkaError | None, message: Message) -> None:

@@ -15,7 +15,7 @@ from regatta.kafka.client import Admin
 from regatta.kafka.client import TopicSearch
 from regatta.kafka.descriptions import describe
 from testing.daemon import free_port
-from tests.kafka.mock_cluster import wait_until
+from testing.waiting import wait_until
 
 
 class TokenEndpoint(HTTPServer):

@@ -22,6 +22,7 @@ from regatta.kafka._batch import encode
 from regatta.pb.mvcc_pb2 import Command
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
+from testing.waiting import TIMEOUT_S
 from tests.kafka.batch_model import UNBOUNDED
 from tests.kafka.batch_model import check_aside
 from tests.kafka.batch_model import command_of
@@ -38,7 +39,6 @@ from tests.store.storage import GROUP
 from tests.store.storage import Applier
 from tests.store.storage import running
 
-WAIT_S = 30.0
 # Lengths and numbers of what a batch is made of are reckoned at their longest.
 PIECE_SLACK_BYTES, RUN_SLACK_BYTES = 77, 10
 
@@ -438,7 +438,7 @@ def test_consumed_records_are_encoded():
     assignment = [Cursor("orders", partition) for partition in range(partition_count)]
     ended, pieces = set(), {cursor.partition: [] for cursor in assignment}
     skips = 0
-    deadline_s = time.monotonic() + WAIT_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while len(ended) < partition_count:
         assert time.monotonic() < deadline_s, "waited too long"
         polled = encode(consumer.consume(500, 0.2), cursors_of(*assignment), 100_000)

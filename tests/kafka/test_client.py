@@ -26,21 +26,12 @@ from regatta.kafka.client import wait_for_topics
 from regatta.kafka.properties import REMEDIES
 from regatta.kafka.properties import TlsFiles
 from testing.broker import Broker
+from tests.kafka.consuming import NOBODY
+from tests.kafka.consuming import dotted
+from tests.kafka.consuming import properties
 from tests.kafka.mock_cluster import MockCluster
 
-NOBODY = "127.0.0.1:1"
 KEY_PASSWORD = "a passphrase"
-
-
-def properties(
-    broker: str = NOBODY, tls: TlsFiles | None = None, timeout_s: float = 10.0, **given: str
-) -> dict[str, str]:
-    """Return a consumer's properties; an underscore in a name stands for a dot."""
-    return client_properties([broker], "group", timeout_s, tls, dotted(given))
-
-
-def dotted(given: dict[str, str]) -> dict[str, str]:
-    return {name.replace("_", "."): value for name, value in given.items()}
 
 
 def refusal(tls: TlsFiles | None = None, **given: str) -> StartError:

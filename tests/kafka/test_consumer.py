@@ -1,9 +1,6 @@
 """The consumer's thread over a real engine and a broker inside librdkafka."""
 
 import asyncio
-import time
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -13,67 +10,28 @@ from confluent_kafka import TopicPartition
 
 import regatta.kafka.consumer
 from regatta import limits
-from regatta.engine import Engine
-from regatta.engine import Position
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.consumer import next_position
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import KeyValue
 from testing.daemon import free_port
+from testing.waiting import wait_until_async
+from tests.kafka.consuming import GROUP
+from tests.kafka.consuming import PROPERTIES
+from tests.kafka.consuming import TABLE
+from tests.kafka.consuming import TOPIC
+from tests.kafka.consuming import consuming
+from tests.kafka.consuming import foreign_batch
+from tests.kafka.consuming import numbered
+from tests.kafka.consuming import position
+from tests.kafka.consuming import run
 from tests.kafka.mock_cluster import MockCluster
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 
-TOPIC, TABLE, GROUP = "orders", b"orders", "regatta-test"
-PROPERTIES = {
-    "enable.auto.commit": False,
-    "auto.offset.reset": "error",
-    "enable.partition.eof": True,
-    "session.timeout.ms": 6000,
-    "topic.metadata.refresh.interval.ms": 500,
-    "statistics.interval.ms": 500,
-}
-
 
 @pytest.fixture
 def cluster() -> MockCluster:
     return MockCluster()
-
-
-@asynccontextmanager
-async def consuming(
-    engine: Engine, address: str, group: str = GROUP, ttl_ms: int = 0
-) -> AsyncIterator[Consumer]:
-    properties = {**PROPERTIES, "bootstrap.servers": address, "group.id": group}
-    loop = asyncio.get_running_loop()
-    consumer = Consumer(properties, [TOPIC], engine, loop, lambda _: {}, {TOPIC: ttl_ms})
-    consumer.start()
-    try:
-        yield consumer
-    finally:
-        await consumer.stop()
-
-
-async def until(condition: Callable[[], bool], timeout_s: float = 30.0) -> None:
-    """Return when *condition* holds."""
-    deadline_s = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline_s, "waited too long"
-        await asyncio.sleep(0.02)
-
-
-def position(engine: Engine, partition: int = 0) -> Position:
-    found = {stored.partition: stored for stored in engine.positions(TABLE)}
-    return found.get(partition, Position(TOPIC, partition, 0, 0, 0, b""))
-
-
-def numbered(begin: int, end: int) -> list[tuple[bytes, bytes]]:
-    return [(b"key_%d" % i, b"value_%d" % i) for i in range(begin, end)]
-
-
-def run(scene: Callable[[], object]) -> None:
-    asyncio.run(asyncio.wait_for(scene(), 90))  # type: ignore[arg-type]
 
 
 def test_a_topic_becomes_a_table(tmp_path: Path, cluster: MockCluster) -> None:
@@ -83,18 +41,20 @@ def test_a_topic_becomes_a_table(tmp_path: Path, cluster: MockCluster) -> None:
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address) as consumer:
-            await until(lambda: position(engine).next == 7 and position(engine, 1).next == 5000)
+            await wait_until_async(
+                lambda: position(engine).next == 7 and position(engine, 1).next == 5000
+            )
             expected = {b"kept": b"1", b"empty": b""} | dict(numbered(0, 5000))
             assert pairs(engine, TABLE) == expected
             assert position(engine)[3:5] == (4, 3)
             assert position(engine, 1)[3:5] == (5000, 0)
-            await until(
+            await wait_until_async(
                 lambda: bool(consumer.metrics.topics and consumer.metrics.topics[0].lag == 0)
             )
             [reading] = consumer.metrics.topics
             assert (reading.record_count, reading.skipped_count) == (5007, 3)
             assert reading.offset == 5007
-            await until(
+            await wait_until_async(
                 lambda: consumer.metrics.dial_count > 0 and consumer.metrics.fetch_count > 0
             )
         assert cluster.committed(GROUP, TOPIC) == 7
@@ -112,12 +72,12 @@ def test_operators_are_told_while_no_broker_can_be_reached(
     async def scene() -> None:
         async with engine_in(tmp_path) as engine:
             async with consuming(engine, cluster.address) as consumer:
-                await until(lambda: consumer.metrics.broker_count > 0)
+                await wait_until_async(lambda: consumer.metrics.broker_count > 0)
                 await asyncio.sleep(2.5)
                 assert consumer.notice == ""
             async with consuming(engine, f"127.0.0.1:{free_port()}") as consumer:
                 assert consumer.notice == ""
-                await until(lambda: "no Kafka broker can be reached" in consumer.notice)
+                await wait_until_async(lambda: "no Kafka broker can be reached" in consumer.notice)
                 assert consumer.metrics.broker_count == 0
 
     run(scene)
@@ -131,7 +91,7 @@ def test_reading_goes_on_from_the_stored_position_whatever_the_group_has_committ
 
     async def consume_to(end: int, group: str) -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address, group):
-            await until(lambda: position(engine).next == end)
+            await wait_until_async(lambda: position(engine).next == end)
             assert pairs(engine, TABLE) == dict(numbered(0, end))
             assert position(engine).applied == end
 
@@ -146,10 +106,10 @@ def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: Mock
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
-            await until(lambda: position(engine).next == 10)
+            await wait_until_async(lambda: position(engine).next == 10)
             await apply_batch(engine, TABLE, foreign_batch(10, 12))
             cluster.produce(TOPIC, numbered(10, 14))
-            await until(lambda: position(engine).next == 14)
+            await wait_until_async(lambda: position(engine).next == 14)
             assert position(engine).applied == 10 + 1 + 2
             expected = dict(numbered(0, 10) + numbered(12, 14)) | {b"foreign": b"10"}
             assert pairs(engine, TABLE) == expected
@@ -157,24 +117,15 @@ def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: Mock
     run(scene)
 
 
-def foreign_batch(previous: int, following: int) -> bytes:
-    """Return a batch that another node might propose, with a pair of its own."""
-    source = Command.Source(topic=TOPIC, partition=0, previous=previous, next=following)
-    pair = KeyValue(key=b"foreign", value=b"%d" % previous)
-    batch = Command(type=Command.PUT_BATCH, batch=[pair])
-    part = Command(type=Command.SEQUENCE, source=source, sequence=[batch])
-    return Command(type=Command.SEQUENCE, sequence=[part]).SerializeToString()
-
-
 def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCluster) -> None:
     cluster.produce(TOPIC, numbered(0, 2500))
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
-            await until(lambda: position(engine).next == 2500)
+            await wait_until_async(lambda: position(engine).next == 2500)
             await engine.empty_all_tables()
             assert pairs(engine, TABLE) == {}
-            await until(lambda: position(engine).next == 2500)
+            await wait_until_async(lambda: position(engine).next == 2500)
             assert pairs(engine, TABLE) == dict(numbered(0, 2500))
             assert position(engine).applied == 2500
 
@@ -188,14 +139,14 @@ def test_writes_that_are_refused_are_tried_until_they_work(
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
-            await until(lambda: position(engine).next > 0)
+            await wait_until_async(lambda: position(engine).next > 0)
             with monkeypatch.context() as patch:
                 patch.setattr(limits, "queue_bytes_max", 0)
                 await asyncio.sleep(1.5)
                 stuck_at = position(engine).next
                 await asyncio.sleep(0.2)
                 assert position(engine).next == stuck_at
-            await until(lambda: position(engine).next == 50_000)
+            await wait_until_async(lambda: position(engine).next == 50_000)
             assert pairs(engine, TABLE) == dict(numbered(0, 50_000))
             assert position(engine).applied == 50_000
 
@@ -211,10 +162,10 @@ def test_a_client_that_finds_no_coordinator_is_made_anew(
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, nobody) as consumer:
-            await until(lambda: bool(consumer.metrics.topics))  # it has its client
+            await wait_until_async(lambda: bool(consumer.metrics.topics))  # it has its client
             # Which can't learn of another address any more.
             consumer._properties = {**consumer._properties, "bootstrap.servers": cluster.address}
-            await until(lambda: position(engine).next == 10)
+            await wait_until_async(lambda: position(engine).next == 10)
 
     run(scene)
 

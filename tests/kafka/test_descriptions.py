@@ -19,8 +19,8 @@ from regatta.kafka.descriptions import id_of
 from regatta.kafka.descriptions import markers_s_of
 from regatta.kafka.descriptions import result_of
 from testing.broker import Broker
+from tests.kafka.consuming import properties
 from tests.kafka.records import Writer
-from tests.kafka.test_client import properties
 
 
 def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) -> None:

@@ -19,8 +19,8 @@ from testing.broker import PASSWORD
 from testing.broker import USER
 from testing.broker import Broker
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.test_maintenance import Maintenance
+from testing.waiting import wait_until
+from tests.cluster.maintenance import Maintenance
 from tests.kafka.faults import ForeignMember
 from tests.kafka.faults import Outcome
 from tests.kafka.faults import Scene

@@ -17,14 +17,14 @@ from regatta.kafka.consumer import Consumer
 from regatta.kafka.descriptions import describe
 from testing.broker import COMPACTED
 from testing.broker import Broker
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from testing.waiting import wait_until_async
 from tests.kafka.faults import Scene
 from tests.kafka.faults import TopicDaemon
+from tests.kafka.reading import read
 from tests.kafka.records import Account
 from tests.kafka.records import Pair
 from tests.kafka.records import Writer
-from tests.kafka.test_broker import read
-from tests.kafka.test_consumer import until
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 
@@ -87,7 +87,7 @@ class Node:
             )
             consumer.start()
             try:
-                await until(lambda: is_done(engine), 60.0)
+                await wait_until_async(lambda: is_done(engine), 60.0)
             finally:
                 await consumer.stop()
             self.refill_count = consumer._topics[self._topic].refill_count

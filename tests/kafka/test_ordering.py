@@ -28,18 +28,18 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
 from testing.broker import Broker
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.test_maintenance import Maintenance
+from testing.waiting import wait_until
+from testing.waiting import wait_until_async
+from tests.cluster.maintenance import Maintenance
 from tests.kafka.batch_model import record
+from tests.kafka.consuming import NODES
+from tests.kafka.consuming import TABLE
+from tests.kafka.consuming import TOPIC
+from tests.kafka.consuming import consuming
+from tests.kafka.consuming import properties_of
+from tests.kafka.consuming import run
 from tests.kafka.faults import TopicDaemon
 from tests.kafka.mock_cluster import MockCluster
-from tests.kafka.test_consumer import TABLE
-from tests.kafka.test_consumer import TOPIC
-from tests.kafka.test_consumer import consuming
-from tests.kafka.test_consumer import run
-from tests.kafka.test_consumer import until
-from tests.kafka.test_refill import properties_of
-from tests.kafka.test_stale_batch import NODES
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
@@ -64,14 +64,16 @@ def move_keys(cluster: MockCluster, prefix: bytes = b"") -> dict[bytes, bytes]:
 
 
 async def until_read(engine: Engine, record_count: int) -> None:
-    await until(lambda: sum(one.next for one in engine.positions(TABLE)) == record_count, 60)
+    await wait_until_async(
+        lambda: sum(one.next for one in engine.positions(TABLE)) == record_count, 60
+    )
 
 
 async def refill(engine: Engine, cluster: MockCluster, *, has_lost: bool = False) -> None:
     loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
     before = engine.snapshot().find(TABLE)
     running = Refill(engine, loop, properties_of(cluster), stored, b"", 1e9, has_lost=has_lost)
-    await until(lambda: running.is_over)
+    await wait_until_async(lambda: running.is_over)
     assert engine.snapshot().find(TABLE).incarnation != before.incarnation
 
 
@@ -153,7 +155,7 @@ def test_a_refill_keeps_what_only_the_table_knows(tmp_path: Path, time_ms: int) 
         async with engine_in(tmp_path) as engine:
             async with consuming(engine, cluster.address) as consumer:
                 await until_read(engine, 2)
-                await until(lambda: not consumer._orderings)
+                await wait_until_async(lambda: not consumer._orderings)
                 cluster.produce(TOPIC, [(b"moved", b"new")], 0, time_ms)
                 await until_read(engine, 3)
             # The effect of a tombstone that the topic has removed since.
@@ -193,11 +195,11 @@ def test_nodes_that_share_a_topic_keep_the_newest_values_after_a_reset(tmp_path:
 
             await until_read(one, RECORD_COUNT)
             assert pairs(one, TABLE) == expected
-            await until(is_shared)
+            await wait_until_async(is_shared)
             await one.empty_all_tables()
             await until_read(one, RECORD_COUNT)
             assert pairs(one, TABLE) == expected
-            await until(is_shared)
+            await wait_until_async(is_shared)
             for partition in range(4):
                 cluster.produce(TOPIC, [(b"live %d" % partition, b"1")], partition)
             await until_read(one, RECORD_COUNT + 4)

@@ -11,21 +11,20 @@ import pytest
 
 from regatta.engine import Engine
 from regatta.kafka.refill import Refill
+from testing.waiting import wait_until_async
+from tests.kafka.consuming import NODES
+from tests.kafka.consuming import RECORD_COUNT
+from tests.kafka.consuming import TABLE
+from tests.kafka.consuming import TOPIC
+from tests.kafka.consuming import consuming
+from tests.kafka.consuming import foreign_batch
+from tests.kafka.consuming import numbered
+from tests.kafka.consuming import pairs_of
+from tests.kafka.consuming import position
+from tests.kafka.consuming import properties_of
+from tests.kafka.consuming import run
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.mock_cluster import partition_count
-from tests.kafka.test_consumer import GROUP
-from tests.kafka.test_consumer import PROPERTIES
-from tests.kafka.test_consumer import TABLE
-from tests.kafka.test_consumer import TOPIC
-from tests.kafka.test_consumer import consuming
-from tests.kafka.test_consumer import foreign_batch
-from tests.kafka.test_consumer import numbered
-from tests.kafka.test_consumer import position
-from tests.kafka.test_consumer import run
-from tests.kafka.test_consumer import until
-from tests.kafka.test_stale_batch import NODES
-from tests.kafka.test_stale_batch import RECORD_COUNT
-from tests.kafka.test_stale_batch import pairs_of
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
@@ -65,10 +64,6 @@ def steady(cluster: MockCluster, first: int, pause_s: float) -> Iterator[list[in
         thread.join()
 
 
-def properties_of(cluster: MockCluster) -> dict[str, object]:
-    return {**PROPERTIES, "bootstrap.servers": cluster.address, "group.id": GROUP}
-
-
 @pytest.mark.parametrize("pause_s", [0.0, 0.05])
 def test_a_table_is_filled_anew_while_records_come(
     tmp_path: Path, cluster: MockCluster, pause_s: float
@@ -77,7 +72,7 @@ def test_a_table_is_filled_anew_while_records_come(
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
-            await until(lambda: position(engine).next == 20_000)
+            await wait_until_async(lambda: position(engine).next == 20_000)
             await apply_batch(engine, TABLE, foreign_batch(20_000, 20_000))
             assert b"foreign" in pairs(engine, TABLE)  # which the topic doesn't have
             with steady(cluster, 20_000, pause_s) as written:
@@ -86,7 +81,7 @@ def test_a_table_is_filled_anew_while_records_come(
                 while not refill.is_over:
                     assert key_count(engine) >= 20_000, "readers see an unfinished table"
                     await asyncio.sleep(0.01)
-            await until(lambda: position(engine).next == written[0])
+            await wait_until_async(lambda: position(engine).next == written[0])
             assert pairs(engine, TABLE) == dict(numbered(0, written[0]))
 
     run(scene)
@@ -99,15 +94,15 @@ def test_a_table_is_filled_anew_that_two_nodes_fill(tmp_path: Path, cluster: Moc
     expected = {key: value for n in range(partition_count) for key, value in pairs_of(n).items()}
 
     async def fill(one: Engine, other: Engine) -> None:
-        await until(lambda: key_count(one) == len(expected))
+        await wait_until_async(lambda: key_count(one) == len(expected))
         await apply_batch(one, TABLE, foreign_batch(RECORD_COUNT, RECORD_COUNT))
         loop, stored = asyncio.get_running_loop(), one.positions(TABLE)
         refill = Refill(one, loop, properties_of(cluster), stored, b"", 1e9)
         cluster.produce(TOPIC, [(b"later", b"value")], partition_count - 1)
-        await until(lambda: refill.is_over)
+        await wait_until_async(lambda: refill.is_over)
         expected[b"later"] = b"value"
         for engine in (one, other):
-            await until(lambda engine=engine: pairs(engine, TABLE) == expected)
+            await wait_until_async(lambda engine=engine: pairs(engine, TABLE) == expected)
 
     async def scene() -> None:
         nodes = Neighbours(tmp_path, NODES)
@@ -115,7 +110,7 @@ def test_a_table_is_filled_anew_that_two_nodes_fill(tmp_path: Path, cluster: Moc
         one, other = nodes.engines[1], nodes.engines[2]
         try:
             async with consuming(one, cluster.address), consuming(other, cluster.address):
-                await until(lambda: TABLE in one.tables)
+                await wait_until_async(lambda: TABLE in one.tables)
                 await fill(one, other)
         finally:
             await nodes.close()

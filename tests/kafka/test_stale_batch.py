@@ -12,21 +12,17 @@ import pytest
 import regatta.kafka.consumer
 from regatta.engine import Applied
 from regatta.engine import Engine
+from testing.waiting import wait_until_async
+from tests.kafka.consuming import NODES
+from tests.kafka.consuming import RECORD_COUNT
+from tests.kafka.consuming import TABLE
+from tests.kafka.consuming import TOPIC
+from tests.kafka.consuming import consuming
+from tests.kafka.consuming import pairs_of
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.mock_cluster import partition_count
-from tests.kafka.test_consumer import TABLE
-from tests.kafka.test_consumer import TOPIC
-from tests.kafka.test_consumer import consuming
-from tests.kafka.test_consumer import until
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import pairs
-
-NODES = (1, 2, 3)
-RECORD_COUNT = 500  # of each partition
-
-
-def pairs_of(partition: int) -> dict[bytes, bytes]:
-    return {b"%d/%d" % (partition, number): b"value" for number in range(RECORD_COUNT)}
 
 
 def hold_back(engine: Engine) -> asyncio.Event:
@@ -54,14 +50,16 @@ async def share_and_be_late(nodes: Neighbours, address: str) -> None:
     all_applied = dict.fromkeys(range(partition_count), RECORD_COUNT)
     async with consuming(late, address) as consumer:
         read = consumer._topics[TOPIC]
-        await until(lambda: read.record_count == partition_count * RECORD_COUNT)
+        await wait_until_async(lambda: read.record_count == partition_count * RECORD_COUNT)
         async with consuming(other, address):
-            await until(lambda: RECORD_COUNT in applied(other).values())
+            await wait_until_async(lambda: RECORD_COUNT in applied(other).values())
             assert applied(other) != all_applied
             may_go.set()
             for engine in (late, other):
-                await until(lambda engine=engine: len(applied(engine)) == partition_count)
-            await until(lambda: consumer._feed.is_empty)
+                await wait_until_async(
+                    lambda engine=engine: len(applied(engine)) == partition_count
+                )
+            await wait_until_async(lambda: consumer._feed.is_empty)
     for engine in (late, other):
         await engine.catch_up(TABLE)
         assert applied(engine) == all_applied

@@ -19,20 +19,20 @@ from regatta.kafka.ttl import SEVERAL
 from regatta.kafka.ttl import UNKNOWN
 from regatta.kafka.ttl import StoredTtls
 from testing.broker import Broker
-from testing.nodes import wait_until
+from testing.waiting import wait_until
+from testing.waiting import wait_until_async
 from tests.kafka.batch_model import UNBOUNDED
 from tests.kafka.batch_model import command_of
 from tests.kafka.batch_model import cursors_of
 from tests.kafka.batch_model import record
+from tests.kafka.consuming import TABLE
+from tests.kafka.consuming import TOPIC
+from tests.kafka.consuming import consuming
+from tests.kafka.consuming import position
+from tests.kafka.consuming import properties_of
+from tests.kafka.consuming import run
 from tests.kafka.faults import TopicDaemon
 from tests.kafka.mock_cluster import MockCluster
-from tests.kafka.test_consumer import TABLE
-from tests.kafka.test_consumer import TOPIC
-from tests.kafka.test_consumer import consuming
-from tests.kafka.test_consumer import position
-from tests.kafka.test_consumer import run
-from tests.kafka.test_consumer import until
-from tests.kafka.test_refill import properties_of
 from tests.replica.deadlines import content_of
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
@@ -62,12 +62,12 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
             engine_in(tmp_path) as engine,
             consuming(engine, cluster.address, ttl_ms=HOUR_MS),
         ):
-            await until(lambda: position(engine).next == 9)
+            await wait_until_async(lambda: position(engine).next == 9)
             if is_refilled:
                 loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
                 properties = properties_of(cluster)
                 refill = Refill(engine, loop, properties, stored, b"", 1e9, ttl_ms=HOUR_MS)
-                await until(lambda: refill.is_over)
+                await wait_until_async(lambda: refill.is_over)
             assert pairs(engine, TABLE).keys() == {b"renewed", b"new", b"no timestamp"}
             assert position(engine).ttl_ms == HOUR_MS
             assert content_of(engine, TABLE).deadlines == expected
@@ -104,7 +104,7 @@ def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
-            await until(lambda: position(engine).next == 1)
+            await wait_until_async(lambda: position(engine).next == 1)
             assert content_of(engine, TABLE).deadlines == []
             assert pairs(engine, TABLE) == {b"old": b"1"}
 
@@ -124,24 +124,26 @@ def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
     async def scene() -> None:
         async with engine_in(tmp_path) as engine:
             async with consuming(engine, cluster.address, "a", before_ms) as consumer:
-                await until(lambda: position(engine).next == 1)
+                await wait_until_async(lambda: position(engine).next == 1)
                 consumer._compare_ttls()
                 assert "--kafka.ttl" not in consumer.notice + caplog.text
             cluster.produce(TOPIC, [(b"second", b"1")], time_ms=now_ms)
             async with consuming(engine, cluster.address, "b", after_ms):
-                await until(lambda: position(engine).next == 2)
+                await wait_until_async(lambda: position(engine).next == 2)
         caplog.clear()
         async with (
             engine_in(tmp_path) as engine,
             consuming(engine, cluster.address, "c", after_ms) as consumer,
         ):
-            await until(lambda: any(topic.ttl_differs for topic in consumer.metrics.topics))
+            await wait_until_async(
+                lambda: any(topic.ttl_differs for topic in consumer.metrics.topics)
+            )
             assert "--kafka.ttl" in consumer.notice
             assert "without this topic in both --kafka.topics and --kafka.ttl" in caplog.text
             assert f"regatta tables delete {TOPIC}" in caplog.text
             assert pairs(engine, TABLE).keys() == {b"first", b"second"}
             await engine.tables.delete(TABLE)
-            await until(lambda: position(engine).next == 2 and not consumer.notice)
+            await wait_until_async(lambda: position(engine).next == 2 and not consumer.notice)
             expiring = [(now_ms + after_ms, key) for key in (b"first", b"second") if after_ms]
             assert content_of(engine, TABLE).deadlines == expiring
 

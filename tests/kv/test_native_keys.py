@@ -15,13 +15,13 @@ from regatta.store import BatchReader
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
-from tests.kv import test_native_ranges
-from tests.kv.test_native_ranges import Node
-from tests.kv.test_native_ranges import keys
-from tests.kv.test_native_ranges import tables
+from tests.kv import native_node
+from tests.kv.native_node import Node
+from tests.kv.native_node import keys
+from tests.kv.native_node import tables
 
 TXN = "/regatta.v1.KV/Txn"
-node = test_native_ranges.node
+node = native_node.node
 
 
 def native(handler: ReadHandler, *requests: TxnRequest) -> list[bytes | None]:

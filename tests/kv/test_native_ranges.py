@@ -1,87 +1,28 @@
 """Native ranges against what the handlers in Python answer, byte by byte."""
 
-import asyncio
-from collections.abc import Iterator
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from regatta import limits
-from regatta.api.context import Context
-from regatta.api.kv import KV
-from regatta.engine import Engine
 from regatta.errors import Code
 from regatta.errors import RegattaError
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from testing.h2peer import Answer
-from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from tests.kv import native_node
+from tests.kv.native_node import RANGE
+from tests.kv.native_node import Node
+from tests.kv.native_node import keys
+from tests.kv.native_node import tables
 from tests.replica import nodes
 
-RANGE = "/regatta.v1.KV/Range"
+node = native_node.node
 ITERATE = "/regatta.v1.KV/IterateRange"
 EVERYTHING = {"key": b"\0", "range_end": b"\0"}
-
-
-class Node:
-    """An engine in a loop of its own, asked natively and through the handlers."""
-
-    def __init__(self, engine: Engine, runner: asyncio.Runner) -> None:
-        self.engine = engine
-        self.runner = runner
-        self.kv = KV(engine)
-        self.handler = engine.read_handler()
-        self.tables = 0
-        self.declined: set[tuple[str, bytes | None]] = set()  # of the last batch
-
-    def fill(self, *batches: dict[bytes, bytes]) -> bytes:
-        """Make a table between two others; each batch has a revision of its own."""
-        self.tables += 1
-        name = b"table %d" % self.tables
-        commands = [
-            Command(
-                type=Command.PUT_BATCH,
-                batch=[KeyValue(key=key, value=value) for key, value in batch.items()],
-            )
-            for batch in batches
-        ]
-        neighbour = Command(type=Command.PUT, kv=KeyValue(key=b"a", value=b"neighbour"))
-        self.runner.run(nodes.write(self.engine, neighbour, table=b"before"))
-        self.runner.run(nodes.write(self.engine, *commands, table=name))
-        self.runner.run(nodes.write(self.engine, neighbour, table=b"after %d" % self.tables))
-        return name
-
-    async def _handled(self, path: str, request: RangeRequest) -> list[bytes]:
-        context = Context([], "", None)
-        if path == RANGE:
-            return [await self.kv.range(request, context)]
-        return [page async for page in self.kv.iterate_range(request, context)]
-
-    def handled(self, path: str, request: RangeRequest) -> list[bytes]:
-        """Return the messages of the handler in Python."""
-        return self.runner.run(self._handled(path, request))
-
-    def handled_or_error(self, path: str, request: RangeRequest) -> list[bytes] | RegattaError:
-        """Return what the handler answers or raises."""
-        try:
-            return self.handled(path, request)
-        except RegattaError as error:
-            return error
-
-    def ask(self, *requests: tuple[str, RangeRequest]) -> Peer:
-        """Send requests in one batch; what was declined is in the peer's calls and in declined."""
-        with peer(self.handler) as made:
-            for path, request in requests:
-                made.send(frame(request.SerializeToString()), request_headers(path.encode()))
-            made.exchange()
-            self.declined = {(call.path.decode(), call.next_message()) for call in made.calls}
-            return made
 
 
 def native(node: Node, path: str, request: RangeRequest) -> Answer | None:
@@ -91,24 +32,6 @@ def native(node: Node, path: str, request: RangeRequest) -> Answer | None:
     return None if made.calls else answer
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with asyncio.Runner() as runner:
-        manager = nodes.engine_in(tmp_path_factory.mktemp("ranges"), node=7)
-        engine = runner.run(manager.__aenter__())
-        yield Node(engine, runner)
-        runner.run(manager.__aexit__(None, None, None))
-
-
-keys = st.one_of(
-    st.sampled_from([b"\0", b"\0\0", b"a", b"b", b"\xff", b"\xff\xff", b"k" * 1024]),
-    st.binary(min_size=1, max_size=3),
-)
-tables = st.lists(
-    st.dictionaries(keys, st.sampled_from([b"", b"v", b"v" * 300]), max_size=12),
-    min_size=1,
-    max_size=4,
-)
 revisions = st.sampled_from([0, 0, 0, 2, 3, 4, 2**62, -1])
 requests = st.builds(
     RangeRequest,

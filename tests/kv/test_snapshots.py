@@ -27,11 +27,12 @@ from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.store import HashScan
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import put
 from tests.replica.nodes import write
 
-WAIT_S = 30.0
 PAIR_COUNT = 3000  # more than one slice
 EVERYTHING = RangeRequest(table=b"table", key=b"\0", range_end=b"\0")
 
@@ -42,9 +43,9 @@ def few(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "snapshots_max", 4)
     monkeypatch.setattr(limits, "snapshots_per_client_max", 2)
     monkeypatch.setattr(limits, "snapshot_waiters_max", 4)
-    monkeypatch.setattr(limits, "snapshot_wait_s_max", WAIT_S)
-    monkeypatch.setattr(limits, "snapshot_idle_s_min", WAIT_S)
-    monkeypatch.setattr(limits, "snapshot_age_s_min", WAIT_S)
+    monkeypatch.setattr(limits, "snapshot_wait_s_max", TIMEOUT_S)
+    monkeypatch.setattr(limits, "snapshot_idle_s_min", TIMEOUT_S)
+    monkeypatch.setattr(limits, "snapshot_age_s_min", TIMEOUT_S)
     monkeypatch.setattr(limits, "snapshot_check_interval_s", 0.001)
 
 
@@ -95,12 +96,6 @@ async def hold(engine: Engine, *clients: object) -> list[Holder]:
     return holders
 
 
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(WAIT_S):
-        while not holds():
-            await asyncio.sleep(0.001)
-
-
 async def end(*holders: Holder) -> None:
     for holder in holders:
         holder.let_go.set()
@@ -122,10 +117,10 @@ def test_places_are_bounded_for_a_client_and_for_all(tmp_path: Path) -> None:
             ) == (4, 2)
             await end(holders[3])
             # The place is for who has fewest, though another waited longer.
-            await until(holders[5].has_place.is_set)
+            await wait_until_async(holders[5].has_place.is_set)
             assert not holders[2].has_place.is_set()
             await end(holders[0])
-            await until(holders[2].has_place.is_set)
+            await wait_until_async(holders[2].has_place.is_set)
             await end(*holders)
             assert (
                 engine.snapshots.figures.open_count,
@@ -147,7 +142,7 @@ def test_of_one_client_and_of_equals_who_came_first_is_next(tmp_path: Path) -> N
                 (first[3], [1, 1, 1, 1]),
             ):
                 await end(left)
-                await until(lambda expected=expected: having(second) == expected)
+                await wait_until_async(lambda expected=expected: having(second) == expected)
             await end(*second)
 
     asyncio.run(run())
@@ -167,7 +162,7 @@ def test_what_waits_is_bounded_and_shared(tmp_path: Path) -> None:
                 await waiting[3].task
             assert engine.snapshots.figures.waiting_count == 4
             await end(held[0])
-            await until(other.has_place.is_set)
+            await wait_until_async(other.has_place.is_set)
             await end(*held, *waiting, other)
 
     asyncio.run(run())
@@ -203,7 +198,7 @@ def test_who_gives_up_leaves_nothing_behind(tmp_path: Path) -> None:
             # Just as its turn comes, too.
             held[0].let_go.set()
             await asyncio.wait([held[0].task, waiting[1].task])
-            await until(waiting[2].has_place.is_set)
+            await wait_until_async(waiting[2].has_place.is_set)
             held[1].let_go.set()
             waiting[0].task.cancel()
             await end(*held, *waiting)
@@ -244,7 +239,7 @@ def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
                 for reading in readings[:3]:
                     reading.pause()
                 (other,) = await hold(engine, "c")
-                await until(other.has_place.is_set)
+                await wait_until_async(other.has_place.is_set)
                 assert [bool(reading.expired) for reading in readings] == [
                     True,
                     False,
@@ -276,7 +271,7 @@ def test_a_read_that_takes_long_gives_way_too(
             reads = [asyncio.ensure_future(read_endlessly(engine, "aabb"[i])) for i in range(4)]
             await asyncio.sleep(0)
             (other,) = await hold(engine, "c")
-            await until(other.has_place.is_set)
+            await wait_until_async(other.has_place.is_set)
             await asyncio.wait(reads, return_when=asyncio.FIRST_COMPLETED)
             (ended,) = [read for read in reads if read.done()]
             with pytest.raises(ResourceExhausted, match="snapshot expired: others wait"):
@@ -285,7 +280,7 @@ def test_a_read_that_takes_long_gives_way_too(
             for read in reads:
                 read.cancel()
             await asyncio.gather(*reads, return_exceptions=True)
-            await until(lambda: engine.snapshots.figures.open_count == 0)
+            await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
 
     asyncio.run(run())
 
@@ -310,7 +305,7 @@ def test_a_snapshot_ends_when_too_many_pages_are_kept_for_it(
         async with filled_engine(tmp_path) as engine, engine.reading("a") as reading:
             start = Endless if busy else HashScan
             begun = asyncio.ensure_future(reading.begin(lambda snapshot: (None, start(snapshot))))
-            await (until(lambda: reading.snapshot) if busy else begun)
+            await (wait_until_async(lambda: reading.snapshot) if busy else begun)
             before = file_bytes(tmp_path)
             await asyncio.sleep(0.05)
             assert not reading.expired  # nothing is written
@@ -325,7 +320,7 @@ def test_a_snapshot_ends_when_too_many_pages_are_kept_for_it(
             assert engine.snapshots.figures.expired_count == 1
             with pytest.raises(ResourceExhausted, match="snapshot expired: too much was written"):
                 await (begun if busy else reading.run(Nothing()))
-            await until(lambda: engine.snapshots.figures.open_count == 0)
+            await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
             # The pages that were kept are used again: the file grows no more.
             for _ in range(2 * rounds):
                 await overwrite(engine)
@@ -413,7 +408,7 @@ def test_a_long_read_ends_when_it_is_cancelled(tmp_path: Path, after_s: float) -
             task.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await task
-            await until(lambda: engine.snapshots.figures.open_count == 0)
+            await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
 
     asyncio.run(run())
 
@@ -422,7 +417,7 @@ def test_the_end_of_the_engine_ends_what_is_read(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             reads = [asyncio.ensure_future(read_endlessly(engine, i % 3)) for i in range(6)]
-            await until(lambda: engine.snapshots.figures.open_count == 4)
+            await wait_until_async(lambda: engine.snapshots.figures.open_count == 4)
         for read in reads:
             with pytest.raises(ResourceExhausted, match="the server is stopping"):
                 await read
@@ -465,7 +460,7 @@ def test_hashes_that_are_asked_for_together_are_made_once(
             monkeypatch.setattr(Reading, "begin", counted)
             expected = engine.snapshot().hash()
             asked = [asyncio.ensure_future(engine.hash()) for _ in range(100)]
-            await until(lambda: made)
+            await wait_until_async(lambda: made)
             await write(engine, put(b"new"))
             # These asked after a write: they must see it.
             later = [asyncio.ensure_future(engine.hash()) for _ in range(100)]
@@ -481,14 +476,14 @@ def test_a_hash_that_nobody_waits_for_ends(tmp_path: Path) -> None:
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a", "b", "b")
             asked = [asyncio.ensure_future(engine.hash()) for _ in range(3)]
-            await until(lambda: engine.snapshots.figures.waiting_count == 1)
+            await wait_until_async(lambda: engine.snapshots.figures.waiting_count == 1)
             asked[0].cancel()
             await asyncio.wait(asked[:1])
             assert engine.snapshots.figures.waiting_count == 1
             for one in asked:
                 one.cancel()
             await asyncio.wait(asked)
-            await until(lambda: engine.snapshots.figures.waiting_count == 0)
+            await wait_until_async(lambda: engine.snapshots.figures.waiting_count == 0)
             await end(*held)
             assert await engine.hash() == engine.snapshot().hash()
 
@@ -524,7 +519,7 @@ class Counted:
         self._gate = gate
 
     def work(self, slice_ns: int) -> bool:
-        self._gate.wait(WAIT_S)
+        self._gate.wait(TIMEOUT_S)
         self._turns.append(self._name)
         self._left -= 1
         return self._left == 0
@@ -539,7 +534,7 @@ def test_a_shortage_of_threads_is_over_when_it_is(monkeypatch: pytest.MonkeyPatc
         with monkeypatch.context() as patch:
             patch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("no thread")))
             threads.add(Job("a", lambda: Counted("a1", 1, [], gate), lambda: done.append("a1")))
-        await until(lambda: bool(done))
+        await wait_until_async(lambda: bool(done))
         threads.close()
         await asyncio.to_thread(threads.join)
 
@@ -566,7 +561,7 @@ def test_clients_take_turns_and_so_do_the_jobs_of_each() -> None:
         assert threads.remove(taken_back)
         assert not threads.remove(taken_back)
         gate.set()
-        await until(lambda: len(done) == 4)
+        await wait_until_async(lambda: len(done) == 4)
         threads.close()
         await asyncio.to_thread(threads.join)
         # The thread may have begun on the first before the others were there.

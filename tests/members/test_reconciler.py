@@ -1,22 +1,16 @@
 """A node that leaves ends its service first, and groups wait for that."""
 
 import asyncio
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
 from regatta.members import Reconciler
 from regatta.members import changes
-from tests.replica.neighbours import TICK_S
+from testing.waiting import wait_until_async
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import put
 from tests.replica.nodes import write
-
-
-async def until(holds: Callable[[], object]) -> None:
-    while not holds():
-        await asyncio.sleep(TICK_S)
 
 
 def reconciler_of(nodes: Neighbours, node: int) -> Reconciler:
@@ -29,9 +23,9 @@ async def begin_to_leave(nodes: Neighbours) -> None:
     """Take out node 3 of three, which serves clients, up to the moment in which it may end that."""
     await nodes.start(1, 2, 3)
     await write(nodes.engines[1], put(b"key"))
-    await until(lambda: reconciler_of(nodes, 1).record.index)
+    await wait_until_async(lambda: reconciler_of(nodes, 1).record.index)
     serving = asyncio.create_task(reconciler_of(nodes, 3).serve())
-    await until(lambda: reconciler_of(nodes, 1)._driver.conditions.serves(3))
+    await wait_until_async(lambda: reconciler_of(nodes, 1)._driver.conditions.serves(3))
     await reconciler_of(nodes, 1).change(partial(changes.remove, node=3))
     await serving
 
@@ -44,7 +38,7 @@ def test_groups_let_go_of_a_node_once_its_service_has_ended(tmp_path: Path) -> N
         await asyncio.sleep(0.5)  # much longer than a step takes
         assert set(table.core.conf_state.voters) == {1, 2, 3}
         reconciler_of(nodes, 3).end_service()
-        await until(lambda: reconciler_of(nodes, 1).record.members.removed == [3])
+        await wait_until_async(lambda: reconciler_of(nodes, 1).record.members.removed == [3])
         assert set(table.core.conf_state.voters) == {1, 2}
         await nodes.close()
 
@@ -56,7 +50,7 @@ def test_a_node_that_stays_after_all_has_to_start_anew(tmp_path: Path) -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
         await begin_to_leave(nodes)
         await reconciler_of(nodes, 1).change(partial(changes.promote, node=3))
-        await until(lambda: nodes.failures)
+        await wait_until_async(lambda: nodes.failures)
         assert nodes.failures == ["it was about to leave the cluster, and stays: start it again"]
         await nodes.close()
 

@@ -28,7 +28,7 @@ from regatta.pb.regatta_pb2 import TransferResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.nemesis import faults
 from tests.nemesis.alerts import Prometheus
 from tests.nemesis.clients import TABLE

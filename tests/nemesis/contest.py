@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.nemesis.fighter import ELECTION
 from tests.nemesis.fighter import LOCK
 from tests.nemesis.fighter import TTL_S

@@ -23,8 +23,8 @@ from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import call_members
 from testing.nodes import make_joining_node
-from testing.nodes import wait_until
 from testing.program import ProgramError
+from testing.waiting import wait_until
 from tests.needs import can_trace
 from tests.nemesis.network import Line
 from tests.nemesis.network import Network

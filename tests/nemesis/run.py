@@ -12,8 +12,8 @@ from pathlib import Path
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import set_members
-from testing.nodes import wait_until
 from testing.program import ProgramError
+from testing.waiting import wait_until
 from tests.nemesis.clients import TABLE
 from tests.nemesis.clients import Client
 from tests.nemesis.contest import Contest

@@ -7,8 +7,8 @@ import pytest
 
 from testing.nodes import make_nodes
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.test_three_nodes import put
+from testing.waiting import wait_until
+from tests.cluster.node_calls import put
 from tests.nemesis.network import Line
 from tests.nemesis.network import Network
 

@@ -14,8 +14,8 @@ from testing.nodes import call_members
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.test_three_nodes import put
+from testing.waiting import wait_until
+from tests.cluster.node_calls import put
 from tests.nemesis.clients import TABLE
 from tests.nemesis.clients import Client
 from tests.nemesis.faults import Scene

@@ -9,8 +9,8 @@ from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
-from testing.nodes import wait_until
-from tests.cluster.test_backup import run
+from testing.waiting import wait_until
+from tests.cluster.backup_commands import run
 from tests.nemesis.follower import Follower
 from tests.nemesis.run import in_use
 from tests.nemesis.watchers import Bundler

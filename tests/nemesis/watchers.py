@@ -13,7 +13,7 @@ from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import RequestOp
 from testing.daemon import KV
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.nemesis.clients import CALL_S
 from tests.nemesis.clients import TABLE
 from tests.nemesis.follower import Follower

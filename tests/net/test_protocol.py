@@ -18,6 +18,7 @@ from regatta.http2 import Call
 from regatta.limits import MIB
 from regatta.net import tls_context
 from testing.program import output_of
+from testing.waiting import wait_until_async
 from tests.needs import needs_curl
 from tests.net.nodes import Node
 from tests.net.nodes import node
@@ -33,11 +34,6 @@ def run(scenario: Scenario) -> None:
 
 async def curl(*arguments: str) -> bytes:
     return await output_of("curl", "-sk", *arguments)
-
-
-async def until(condition: Callable[[], bool]) -> None:
-    while not condition():
-        await asyncio.sleep(0.01)
 
 
 @needs_curl
@@ -150,10 +146,10 @@ def test_grpc_client_that_cancels_leaves_nothing(certificate: tuple[Path, Path])
             await dial(n, certificate) as channel,
         ):
             waiting = [asyncio.ensure_future(channel.unary_unary("/t/U")(b"x")) for _ in range(50)]
-            await until(lambda: len(calls) == 50)
+            await wait_until_async(lambda: len(calls) == 50)
             for call in waiting[:25]:
                 call.cancel()
-            await until(lambda: sum(call.cancelled for call in calls) == 25)
+            await wait_until_async(lambda: sum(call.cancelled for call in calls) == 25)
             for call in calls:
                 call.send_message(b"y")
                 call.finish()
@@ -249,7 +245,7 @@ def test_lost_and_malformed_connections_leave_nothing(
                 await writer.drain()
                 await asyncio.sleep(0.01)
                 writer.transport.abort()
-            await until(lambda: n.listener.connection_count == 0)
+            await wait_until_async(lambda: n.listener.connection_count == 0)
 
     run(scenario)
     assert [record for record in caplog.records if record.levelname in ("ERROR", "CRITICAL")] == []
@@ -277,10 +273,10 @@ def test_peer_that_vanishes_in_a_call_cancels_it(certificate: tuple[Path, Path])
                 "127.0.0.1", n.port, ssl=trusting, server_hostname="localhost"
             )
             writer.write(client.data_to_send())
-            await until(lambda: len(calls) == 1)
+            await wait_until_async(lambda: len(calls) == 1)
             assert n.listener.connection_count == 1
             writer.transport.abort()
-            await until(lambda: n.listener.connection_count == 0)
+            await wait_until_async(lambda: n.listener.connection_count == 0)
             assert calls[0].cancelled
 
     run(scenario)
@@ -358,7 +354,7 @@ def test_peer_that_goes_on_sending_still_gets_the_goaway() -> None:
                 received = await reader.read()
                 assert b"\0\0\0\6" in received  # FRAME_SIZE_ERROR
                 writer.close()
-            await until(lambda: n.listener.connection_count == 0)
+            await wait_until_async(lambda: n.listener.connection_count == 0)
 
     run(scenario)
 
@@ -387,7 +383,7 @@ def test_peer_that_does_not_close_after_us_is_closed() -> None:
             writer.write(preface + settings + b"\0\0\3\4\0\0\0\0\0abc")
             await reader.read()
             start = time.monotonic()
-            await until(lambda: n.listener.connection_count == 0)
+            await wait_until_async(lambda: n.listener.connection_count == 0)
             assert 1 < time.monotonic() - start < 10
             writer.close()
 
@@ -407,6 +403,6 @@ def test_peer_that_pings_too_often_is_disconnected() -> None:
                     await asyncio.sleep(0.01)
             assert b"\0\0\0\x0btoo_many_pings" in await reader.read()  # ENHANCE_YOUR_CALM
             writer.close()
-            await until(lambda: n.listener.connection_count == 0)
+            await wait_until_async(lambda: n.listener.connection_count == 0)
 
     run(scenario)

@@ -11,6 +11,7 @@ from regatta.http2 import memory_state
 from regatta.http2 import set_memory_max
 from regatta.limits import KIB
 from regatta.limits import MIB
+from testing.waiting import wait_until_async
 from tests.net.nodes import node
 
 CALL = [
@@ -79,12 +80,6 @@ class Client:
             self.writer.write(data)
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(20):
-        while not condition():
-            await asyncio.sleep(0.005)
-
-
 def test_timer_runs_only_while_something_is_unfinished() -> None:
     async def scenario() -> None:
         async with node() as n:
@@ -92,18 +87,18 @@ def test_timer_runs_only_while_something_is_unfinished() -> None:
             client = await Client.connect(n.port)
             assert not sweeper.is_scheduled
             stream = client.send(b"\0\0\0\0\x05", end=False)
-            await until(lambda: sweeper.is_scheduled)
+            await wait_until_async(lambda: sweeper.is_scheduled)
             sweeper.sweep()
             assert sweeper.is_scheduled
             client.h2.send_data(stream, b"hello", end_stream=True)
             client._flush()
-            await until(lambda: n.listener.stream_count == 0)
-            await until(lambda: not sweeper.is_scheduled)
+            await wait_until_async(lambda: n.listener.stream_count == 0)
+            await wait_until_async(lambda: not sweeper.is_scheduled)
             assert await client.answer(b"again") == b"again"
             client.send(b"\0\0\0\0\x05", end=False)
-            await until(lambda: n.listener.stream_count == 1)
+            await wait_until_async(lambda: n.listener.stream_count == 1)
             client.close()
-            await until(lambda: not sweeper.is_scheduled)
+            await wait_until_async(lambda: not sweeper.is_scheduled)
 
     uvloop.run(scenario())
 
@@ -135,7 +130,7 @@ def test_connections_that_hold_most_are_closed_first(
                     holder.send(message, end=False)
                 assert await honest.answer(b"hello") == b"hello"
                 await asyncio.sleep(0)
-            await until(lambda: any(holder.over.done() for holder in holders))
+            await wait_until_async(lambda: any(holder.over.done() for holder in holders))
             state = memory_state()
             assert state["received"] - before["received"] < 1.5 * memory_max
             assert state["evictions"] > before["evictions"]
@@ -147,6 +142,6 @@ def test_connections_that_hold_most_are_closed_first(
             assert await honest.answer(b"still here") == b"still here"
             for client in (honest, *holders):
                 client.close()
-        await until(lambda: memory_state()["received"] == before["received"])
+        await wait_until_async(lambda: memory_state()["received"] == before["received"])
 
     uvloop.run(scenario())

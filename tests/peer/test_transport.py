@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import socket
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -25,6 +25,7 @@ from regatta.raft import Message
 from regatta.raft import MessageType
 from regatta.raft import encode_message
 from testing.daemon import free_port
+from testing.waiting import wait_until_async
 
 CLUSTER, GROUP = 7, 10001
 QUEUE_BYTES_MAX = 100_000
@@ -96,12 +97,6 @@ async def nodes(place: Path, *owns: Identity, calls: bool = True) -> AsyncIterat
             await node.transport.close()
 
 
-async def until(holds: Callable[[], object]) -> None:
-    async with asyncio.timeout(10):
-        while not holds():
-            await asyncio.sleep(0.005)
-
-
 def run(scenario: Coroutine[None, None, None]) -> None:
     asyncio.run(scenario)
 
@@ -109,11 +104,11 @@ def run(scenario: Coroutine[None, None, None]) -> None:
 def test_messages_of_all_groups_arrive_in_their_order(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             sent = [(group, beat(1, 2, b"%d" % group)) for group in range(1000, 1100)]
             for group, message in sent:
                 one.transport.send(group, message)
-            await until(lambda: len(two.heard) == len(sent))
+            await wait_until_async(lambda: len(two.heard) == len(sent))
             assert two.heard == sent
             assert not one.lost
 
@@ -133,9 +128,9 @@ def test_who_is_not_the_one_that_was_called_is_refused_and_that_is_told(
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), second) as (one, _two):
-            await until(lambda: reason in caplog.text)
-            await until(lambda: "a call from 127.0.0.1 is refused: " in caplog.text)
-            await until(lambda: one.transport.links[2].failed_count > 2)
+            await wait_until_async(lambda: reason in caplog.text)
+            await wait_until_async(lambda: "a call from 127.0.0.1 is refused: " in caplog.text)
+            await wait_until_async(lambda: one.transport.links[2].failed_count > 2)
             assert not one.transport.links[2].is_open
             one.transport.send(GROUP, beat(1, 2))
             assert len(one.lost) == 1
@@ -150,7 +145,7 @@ def test_other_directories_under_a_known_id_are_refused_even_after_a_restart(
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             await two.transport.close()
             wiped = replace(
                 identity(2), directory_id=b"wiped since then", boot_id=b"the second run 2"
@@ -161,7 +156,9 @@ def test_other_directories_under_a_known_id_are_refused_even_after_a_restart(
                 await one.transport.listen(await bind("127.0.0.1", one.port))
             again = Node(wiped, two.port, {1: one.port}, tmp_path / "wiped")
             await again.transport.listen(await bind("127.0.0.1", two.port))
-            await until(lambda: "node 2 has other directories than before" in caplog.text)
+            await wait_until_async(
+                lambda: "node 2 has other directories than before" in caplog.text
+            )
             assert not again.transport.links[1].is_open
             await again.transport.close()
             await one.transport.close()
@@ -176,11 +173,13 @@ def test_the_older_of_two_processes_with_one_identity_is_refused(
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: two.transport.links[1].is_open)
+            await wait_until_async(lambda: two.transport.links[1].is_open)
             copy = replace(identity(2), boot_id=b"the second run 2")
             other = Node(copy, free_port(), {1: one.port}, tmp_path / "copy")
-            await until(lambda: other.transport.links[1].is_open)
-            await until(lambda: "another process has begun as node 2 since" in caplog.text)
+            await wait_until_async(lambda: other.transport.links[1].is_open)
+            await wait_until_async(
+                lambda: "another process has begun as node 2 since" in caplog.text
+            )
             assert not two.transport.links[1].is_open
             await other.transport.close()
 
@@ -190,7 +189,7 @@ def test_the_older_of_two_processes_with_one_identity_is_refused(
 def test_questions_are_answered_beside_messages_and_on_a_new_connection(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             assert await one.transport.ask(2, b"abc") == b"cba"
             one.transport.send(GROUP, beat(1, 2))
             for hearer in list(two.transport._inbound_requests.values()):
@@ -198,7 +197,7 @@ def test_questions_are_answered_beside_messages_and_on_a_new_connection(tmp_path
             with pytest.raises(ConnectionResetError):
                 await one.transport.ask(2, b"abc")
             assert await one.transport.ask(2, b"abcd") == b"dcba"
-            await until(lambda: two.heard)
+            await wait_until_async(lambda: two.heard)
             with pytest.raises(OSError, match="no other member"):
                 await one.transport.ask(7, b"abc")
 
@@ -253,9 +252,9 @@ def test_an_address_that_can_be_none_does_not_end_the_tries(tmp_path: Path) -> N
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             one.transport.set_addresses({})
             one.transport.set_addresses({2: [("node-2..example", two.port)]})
-            await until(lambda: one.transport.links[2].failed_count)
+            await wait_until_async(lambda: one.transport.links[2].failed_count)
             one.transport.set_addresses({2: [("127.0.0.1", two.port)]})
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
 
     run(scenario())
 
@@ -271,7 +270,7 @@ def test_a_fault_of_ours_does_not_end_the_tries(tmp_path: Path) -> None:
                     raise RuntimeError("a fault of ours")
 
             one.on_connected = on_connected
-            await until(lambda: len(met) == 2 and one.transport.links[2].is_open)
+            await wait_until_async(lambda: len(met) == 2 and one.transport.links[2].is_open)
 
     run(scenario())
 
@@ -286,7 +285,7 @@ def test_a_node_that_cannot_write_down_who_calls_says_so(
             (tmp_path / str(two.port) / "regatta.peers.new").mkdir()
             one.transport.set_addresses({2: [("127.0.0.1", two.port)]})
             reason = "node 2 refuses: node 2 can't write down whom it has met: Is a directory"
-            await until(lambda: reason in caplog.text)
+            await wait_until_async(lambda: reason in caplog.text)
 
     run(scenario())
 
@@ -306,9 +305,9 @@ def test_what_went_wrong_with_a_member_counts_also_when_it_has_left(tmp_path: Pa
 def test_a_process_that_has_ended_is_missed_at_once(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             await two.transport.close()
-            await until(lambda: one.missed == [2])
+            await wait_until_async(lambda: one.missed == [2])
 
     run(scenario())
 
@@ -329,7 +328,7 @@ def test_what_a_proxy_kept_of_an_earlier_connection_is_not_heard(tmp_path: Path)
             first.close()
             second, epoch = await call()
             second.write(late + frame(epoch, join([(GROUP, encode_message(beat(2, 1, b"now")))])))
-            await until(lambda: one.heard)
+            await wait_until_async(lambda: one.heard)
             assert [message.context for _, message in one.heard] == [b"now"]
             second.close()
 
@@ -339,11 +338,11 @@ def test_what_a_proxy_kept_of_an_earlier_connection_is_not_heard(tmp_path: Path)
 def test_a_readers_question_that_is_passed_on_is_not_strange(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2), identity(3)) as (one, two, _):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             question = Message(MessageType.READ_INDEX, to=2, sender=3, context=b"read")
             one.transport.send(GROUP, question)
             one.transport.send(GROUP, beat(1, 2))
-            await until(lambda: two.heard)
+            await wait_until_async(lambda: two.heard)
             assert [message.sender for _, message in two.heard] == [1]
             assert two.transport.dropped_count == 0
 
@@ -353,10 +352,10 @@ def test_a_readers_question_that_is_passed_on_is_not_strange(tmp_path: Path) -> 
 def test_messages_in_the_name_of_others_are_dropped(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2), identity(3)) as (one, two, _):
-            await until(lambda: one.transport.links[2].is_open)
+            await wait_until_async(lambda: one.transport.links[2].is_open)
             one.transport.send(GROUP, beat(3, 2))
             one.transport.send(GROUP, beat(1, 2))
-            await until(lambda: two.heard)
+            await wait_until_async(lambda: two.heard)
             assert [message.sender for _, message in two.heard] == [1]
             assert two.transport.dropped_count == 1
 
@@ -367,7 +366,7 @@ def test_a_full_queue_drops_and_keeps_the_connection(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             link = one.transport.links[2]
-            await until(lambda: link.is_open)
+            await wait_until_async(lambda: link.is_open)
             for number in range(100):
                 large = Message(
                     MessageType.APP, to=2, sender=1, term=1, context=bytes(10_000), index=number
@@ -376,7 +375,7 @@ def test_a_full_queue_drops_and_keeps_the_connection(tmp_path: Path) -> None:
             one.transport.send(GROUP, beat(1, 2, b"urgent"))
             assert 80 < len(one.lost) < 95
             assert link.is_open
-            await until(lambda: len(two.heard) == 101 - len(one.lost))
+            await wait_until_async(lambda: len(two.heard) == 101 - len(one.lost))
             assert two.heard[0][1].context == b"urgent"
 
     run(scenario())
@@ -408,7 +407,7 @@ def test_a_member_that_has_moved_is_called_at_its_new_address_at_once(
             if not by_itself:
                 one.transport.set_addresses({2: [("127.0.0.1", port), ("127.0.0.1", old)]})
             async with asyncio.timeout(connect_timeout_s / 2):
-                await until(lambda: one.transport.links[2].is_open)
+                await wait_until_async(lambda: one.transport.links[2].is_open)
             for node in (one, two):
                 await node.transport.close()
 
@@ -421,7 +420,7 @@ def test_a_connection_to_the_place_that_a_member_has_left_is_given_up(tmp_path: 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             link = one.transport.links[2]
-            await until(lambda: link.is_open)
+            await wait_until_async(lambda: link.is_open)
             link.set_announced_address(f"127.0.0.1:{two.port}")
             link.set_announced_address("nowhere")  # which is no address
             await asyncio.sleep(0.05)
@@ -430,7 +429,7 @@ def test_a_connection_to_the_place_that_a_member_has_left_is_given_up(tmp_path: 
             link.set_announced_address(f"127.0.0.1:{free_port()}")
             assert not link.is_open
             link.set_announced_address(f"127.0.0.1:{two.port}")
-            await until(lambda: link.is_open)
+            await wait_until_async(lambda: link.is_open)
 
     run(scenario())
 
@@ -440,7 +439,7 @@ def test_an_address_that_only_others_can_call_is_left_alone(tmp_path: Path) -> N
         with silent_port() as elsewhere:
             two = replace(identity(2), address=f"127.0.0.1:{elsewhere}")
             async with nodes(tmp_path, identity(1), two) as (one, _):
-                await until(lambda: one.transport.links[2].is_open)
+                await wait_until_async(lambda: one.transport.links[2].is_open)
                 await asyncio.sleep(0.1)
                 assert one.transport.links[2].is_open
 
@@ -452,12 +451,12 @@ def test_a_stranger_with_newer_members_has_a_node_ask_those_that_it_knows(tmp_pa
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
-            await until(lambda: two.transport.links[1].is_open)
+            await wait_until_async(lambda: two.transport.links[1].is_open)
             known = [Member(id=n, directory_id=identity(n).directory_id) for n in (1, 2, 3)]
             one.known.update_members(one.transport.own, 9, Members(members=known))
             late = replace(identity(3), members_as_of=9)
             three = Node(late, free_port(), {2: two.port}, tmp_path / "three")
-            await until(lambda: three.transport.links[2].is_open)
+            await wait_until_async(lambda: three.transport.links[2].is_open)
             assert two.known.directories.keys() == {1, 3}
             await three.transport.close()
 
@@ -472,8 +471,8 @@ def test_a_node_whose_members_know_nothing_newer_says_what_to_do(
             late = replace(identity(3), members_as_of=9, address="10.0.0.3:5012")
             three = Node(late, free_port(), {2: two.port}, tmp_path / "three")
             reason = "node 3 at 10.0.0.3:5012 knows newer members of the cluster"
-            await until(lambda: reason in caplog.text)
-            await until(lambda: three.transport.links[2].failed_count > 3)
+            await wait_until_async(lambda: reason in caplog.text)
+            await wait_until_async(lambda: three.transport.links[2].failed_count > 3)
             assert caplog.text.count(reason) == 1
             assert not three.transport.links[2].is_open
             await three.transport.close()

@@ -20,6 +20,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.nodes import set_members
+from testing.waiting import TIMEOUT_S
 from tests.cluster.requests import send
 from tests.powercut.clients import Client
 
@@ -28,7 +29,6 @@ TABLES = (b"first", b"second", b"third")
 HONEST = 1  # the node that has no planted bug in any case
 RECORDED = "nodes"  # the folder that is recorded, with one for each node by its number
 NOTES = "notes"
-PATIENCE_S = 120.0
 PAUSE_S = 0.02  # before another client takes the place of one
 
 
@@ -108,7 +108,7 @@ class ClusterLoad:
         self._stubs[number] = stub
 
     async def _wait_for_writes(self, clients: list[asyncio.Task[None]]) -> None:
-        enough, deadline_s = self._written + self._write_count, time.monotonic() + PATIENCE_S
+        enough, deadline_s = self._written + self._write_count, time.monotonic() + TIMEOUT_S
         while self._written < enough:
             for client in clients:
                 if client.done():

@@ -12,8 +12,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
+from testing.waiting import TIMEOUT_S
+
 CHECKS_AT_ONCE = 2
-CHECK_TIMEOUT_S = 60.0
 
 # Each child is a fork of a process that has imported everything and opened nothing.
 processes = multiprocessing.get_context("forkserver")
@@ -27,7 +28,7 @@ def problem_in_child(check: Callable[..., None], *arguments: object) -> str:
     child.start()
     there.close()
     try:
-        return str(here.recv()) if here.poll(CHECK_TIMEOUT_S) else "the start hangs"
+        return str(here.recv()) if here.poll(TIMEOUT_S) else "the start hangs"
     except EOFError:
         child.join()
         return f"the process ended with {child.exitcode}"

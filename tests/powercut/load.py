@@ -18,10 +18,9 @@ import grpc
 from regatta.pb.regatta_pb2 import DeleteRangeRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV
-from testing.daemon import START_TIMEOUT_S
 from testing.daemon import Certificate
 from testing.daemon import Daemon
-from tests.cluster.requests import CALL_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
 from tests.cluster.requests import send
 from tests.powercut.clients import Client
 from tests.powercut.clients import EmptyTable
@@ -56,7 +55,7 @@ class RecordedDaemon(Daemon):
     def start_and_die(self) -> None:
         """Start, and return once the process has been killed by itself."""
         self.launch()
-        assert self.wait_for_end(START_TIMEOUT_S) == -signal.SIGKILL, self.stderr
+        assert self.wait_for_end(TIMEOUT_S) == -signal.SIGKILL, self.stderr
 
 
 class Load:
@@ -155,7 +154,7 @@ class Load:
 async def empty(calls: KV, client: Client) -> int:
     """Delete the whole table of *client* and return the revision."""
     everything = DeleteRangeRequest(table=client.table, key=b"\0", range_end=b"\0", count=True)
-    answer = await calls.delete_range(everything, timeout=CALL_TIMEOUT_S)
+    answer = await calls.delete_range(everything, timeout=TIMEOUT_S)
     assert answer.deleted == len(client.history.acknowledged)
     revision: int = answer.header.revision
     return revision
@@ -175,7 +174,7 @@ def read_all(daemon: Daemon, tables: list[bytes]) -> dict[bytes, bytes]:
         for table in tables:
             everything = RangeRequest(table=table, key=b"\0", range_end=b"\0")
             try:
-                pages = KV(channel).iterate_range(everything, timeout=CALL_TIMEOUT_S)
+                pages = KV(channel).iterate_range(everything, timeout=TIMEOUT_S)
                 found |= {pair.key: pair.value for page in pages for pair in page.kvs}
             except grpc.RpcError as error:
                 if error.code() is not grpc.StatusCode.NOT_FOUND:

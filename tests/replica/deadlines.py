@@ -13,7 +13,7 @@ from regatta.store._digest import digest_part
 from regatta.store._due import due_keys
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import propose
-from tests.store.test_deadlines import random_command
+from tests.store.random_commands import random_command
 
 LATEST = 1 << 62
 FUTURE_MS = 1 << 50  # so that no deadline has passed, and only the tests let pairs expire

@@ -15,8 +15,8 @@ from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import put
 from tests.replica.nodes import write
-from tests.replica.test_copying import Ask
-from tests.replica.test_copying import Wire
+from tests.replica.wire import Ask
+from tests.replica.wire import Wire
 
 
 @pytest.mark.parametrize("seed", range(8))

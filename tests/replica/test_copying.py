@@ -1,7 +1,6 @@
 """Tables that are copied between nodes in one process, over connections that fail."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import pytest
@@ -9,29 +8,12 @@ import pytest
 from regatta import limits
 from regatta.engine import Engine
 from regatta.pb.peer_pb2 import PieceAnswer
-from regatta.pb.peer_pb2 import PieceRequest
-from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
 from tests.replica.nodes import write
-
-Ask = Callable[[int, bytes], Awaitable[bytes]]
-
-
-class Wire(Neighbours):
-    """Two nodes, and what *on_question* makes of questions between them."""
-
-    def __init__(self, root: Path) -> None:
-        super().__init__(root, (1, 2))
-        self.asked: list[PieceRequest] = []
-        self.on_question: Callable[[int, bytes, Ask], Awaitable[bytes]] | None = None
-
-    async def _ask(self, node: int, question: bytes) -> bytes:
-        self.asked.append(PieceRequest.FromString(question))
-        if self.on_question is None:
-            return await super()._ask(node, question)
-        return await self.on_question(node, question, super()._ask)
+from tests.replica.wire import Ask
+from tests.replica.wire import Wire
 
 
 async def write_all(engine: Engine, first: int, end: int) -> None:

@@ -14,7 +14,7 @@ from regatta.raft import MessageType
 from regatta.raft import ProgressState
 from regatta.replica.conditions import Conditions
 from regatta.replica.leadership_transfer import LeadershipTransfer
-from tests.replica.neighbours import TICK_S
+from testing.waiting import wait_until_async
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import propose
@@ -135,7 +135,7 @@ def test_a_leader_that_hears_nobody_has_others_elected(tmp_path: Path, write_cou
         await nodes.start(1, 2, 3)
         await write(nodes.engines[1], put(b"key"))
         table = await nodes.engines[1].tables.for_write(TABLE)
-        await until(lambda: table.is_asleep and table.core.leader)
+        await wait_until_async(lambda: table.is_asleep and table.core.leader)
         deaf = nodes.engines[table.core.leader]
         other = nodes.engines[1 + deaf.node % 3]
         nodes.deaf.add(deaf.node)
@@ -143,11 +143,11 @@ def test_a_leader_that_hears_nobody_has_others_elected(tmp_path: Path, write_cou
         led = await deaf.tables.for_write(TABLE)
         lost = [propose(deaf, led, put(b"%d" % number)) for number in range(write_count)]
         group = await other.tables.for_write(TABLE)
-        await until(lambda: group.core.leader not in (deaf.node, 0))
+        await wait_until_async(lambda: group.core.leader not in (deaf.node, 0))
         assert nodes.sent[MessageType.TIMEOUT_NOW]
         await write(other, put(b"another key"))
         nodes.deaf.clear()
-        await until(lambda: not led.leads)
+        await wait_until_async(lambda: not led.leads)
         await asyncio.gather(*lost, return_exceptions=True)
         await nodes.close()
 
@@ -164,13 +164,15 @@ def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
             nodes.engines[node] for node in (table.core.leader, 1 + table.core.leader % 3)
         )
         set_full(full, is_full=True)
-        await until(lambda: table.core.leader not in (full.node, 0))
+        await wait_until_async(lambda: table.core.leader not in (full.node, 0))
         assert full.status.lag == "this node takes no writes, and others do: its disk is full"
         assert other.peers.transfer(full.node) == 0
         await write(other, put(b"key"))
         assert full.status.leader_counts()[full.node] == 0
         set_full(full, is_full=False)
-        await until(lambda: not other.peers.transfer(full.node) and table.core.leader == full.node)
+        await wait_until_async(
+            lambda: not other.peers.transfer(full.node) and table.core.leader == full.node
+        )
         await nodes.close()
 
     asyncio.run(asyncio.wait_for(run(), 30))
@@ -180,8 +182,3 @@ def set_full(engine: Engine, *, is_full: bool) -> None:
     """Have a node find its disk full, or not, whenever it looks."""
     admission = engine._driver.admission
     admission.check_space = lambda: setattr(admission, "is_full", is_full)
-
-
-async def until(holds: Any) -> None:
-    while not holds():
-        await asyncio.sleep(TICK_S)

@@ -24,13 +24,13 @@ from regatta.raft import Message
 from regatta.replica import admission
 from regatta.replica import opening
 from regatta.replica.ticks import NODES as NODES_GROUP
+from tests.replica.fragile_core import FragileCore
 from tests.replica.neighbours import TICK_S
 from tests.replica.neighbours import Neighbours
 from tests.replica.neighbours import ids_of
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import put
 from tests.replica.nodes import write
-from tests.replica.test_one_of_many import FragileCore
 
 NODES = (1, 2, 3)
 SILENCE_S = 0.5

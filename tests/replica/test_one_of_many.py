@@ -2,7 +2,7 @@
 
 import asyncio
 from pathlib import Path
-from typing import Any, ClassVar
+from typing import Any
 
 import pytest
 
@@ -22,16 +22,14 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.raft import ChangeKind
 from regatta.raft import ConfChange
-from regatta.raft import Core
 from regatta.raft import DamagedLog
-from regatta.raft import Message
 from regatta.raft import ProposalDropped
-from regatta.raft import Ready
 from regatta.raft import Snapshot
 from regatta.raft import StepError
 from regatta.replica import opening
 from regatta.store import ReadSnapshot
 from regatta.store._env import Environment
+from tests.replica.fragile_core import FragileCore
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
@@ -40,40 +38,6 @@ from tests.replica.nodes import put
 from tests.replica.nodes import write
 
 OTHER = b"other"
-
-
-class FragileCore(Core):
-    """A core in which a method can be made to fail, once."""
-
-    failures: ClassVar[dict[int, tuple[str, Exception]]] = {}  # by the core's id()
-
-    def _fail(self, method: str) -> None:
-        if self.failures.get(id(self), ("",))[0] == method:
-            raise self.failures.pop(id(self))[1]
-
-    def propose_batch(self, datas: list[bytes]) -> int:
-        self._fail("propose_batch")
-        return super().propose_batch(datas)
-
-    def tick(self, passed: int = 1, heard: int = 1) -> int:
-        self._fail("tick")
-        return super().tick(passed, heard)
-
-    def transfer_leader(self, node: int) -> None:
-        self._fail("transfer_leader")
-        super().transfer_leader(node)
-
-    def propose_conf_change(self, change: ConfChange) -> None:
-        self._fail("propose_conf_change")
-        super().propose_conf_change(change)
-
-    def step(self, message: Message) -> int:
-        self._fail("step")
-        return super().step(message)
-
-    def ready(self) -> Ready:
-        self._fail("ready")
-        return super().ready()
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,7 @@ from testing.daemon import unary
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.mock_cluster import partition_count
 from tests.soak.curve import ALLOCATOR

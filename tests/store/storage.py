@@ -5,8 +5,7 @@ import pickle
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TypeVar
@@ -22,9 +21,10 @@ from regatta.store import StateMachine
 from regatta.store import TableState
 from regatta.store._env import Environment
 from regatta.wire import checksum
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 GROUP = 10001  # of the first table
-WAIT_S = 30.0
 
 W = TypeVar("W", RaftLog, StateMachine)
 
@@ -38,7 +38,7 @@ def in_thread(part: RaftLog | StateMachine | Checkpointer) -> Iterator[None]:
         yield
     finally:
         part.close()
-        thread.join(WAIT_S)
+        thread.join(TIMEOUT_S)
         assert not thread.is_alive()
 
 
@@ -71,14 +71,6 @@ def running(make: type[W], path: Path) -> Iterator[W]:
             writer.checkpoint()
         environment.close()
         os.close(descriptor)
-
-
-def wait_until(holds: Callable[[], object]) -> None:
-    """Return once *holds*; fail after WAIT_S."""
-    deadline_s = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < deadline_s, "waited too long"
-        time.sleep(0.0005)
 
 
 def settle(writer: RaftLog | StateMachine) -> None:

@@ -11,10 +11,10 @@ import pytest
 
 from regatta import limits
 from testing.compiled import compiled
+from testing.waiting import wait_until
 from tests.store.storage import dump
 from tests.store.storage import running
 from tests.store.storage import settle
-from tests.store.storage import wait_until
 
 TXN_FULL, CURSOR_FULL, BAD_VALSIZE, CORRUPTED = -30788, -30787, -30781, -30796
 

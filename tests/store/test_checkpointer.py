@@ -8,12 +8,12 @@ import pytest
 
 from regatta import limits
 from regatta.store import StateMachine
-from tests.store.storage import WAIT_S
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.store.storage import Applier
 from tests.store.storage import checkpointing
 from tests.store.storage import put
 from tests.store.storage import running
-from tests.store.storage import wait_until
 
 
 def made_at(path: Path) -> int:
@@ -23,7 +23,7 @@ def made_at(path: Path) -> int:
 
 @pytest.fixture
 def slow(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "checkpoint_interval_s", WAIT_S)
+    monkeypatch.setattr(limits, "checkpoint_interval_s", TIMEOUT_S)
 
 
 def test_what_was_committed_is_durable_after_the_next_checkpoint(tmp_path: Path) -> None:

@@ -6,10 +6,8 @@ from random import Random
 import pytest
 
 from regatta.errors import Code
-from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.pb.mvcc_pb2 import Compare
-from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
@@ -17,6 +15,12 @@ from regatta.store._due import due_keys
 from regatta.store._due import first_deadlines
 from tests.store.commands import END
 from tests.store.commands import txn_of
+from tests.store.random_commands import STEPS
+from tests.store.random_commands import expire
+from tests.store.random_commands import increment
+from tests.store.random_commands import put_until
+from tests.store.random_commands import random_command
+from tests.store.random_commands import touch
 from tests.store.storage import GROUP
 from tests.store.storage import Applier
 from tests.store.storage import delete
@@ -25,24 +29,6 @@ from tests.store.storage import put
 from tests.store.storage import running
 
 LATEST = 1 << 62
-STEPS = 400
-
-
-def put_until(key: bytes, deadline_ms: int, value: bytes = b"value") -> Command:
-    return Command(kv=KeyValue(key=key, value=value, deadline_ms=deadline_ms))
-
-
-def touch(key: bytes, deadline_ms: int, range_end: bytes | None = None, **more: int) -> Command:
-    pair = KeyValue(key=key, deadline_ms=deadline_ms, create_revision=more.pop("created", 0))
-    return Command(type=Command.TOUCH, kv=pair, range_end=range_end, **more)
-
-
-def expire(until_ms: int, key: bytes = b"\xff" * 3) -> Command:
-    return Command(type=Command.EXPIRE, time_ms=until_ms, kv=KeyValue(key=key))
-
-
-def increment(key: bytes, by: int) -> Command:
-    return Command(type=Command.INCREMENT, kv=KeyValue(key=key), by=by)
 
 
 def deadlines(applier: Applier) -> list[tuple[int, bytes]]:
@@ -197,41 +183,6 @@ def test_what_is_no_number_or_has_no_room_stays(tmp_path: Path, before: bytes, b
         assert code == Code.FAILED_PRECONDITION
         assert text.endswith(b"nothing was changed")
         assert applier.pairs() == {b"a": before}
-
-
-def random_command(random: Random) -> Command:
-    """Return a command for a few keys and deadlines."""
-    key = bytes([random.choice(b"abcdef")])
-    end = random.choice([None, END, bytes([random.choice(b"bcdefg")])])
-    deadline_ms = random.randrange(1, 9)
-    kind = random.randrange(10)
-    if kind == 0:
-        return delete(key, end)
-    if kind == 1:
-        return touch(key, deadline_ms, end, pairs_max=random.choice([0, 2]))
-    if kind == 2:
-        return expire(deadline_ms, key)
-    if kind == 3:
-        return increment(key, 1)
-    if kind == 4:
-        pairs = [KeyValue(key=key, value=b"1", deadline_ms=deadline_ms - 2) for key in (b"a", key)]
-        return Command(type=random.choice([3, 4, Command.TOUCH_BATCH]), batch=pairs)
-    if kind == 8:
-        return touch(key, deadline_ms, created=random.randrange(1, STEPS))
-    if kind == 9:
-        command = txn_of(
-            [],
-            [
-                RequestOp(request_put=RequestOp.Put(key=key, value=b"4", ttl_ms=deadline_ms)),
-                RequestOp(request_put=RequestOp.Put(key=b"b", value=b"5", keep_ttl=True)),
-            ],
-            [],
-        )
-        command.time_ms = random.randrange(4)
-        return command
-    if kind == 5:
-        return Command(type=Command.SEQUENCE, sequence=[put(key, b"2"), put_until(key, 5, b"3")])
-    return put_until(key, random.choice([0, -1, deadline_ms]), b"%d" % deadline_ms)
 
 
 @pytest.mark.parametrize("seed", range(6))

@@ -15,13 +15,13 @@ from regatta.raft import Entry
 from regatta.store import RaftLog
 from regatta.store import StateMachine
 from regatta.store._env import sync_counts
+from testing.waiting import wait_until
 from tests.disk.faults import fill
 from tests.store.storage import Applier
 from tests.store.storage import checkpointing
 from tests.store.storage import put
 from tests.store.storage import running
 from tests.store.storage import settle
-from tests.store.storage import wait_until
 
 
 @pytest.fixture

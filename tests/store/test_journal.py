@@ -19,9 +19,9 @@ from regatta.raft import Entry
 from regatta.store import RaftLog
 from regatta.store import journal
 from regatta.store._journal import Journal
+from testing.waiting import wait_until
 from tests.fuzz import journal_batches
 from tests.store.storage import running
-from tests.store.storage import wait_until
 
 PAGE = journal.page_bytes
 Entries = dict[int, list[bytes]]  # payloads by group

@@ -26,6 +26,9 @@ from regatta.store import Position
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.wire import checksum
+from tests.store.positions import positions
+from tests.store.positions import sequence
+from tests.store.positions import source
 from tests.store.storage import GROUP
 from tests.store.storage import META_GROUP
 from tests.store.storage import Applier
@@ -52,43 +55,12 @@ def applier(path: Path) -> Iterator[Applier]:
         yield Applier(machine)
 
 
-def source(
-    previous: int,
-    next_offset: int,
-    *,
-    topic: str = "topic",
-    partition: int = 0,
-    skipped: int = 0,
-    topic_id: bytes = b"",
-    leader_epoch: int | None = None,
-    complete_ms: int = 0,
-) -> Command.Source:
-    return Command.Source(
-        topic=topic,
-        partition=partition,
-        previous=previous,
-        next=next_offset,
-        skipped=skipped,
-        topic_id=topic_id,
-        leader_epoch=leader_epoch,
-        complete_ms=complete_ms,
-    )
-
-
 def puts(*keys: bytes, value: bytes = b"value") -> Command:
     return Command(type=Command.PUT_BATCH, batch=[KeyValue(key=key, value=value) for key in keys])
 
 
 def deletes(*keys: bytes) -> Command:
     return Command(type=Command.DELETE_BATCH, batch=[KeyValue(key=key) for key in keys])
-
-
-def sequence(*commands: Command, source: Command.Source | None = None) -> Command:
-    return Command(type=Command.SEQUENCE, sequence=commands, source=source)
-
-
-def positions(applier: Applier) -> list[Position]:
-    return ReadSnapshot(applier.machine.environment).positions(GROUP)
 
 
 # The rule.

@@ -30,9 +30,9 @@ from tests.store.storage import dump
 from tests.store.storage import in_thread
 from tests.store.storage import running
 from tests.store.storage import settle
-from tests.store.test_scrub import PAGE
-from tests.store.test_scrub import Trees
-from tests.store.test_scrub import put_bytes
+from tests.store.trees import PAGE
+from tests.store.trees import Trees
+from tests.store.trees import put_bytes
 
 
 @pytest.fixture

@@ -19,11 +19,11 @@ from regatta.store import ReadSnapshot
 from regatta.store import ReadTxn
 from regatta.store import StateMachine
 from regatta.store._env import Environment
+from testing.waiting import wait_until
 from tests.store.storage import Applier
 from tests.store.storage import checkpointing
 from tests.store.storage import put
 from tests.store.storage import running
-from tests.store.storage import wait_until
 
 ALL = RangeRequest(key=b"\0", range_end=b"\0")
 PAIR_COUNT = 5000

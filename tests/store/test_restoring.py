@@ -18,15 +18,15 @@ from regatta.store import StateMachine
 from regatta.store._backup import records_of
 from regatta.store._outcomes import read_outcome
 from regatta.wire._records import take_records
+from tests.store.commands import sequences
+from tests.store.positions import positions
+from tests.store.positions import sequence
+from tests.store.positions import source
 from tests.store.storage import GROUP
 from tests.store.storage import Applier
 from tests.store.storage import delete
 from tests.store.storage import put
 from tests.store.storage import running
-from tests.store.test_positions import positions
-from tests.store.test_positions import sequence
-from tests.store.test_positions import source
-from tests.store.test_replay import sequences
 
 DONE = (0, False, b"")
 ONE, OTHER, LIFE = b"1" * 16, b"2" * 16, b"3" * 16

@@ -28,6 +28,7 @@ from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.store._check import check_pages
 from regatta.wire import checksum
+from testing.waiting import wait_until
 from tests.store.storage import GROUP
 from tests.store.storage import META_GROUP
 from tests.store.storage import Applier
@@ -36,7 +37,6 @@ from tests.store.storage import dump
 from tests.store.storage import put
 from tests.store.storage import running
 from tests.store.storage import settle
-from tests.store.storage import wait_until
 
 WHOLE = (b"\0", b"\0")  # key and range_end of a whole table
 

@@ -19,8 +19,8 @@ from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import set_members
-from testing.nodes import wait_until
-from tests.cluster.tables import CALL_TIMEOUT_S
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.following.clusters import Site
@@ -90,7 +90,7 @@ def call(node: Daemon, method: str, request: Any, response: type) -> Any:
     """Call a unary method of the package regatta.v1, such as "Tables/Create"."""
     with node.channel() as channel:
         stub = unary(channel, *f"regatta.v1.{method}".split("/"), response)
-        return stub(request, timeout=CALL_TIMEOUT_S)
+        return stub(request, timeout=TIMEOUT_S)
 
 
 @contextmanager
@@ -109,11 +109,11 @@ class RawTable(Table):
 
     def touch(self, key: bytes, range_end: bytes = b"", **options: Any) -> pb.TouchResponse:
         request = pb.TouchRequest(table=self.name, key=key, range_end=range_end, **options)
-        return self.calls.touch(request, timeout=CALL_TIMEOUT_S)
+        return self.calls.touch(request, timeout=TIMEOUT_S)
 
     def increment(self, key: bytes) -> pb.IncrementResponse:
         request = pb.IncrementRequest(table=self.name, key=key, by=1)
-        return self._increment(request, timeout=CALL_TIMEOUT_S)
+        return self._increment(request, timeout=TIMEOUT_S)
 
 
 def records(node: Daemon, name: bytes) -> Records | None:
@@ -205,7 +205,7 @@ def backup(node: Daemon, name: bytes, since: SnapshotChunk | None = None) -> lis
             request_serializer=BackupRequest.SerializeToString,
             response_deserializer=SnapshotChunk.FromString,
         )
-        return list(stub(request, timeout=CALL_TIMEOUT_S))
+        return list(stub(request, timeout=TIMEOUT_S))
 
 
 def restore(node: Daemon, name: bytes, chunks: list[SnapshotChunk]) -> None:
@@ -218,7 +218,7 @@ def restore(node: Daemon, name: bytes, chunks: list[SnapshotChunk]) -> None:
             request_serializer=RestoreMessage.SerializeToString,
             response_deserializer=RestoreResponse.FromString,
         )
-        stub(iter(messages), timeout=CALL_TIMEOUT_S)
+        stub(iter(messages), timeout=TIMEOUT_S)
 
 
 def compact(nodes: Sequence[Daemon], name: bytes, writer: Daemon) -> None:

@@ -4,7 +4,7 @@ import grpc
 import pytest
 
 from regatta.pb import regatta_pb2 as pb
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
 from tests.kafka.mock_cluster import MockCluster

@@ -17,7 +17,7 @@ import grpc
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.regatta_pb2 import TxnResponse
 from testing.daemon import Daemon
-from testing.nodes import wait_until
+from testing.waiting import wait_until
 from tests.cluster.tables import EQUAL
 from tests.cluster.tables import compares
 from tests.cluster.tables import op_delete

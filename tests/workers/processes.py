@@ -6,9 +6,8 @@ import time
 from pathlib import Path
 
 from testing.daemon import Daemon
-from tests.cluster.test_bad_input import H2
-
-WAIT_S = 20.0
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
 
 
 class Node(Daemon):
@@ -25,7 +24,7 @@ class Node(Daemon):
 
     def wait_for_workers(self, count: int, other_than: tuple[int, ...] = ()) -> list[int]:
         """Return the ids of *count* processes that serve, none of them *other_than*."""
-        deadline_s = time.monotonic() + WAIT_S
+        deadline_s = time.monotonic() + TIMEOUT_S
         while time.monotonic() < deadline_s:
             found = [pid for pid in self.worker_pids if pid not in other_than]
             if len(found) == count and all(self._is_listening(pid) for pid in found):

@@ -23,11 +23,11 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.workers.forward import Forwarder
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import connected
+from tests.cluster.raw_http2 import frame
 from tests.cluster.tables import ZERO
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import connected
-from tests.cluster.test_bad_input import frame
-from tests.workers.processes import WAIT_S
 from tests.workers.processes import Node
 
 TABLE = b"table"
@@ -81,7 +81,7 @@ def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
     for _ in range(20):
         begun_s = time.monotonic()
         assert put(other) == "0"
-        assert time.monotonic() - begun_s < WAIT_S / 4
+        assert time.monotonic() - begun_s < TIMEOUT_S / 4
     attacker.socket.close()
 
 
@@ -154,7 +154,7 @@ def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) ->
     assert len(new) == 6
     for made in connections:
         made.socket.close()
-    deadline_s = time.monotonic() + WAIT_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while sockets_of(worker) & new:
         assert time.monotonic() < deadline_s
         time.sleep(0.01)

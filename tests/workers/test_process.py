@@ -25,16 +25,15 @@ from regatta.pb.regatta_pb2 import TxnRequest
 from testing import processes
 from testing.daemon import KV
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import frame
 from tests.cluster.scrape import scrape
-from tests.cluster.tables import CALL_TIMEOUT_S
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import frame
 from tests.needs import needs_curl
-from tests.workers.processes import WAIT_S
 from tests.workers.processes import Node
 
 pytestmark = pytest.mark.long
@@ -258,7 +257,7 @@ def test_what_is_handed_on_keeps_its_deadline_and_may_be_cancelled(node: Node) -
         table = Table(calls, TABLE)
         table.put(b"k", b"v" * 1_500_000)
         pages = calls.iterate_range(
-            RangeRequest(table=TABLE, key=ZERO, range_end=ZERO), timeout=CALL_TIMEOUT_S
+            RangeRequest(table=TABLE, key=ZERO, range_end=ZERO), timeout=TIMEOUT_S
         )
         next(pages)
         pages.cancel()
@@ -294,7 +293,7 @@ def test_processes_end_with_the_node(node: Node, end: Callable[[Node], object]) 
     begun_s = time.monotonic()
     assert end(node) in (None, 0)
     while any(Path(f"/proc/{pid}").exists() for pid in pids):
-        assert time.monotonic() < begun_s + WAIT_S
+        assert time.monotonic() < begun_s + TIMEOUT_S
         time.sleep(0.01)
     assert time.monotonic() - begun_s < 5
     assert "has died" not in node.stderr
@@ -329,7 +328,7 @@ def test_calls_in_flight_are_finished_at_a_stop(node: Node) -> None:
         answer += received
     connection.socket.close()
     assert node._process is not None
-    assert node._process.wait(WAIT_S) == 0
+    assert node._process.wait(TIMEOUT_S) == 0
     node._process = None
 
 
@@ -341,7 +340,7 @@ def test_a_port_that_others_have_is_not_shared_with_them(
     other.port = node.port
     other.launch()
     assert other._process is not None
-    assert other._process.wait(WAIT_S) == 1
+    assert other._process.wait(TIMEOUT_S) == 1
     assert f"regatta: can't listen on 127.0.0.1:{node.port}" in other.stderr
     other._process = None
 
@@ -377,7 +376,7 @@ def test_a_number_of_processes_that_makes_no_sense_is_refused(
     node = Node(tmp_path, certificate, f"--api.workers={value}")
     node.launch()
     assert node._process is not None
-    assert node._process.wait(WAIT_S) == 2
+    assert node._process.wait(TIMEOUT_S) == 2
     assert "api.workers" in node.stderr
     assert "Traceback" not in node.stderr
     node._process = None

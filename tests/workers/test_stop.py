@@ -14,10 +14,10 @@ from grpc_health.v1 import health_pb2
 
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import frame
 from tests.cluster.scrape import fetch
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import frame
-from tests.workers.processes import WAIT_S
 from tests.workers.processes import Node
 
 PUT = frame(PutRequest(table=b"table", key=b"k", value=b"v").SerializeToString())
@@ -104,7 +104,7 @@ def test_everybody_is_told_at_once_and_calls_finish(node: Node) -> None:
 def ended(node: Node) -> int:
     """Wait for a node's end, and return its exit code."""
     assert node._process is not None
-    code = node._process.wait(WAIT_S)
+    code = node._process.wait(TIMEOUT_S)
     node._process = None
     return code
 

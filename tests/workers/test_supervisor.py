@@ -11,11 +11,11 @@ import pytest
 
 from regatta.limits import worker_start_failures_max
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
+from tests.cluster.raw_http2 import H2
+from tests.cluster.raw_http2 import frame
 from tests.cluster.scrape import fetch
 from tests.cluster.scrape import scrape
-from tests.cluster.test_bad_input import H2
-from tests.cluster.test_bad_input import frame
-from tests.workers.processes import WAIT_S
 from tests.workers.processes import Node
 
 pytestmark = pytest.mark.long
@@ -44,7 +44,7 @@ def meddle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], N
 
 def until(condition: Callable[[], bool], node: Node) -> None:
     """Wait until *condition* is true."""
-    deadline_s = time.monotonic() + 6 * WAIT_S  # many starts, perhaps under load
+    deadline_s = time.monotonic() + 6 * TIMEOUT_S  # many starts, perhaps under load
     while not condition():
         assert time.monotonic() < deadline_s, node.stderr
         time.sleep(0.02)
@@ -54,7 +54,7 @@ def all_are_answered(node: Node, count: int) -> None:
     """See that every new connection is served at once, whosever share it comes to."""
     for _ in range(count):
         connection = H2(node)
-        connection.socket.settimeout(WAIT_S / 4)
+        connection.socket.settimeout(TIMEOUT_S / 4)
         headers, _ = connection.ask("/regatta.v1.KV/Range", frame(b""))
         assert headers["grpc-status"] == "3"
         connection.socket.close()

@@ -1,0 +1,21 @@
+"""Measures and replaces the directories of a node."""
+
+import shutil
+from pathlib import Path
+
+from testing.daemon import Daemon
+
+
+def data_bytes(node: Daemon) -> int:
+    (path,) = node.directory.glob("state-machine*/**/data.mdb")
+    return path.stat().st_size
+
+
+def put_back(node: Daemon, copy: Path | None) -> None:
+    """Start a node with an old copy of its directories, or with none."""
+    node.kill_9()
+    for directory in node.environments():
+        shutil.rmtree(directory)
+        if copy is not None:
+            shutil.copytree(copy / directory.relative_to(node.directory), directory)
+    node.start()
