@@ -1,8 +1,8 @@
 """A rate limit for log lines that clients and peers can cause, so that they can't flood the log."""
 
 import logging
-import time
-from collections.abc import Callable
+
+from regatta import clock
 
 
 class PacedLog:
@@ -13,12 +13,10 @@ class PacedLog:
         logger: logging.Logger,
         lines_max: int,
         interval_s: float,
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._logger = logger
         self._lines_max = lines_max
         self._interval_s = interval_s
-        self._clock = clock
         self._begun_s = -interval_s
         self._count = 0  # lines in this interval, including those left out
 
@@ -37,7 +35,7 @@ class PacedLog:
     def _log(self, level: int, text: str, arguments: tuple[object, ...]) -> None:
         if not self._logger.isEnabledFor(level):
             return
-        now_s = self._clock()
+        now_s = clock.monotonic()
         if now_s - self._begun_s >= self._interval_s:
             left_out = self._count - self._lines_max
             if left_out > 0:

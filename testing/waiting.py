@@ -19,7 +19,7 @@ def wait_until(condition: Callable[[], Result | None], what: Description = "") -
 
     Raises TimeoutError with *what*, which may be a function that describes the current state.
     """
-    pauses = _pauses(time.monotonic, condition, what)
+    pauses = _pauses(condition, what)
     while not (result := condition()):
         time.sleep(next(pauses))
     return result
@@ -29,16 +29,16 @@ async def wait_until_async(
     condition: Callable[[], Result | None], what: Description = ""
 ) -> Result:
     """Do what wait_until() does on the running event loop, whose time may be virtual."""
-    pauses = _pauses(asyncio.get_running_loop().time, condition, what)
+    pauses = _pauses(condition, what)
     while not (result := condition()):
         await asyncio.sleep(next(pauses))
     return result
 
 
-def _pauses(now_s: Callable[[], float], condition: object, what: Description) -> Iterator[float]:
-    """Yield growing pauses until the timeout."""
-    deadline_s, pause_s = now_s() + TIMEOUT_S, FIRST_PAUSE_S
-    while now_s() <= deadline_s:
+def _pauses(condition: object, what: Description) -> Iterator[float]:
+    """Yield growing pauses until the timeout, which is in real time."""
+    deadline_s, pause_s = time.monotonic() + TIMEOUT_S, FIRST_PAUSE_S
+    while time.monotonic() <= deadline_s:
         yield pause_s
         pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
     description = what() if callable(what) else what or getattr(condition, "__qualname__", "")

@@ -10,12 +10,13 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 lines_max = 900
 
-# Layer to what it may import beside itself, errors and limits; a dotted name allows only that
+# Layer to what it may import beside itself and USED_BY_ALL_LAYERS; a dotted name allows only that
 # module. Only names further up in this table may be on the right.
 EVERYTHING = {"*"}
 ALLOWED: dict[str, set[str]] = {
     "errors": set(),
     "limits": set(),
+    "clock": set(),
     "files": set(),
     "printable": set(),
     "saved_text": set(),
@@ -85,6 +86,7 @@ ALLOWED: dict[str, set[str]] = {
     "__main__": EVERYTHING,
 }
 LAYERS = list(ALLOWED)
+USED_BY_ALL_LAYERS = {"errors", "limits", "clock", "__version__"}
 
 # What the subcommands share: packages that import only from those above them.
 SHARED_BY_COMMANDS = [
@@ -103,14 +105,37 @@ SEVERAL_AT_ONCE = re.compile(
     r"^[ \t]*from[ \t]+(?:regatta[ \t]+c?import[ \t]+(?:\(|\w+(?: as \w+)?,)|\.)", re.MULTILINE
 )
 # Somebody may set the time of day. Certificates, deadlines and what topics drop go by it.
-TIME_OF_DAY = re.compile(r"\btime\.time(?:_ns)?\b|\bCLOCK_REALTIME\b|\bgettimeofday\b|\bdatetime\b")
+TIME_OF_DAY = re.compile(
+    r"\btime\.time(?:_ns)?\b|\b(?:unix_time|unix_ns|CLOCK_REALTIME|gettimeofday|datetime)\b"
+)
 GO_BY_IT = {
     "regatta/command/dump.py",
     "regatta/command/report.py",
     "regatta/kafka/descriptions.py",
     "regatta/node/authority.py",
     "regatta/net/certificate_expiry.py",
+    "regatta/clock.pyi",
+    "ext/regatta/clock.pxd",
+    "ext/regatta/clock.pyx",
     "ext/regatta/replica/_clock.pyx",
+}
+# Virtual time does not reach what reads the system's clock itself.
+SYSTEM_CLOCK = re.compile(
+    r"\btime\.(?:monotonic|perf_counter|time\b|time_ns)|\bimport monotonic|\bclock_gettime"
+)
+READ_THE_SYSTEM_CLOCK = {
+    "ext/regatta/clock.pxd",
+    "clients/python/regatta_client/clock.py",
+    # These set the kernel's timers, or wait for sockets in C.
+    "regatta/net/loop.py",
+    "regatta/net/_alarm.pyi",
+    "ext/regatta_client/_link.pyx",
+    # These measure how long work takes.
+    "ext/regatta/measure/_histogram.pxd",
+    "regatta/measure/lateness.py",
+    "regatta/command/client/load_generator.py",
+    # A backup's manifest has the time of day.
+    "clients/python/regatta_client/backup_files.py",
 }
 UNFINISHED = re.compile(r"\b(?:TODO|FIXME|XXX)\b|/(?:work|root|home)/\w|\.\./shared")
 
@@ -159,7 +184,7 @@ def imports_of(text: str) -> list[str]:
 def is_allowed(layer: str, target: str) -> bool:
     """Tell whether a module of *layer* may import *target*."""
     allowed = ALLOWED[layer]
-    if target.split(".")[0] in {layer, "errors", "limits", "__version__"} or allowed == EVERYTHING:
+    if target.split(".")[0] in {layer, *USED_BY_ALL_LAYERS} or allowed == EVERYTHING:
         return True
     return any(target == name or target.startswith(f"{name}.") for name in allowed)
 
@@ -262,6 +287,12 @@ def test_nothing_is_left_unfinished_or_tied_to_one_machine():
 def test_little_goes_by_the_time_of_day() -> None:
     found = {str(path) for path in MODULES if TIME_OF_DAY.search((ROOT / path).read_text())}
     assert found == GO_BY_IT
+
+
+def test_timeouts_use_the_injectable_clock() -> None:
+    sources = [*MODULES, *CLIENT]
+    found = {str(path) for path in sources if SYSTEM_CLOCK.search((ROOT / path).read_text())}
+    assert found == READ_THE_SYSTEM_CLOCK
 
 
 Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef

@@ -29,10 +29,10 @@ CHANGES = (
     (r"\bregatta_client\.aio\b", "regatta_client.blocking"),
     (r"\bregatta_client\.async_", "regatta_client."),
     (r"\((grpc\.RpcError), asyncio\.CancelledError\)", r"\1"),
-    (r"\basyncio\.sleep\b", "time.sleep"),
+    (r"\basyncio\.sleep\b", "clock.sleep"),
     (r"\basyncio\.get_running_loop\(\)", "None"),
     (r"\basyncio\.to_thread\(([\w.]+)(?:, )?", r"\1("),
-    (r"\bimport asyncio\b", "import time"),
+    (r"\bimport asyncio\b", "from regatta_client import clock"),
     (r": None = blocking_only\((\w+), .*", r" = \1"),
 )
 

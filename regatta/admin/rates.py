@@ -2,13 +2,13 @@
 
 import asyncio
 import re
-import time
 from collections import Counter
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from regatta import clock
 from regatta.admin.node_parts import NodeParts
 from regatta.admin.totals import totals
 from regatta.errors import Code
@@ -60,7 +60,7 @@ class Rates:
         self._node = node
         self._loop = asyncio.get_running_loop()
         self.hour: deque[Sample] = deque(maxlen=hour_samples)
-        self._minute = deque([(time.monotonic(), count_calls(node))], maxlen=minute_samples + 1)
+        self._minute = deque([(clock.monotonic(), count_calls(node))], maxlen=minute_samples + 1)
         self._timer = self._loop.call_later(sample_interval_s, self._sample)
 
     def close(self) -> None:
@@ -73,11 +73,11 @@ class Rates:
         Soon after the start that is less than a minute. Any thread may call this.
         """
         begin_s, before = self._minute[0]
-        return time.monotonic() - begin_s, since(before, now)
+        return clock.monotonic() - begin_s, since(before, now)
 
     def _sample(self) -> None:
         self._timer = self._loop.call_later(sample_interval_s, self._sample)
-        now_s, now = time.monotonic(), count_calls(self._node)
+        now_s, now = clock.monotonic(), count_calls(self._node)
         before_s, before = self._minute[-1]
         elapsed_s, recent = now_s - before_s, since(before, now)
         counts = Counter[str]()

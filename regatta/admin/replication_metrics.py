@@ -1,11 +1,11 @@
 """The metrics of clusters that follow others."""
 
-import time
 from collections.abc import Iterator
 
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.core import Metric
 
+from regatta import clock
 from regatta.api.replication import Replication
 
 
@@ -22,7 +22,7 @@ def replication_metrics(replication: Replication) -> Iterator[Metric]:
             "connected": ("Whether the leader's cluster is followed.", not follower.problem),
             "lag_seconds": (
                 "The tables have all that the leader had acknowledged so long ago.",
-                time.monotonic() - follower.as_of_s,
+                clock.monotonic() - follower.as_of_s,
             ),
             "stopped_tables": ("Tables that wait for a person.", follower.stopped_count),
         }

@@ -2,9 +2,9 @@
 
 import logging
 import math
-import time
 from collections.abc import Callable
 
+from regatta import clock
 from regatta import limits
 from regatta.admin.node_parts import NodeParts
 from regatta.admin.rates import Rates
@@ -20,7 +20,7 @@ class NodeStatus:
         self.node: NodeParts | None = None
         self.rates: Rates | None = None  # set while the node serves
         self.on_stopping: set[Callable[[], None]] = set()  # end responses that last
-        self.begun_s = time.monotonic()
+        self.begun_s = clock.monotonic()
         self._lone_s = math.inf  # from when on a node that waits for others counts as healthy
 
     def wait(self, log: logging.Logger, reason: str, *, level: int = logging.INFO) -> None:
@@ -36,7 +36,7 @@ class NodeStatus:
         healthy after a while.
         """
         self.phase = "the node waits for what others have: are most nodes up, and can they connect?"
-        self._lone_s = time.monotonic() + limits.catch_up_s_max
+        self._lone_s = clock.monotonic() + limits.catch_up_s_max
 
     def serving(self, node: NodeParts) -> None:
         """Set that the node serves, and report on its parts from now on."""
@@ -56,7 +56,7 @@ class NodeStatus:
 
     def health_problem(self) -> str:
         """Return why the node is not healthy, in one line; empty if it is."""
-        return self.phase if time.monotonic() < self._lone_s else ""
+        return self.phase if clock.monotonic() < self._lone_s else ""
 
     def problem(self) -> str:
         """Return why the node is not ready, in one line; empty if it is."""

@@ -1,8 +1,8 @@
 """The data of a call that its handler may use."""
 
-import time
 from collections.abc import Hashable, Iterable
 
+from regatta import clock
 from regatta.api.peer import Peer
 from regatta.errors import DEADLINE_PASSED
 from regatta.errors import DEADLINE_PASSED_IN_WRITE
@@ -50,7 +50,7 @@ class Context:
         # check it: the router cancels them.
         self.deadline_s = deadline_s
         # The clock of the event loop does not advance within an iteration.
-        self.begun_s = time.monotonic()
+        self.begun_s = clock.monotonic()
         # Set by handlers once they have proposed a write, which may then take effect after an
         # error.
         self.proposed = False

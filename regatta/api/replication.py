@@ -1,10 +1,10 @@
 """The service regatta.v1.Replication: whom a node follows, and who follows it."""
 
 import asyncio
-import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, ClassVar
 
+from regatta import clock
 from regatta import limits
 from regatta.api import answer_sizes
 from regatta.api.context import Context
@@ -67,7 +67,7 @@ async def add_tables(
     response: ReplicationStatusResponse, follower: "Follower", context: Context
 ) -> None:
     """Add the leader, and the tables that the caller may see."""
-    now_s = time.monotonic()
+    now_s = clock.monotonic()
     response.leader, response.problem = follower.link.address, follower.problem
     response.lag_ms = int((now_s - follower.heard_s) * 1000)
     for count, (name, table) in enumerate(sorted(follower.tables.items()), 1):

@@ -1,7 +1,6 @@
 """Passes gRPC and REST calls to their handlers, and sends the responses and errors."""
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from contextlib import aclosing
@@ -9,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from google.protobuf.message import Message
 
+from regatta import clock
 from regatta import limits
 from regatta.api.answers import explain
 from regatta.api.answers import send
@@ -230,7 +230,7 @@ class GrpcExchange(Exchange):
     def _end(self, code: Code, text: str = "") -> None:
         # For a cancelled call this sends nothing.
         self.call.finish(code, text)
-        self.method.counts.finish(code, time.monotonic() - self.context.begun_s)
+        self.method.counts.finish(code, clock.monotonic() - self.context.begun_s)
 
     def stopped_text(self) -> str:
         """Return the error text for calls that a stop of the node ends."""

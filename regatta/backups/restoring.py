@@ -11,9 +11,9 @@ import asyncio
 import hashlib
 import logging
 import secrets
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 
+from regatta import clock
 from regatta import limits
 from regatta.backups.records import Part
 from regatta.backups.records import Records
@@ -200,7 +200,7 @@ class TableRestore:
 
         Raises the last error after `restore_timeout_s` without progress.
         """
-        progress_s = time.monotonic()
+        progress_s = clock.monotonic()
         while (error := await self._propose(parts)) is not None:
             if isinstance(error, ResourceExhausted):  # the restored part takes space on the disk
                 await self.cancel()
@@ -211,8 +211,8 @@ class TableRestore:
             if not left:
                 return
             if left != parts:
-                progress_s = time.monotonic()
-            elif time.monotonic() - progress_s > limits.restore_timeout_s:
+                progress_s = clock.monotonic()
+            elif clock.monotonic() - progress_s > limits.restore_timeout_s:
                 raise error
             parts = left
 

@@ -6,10 +6,10 @@ no snapshot is kept, and writes don't wait.
 """
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator
 from operator import xor
 
+from regatta import clock
 from regatta import limits
 from regatta.backups import frames
 from regatta.copies.pieces import HEAD
@@ -124,7 +124,7 @@ async def next_piece(
     engine: Engine, piece_request: PieceRequest, snapshot: ReadSnapshot
 ) -> PieceAnswer:
     """Return the piece that *piece_request* asks for, from a snapshot."""
-    deadline_s = time.monotonic() + limits.backup_timeout_s
+    deadline_s = clock.monotonic() + limits.backup_timeout_s
     while True:
         answer = await engine.peers.sender.make(piece_request, snapshot)
         if not (answer.problem or answer.is_too_old):
@@ -139,7 +139,7 @@ async def next_piece(
                 "the table was reset or restored, or more was written than the log keeps "
                 "(--raft.log-kept-bytes): take the backup again"
             )
-        if time.monotonic() > deadline_s:
+        if clock.monotonic() > deadline_s:
             raise Unavailable(answer.problem)
         await asyncio.sleep(retry_s)
 

@@ -2,13 +2,13 @@
 
 import sys
 import threading
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
+from regatta import clock
 from regatta.command.arguments.node_settings import raft_settings_of
 from regatta.command.arguments.parser import Parser
 from regatta.command.output.text import counted
@@ -116,13 +116,13 @@ def watch(check: PageCheck, name: str) -> None:
     is_terminal = sys.stderr.isatty()
     working = threading.Thread(target=check.run, daemon=True)
     working.start()
-    printed_s = time.monotonic()
+    printed_s = clock.monotonic()
     while True:
         text = f"{name}: {check.seen_count:,} of {check.page_count:,} pages"
         if is_terminal:
             replace_notice(text)
-        elif time.monotonic() >= printed_s + line_s:
-            printed_s = time.monotonic()
+        elif clock.monotonic() >= printed_s + line_s:
+            printed_s = clock.monotonic()
             print_notice(text)
         working.join(poll_s)
         if not working.is_alive():

@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Sequence
 from contextlib import ExitStack
 from contextlib import closing
@@ -16,6 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NoReturn
 
+from regatta import clock
 from regatta.command.arguments.parser import Parser
 from regatta.command.arguments.parser import number
 from regatta.command.exits import SUCCESS
@@ -127,8 +127,8 @@ def wait(readiness: socket.socket, node: "subprocess.Popen[bytes]", log: Path) -
 
     Until then, it may be another node that answers at its address.
     """
-    deadline_s = time.monotonic() + start_s_max
-    while node.poll() is None and time.monotonic() < deadline_s:
+    deadline_s = clock.monotonic() + start_s_max
+    while node.poll() is None and clock.monotonic() < deadline_s:
         with suppress(TimeoutError):
             readiness.recv(100)
             return

@@ -1,10 +1,10 @@
 """`regatta dump`: prints a table as lines of JSON, for `regatta load`."""
 
 import os
-import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from regatta import clock
 from regatta.command.arguments.parser import Parser
 from regatta.command.client import target
 from regatta.command.client.connection import connected
@@ -40,7 +40,7 @@ def lines(table: "Table") -> Iterator[bytes]:
         for count, pair in enumerate(table.scan(), 1):
             facts: dict[str, object] = {**field("key", pair.key), **field("value", pair.value)}
             if pair.deadline_ms:
-                facts["ttl_ms"] = max(pair.deadline_ms - int(time.time() * 1000), 1)
+                facts["ttl_ms"] = max(pair.deadline_ms - int(clock.unix_time() * 1000), 1)
             yield to_json(facts).encode() + b"\n"
             advance(count, count)
 

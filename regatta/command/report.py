@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
+from regatta import clock
 from regatta.command.arguments.node_settings import gather
 from regatta.command.arguments.node_settings import raft_settings_of
 from regatta.command.arguments.node_settings import secrets_in
@@ -124,7 +125,7 @@ class Report:
             for name, text in self._parts.items():
                 data = self._without_secrets(text).encode(errors="backslashreplace") + b"\n"
                 entry = tarfile.TarInfo(f"{self._name}/{name}")
-                entry.size, entry.mtime, entry.mode = len(data), int(time.time()), 0o600
+                entry.size, entry.mtime, entry.mode = len(data), int(clock.unix_time()), 0o600
                 archive.addfile(entry, io.BytesIO(data))
         return packed.getvalue()
 

@@ -1,9 +1,9 @@
 """`regatta restore`: puts tables back that `regatta backup` has written."""
 
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from regatta import clock
 from regatta.command.arguments.parser import Parser
 from regatta.command.backup_files.shared import Report
 from regatta.command.backup_files.shared import add_flags
@@ -58,11 +58,11 @@ class RestoreReport(Report):
     def __init__(self, client: "Client", *, as_json: bool) -> None:
         super().__init__("restoring", as_json=as_json)
         self._client = client
-        self._begun_s = time.monotonic()
+        self._begun_s = clock.monotonic()
 
     def finished(self, table: CopiedTable) -> None:
         """Print how many pairs a table has, its hash and how long it took."""
-        took_s = time.monotonic() - self._begun_s
+        took_s = clock.monotonic() - self._begun_s
         found = self._hash(table.name)
         self.result(
             "table",
@@ -70,7 +70,7 @@ class RestoreReport(Report):
             **{"table": table.name, "pairs": table.key_count},
             **{"hash": found, "index": table.revision},
         )
-        self._begun_s = time.monotonic()
+        self._begun_s = clock.monotonic()
 
     def _hash(self, name: str) -> str:
         from regatta_client import RegattaError

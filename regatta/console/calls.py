@@ -1,7 +1,6 @@
 """The calls of the pages; a caller has the same rights as at the clients' port."""
 
 import asyncio
-import time
 from base64 import b64decode
 from base64 import b64encode
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
@@ -12,6 +11,7 @@ from typing import Any
 
 from google.protobuf.message import Message
 
+from regatta import clock
 from regatta import limits
 from regatta.admin import NodeParts
 from regatta.admin import NodeStatus
@@ -132,12 +132,12 @@ class Calls:
 
     def _calls_by_period(self, node: NodeParts) -> Json:
         now, rates = count_calls(node), self._status.rates
-        found = {"start": period(time.monotonic() - self._status.begun_s, now)}
+        found = {"start": period(clock.monotonic() - self._status.begun_s, now)}
         return found | {"minute": period(*rates.last_minute(now))} if rates else found
 
     async def rates(self, fields: Fields, context: Context) -> Json:
         """Answer how busy the node was in the last hour, the oldest first."""
-        now_s, rates = time.monotonic(), self._status.rates
+        now_s, rates = clock.monotonic(), self._status.rates
         looks = rates.hour if rates else ()
         return {"looks": [one._asdict() | {"age_s": now_s - one.at_s} for one in looks]}
 

@@ -1,11 +1,11 @@
 """How the node is, and how the others of its cluster are as far as it knows: said on every page."""
 
-import time
 from contextlib import suppress
 from ipaddress import ip_address
 from typing import Any
 
 from regatta import __version__
+from regatta import clock
 from regatta.admin import NodeParts
 from regatta.admin import NodeStatus
 from regatta.config import Settings
@@ -25,7 +25,7 @@ def describe(status: NodeStatus, node: NodeParts, settings: Settings) -> dict[st
         "name": settings.memberlist.node_name or f"node-{node.engine.node}",
         "cluster": settings.memberlist.cluster_name,
         "version": __version__,
-        "uptime_s": time.monotonic() - status.begun_s,
+        "uptime_s": clock.monotonic() - status.begun_s,
         "table_count": len(node.engine.tables),
         "problem": problem,
         "warnings": warnings_of(status, node),

@@ -1,8 +1,8 @@
 """Stores copies of tables piece by piece, and installs complete ones."""
 
 import asyncio
-import time
 
+from regatta import clock
 from regatta import limits
 from regatta.raft import Message
 from regatta.raft import MessageType
@@ -59,9 +59,9 @@ class CopyWriter:
     async def replace(self, replica: Replica, copied: Snapshot) -> None:
         """Replace a table with a complete copy while new entries are held back."""
         handler, log = self._driver.handler, self._storage.log
-        deadline_s = time.monotonic() + limits.copy_hold_s_max
+        deadline_s = clock.monotonic() + limits.copy_hold_s_max
         while replica.core.committed < copied.index and not replica.failure:
-            if time.monotonic() > deadline_s:  # the log lags too far: it must begin after the copy
+            if clock.monotonic() > deadline_s:  # the log lags too far: it must begin after the copy
                 handler.release(replica)
                 await self.install(replica, copied)
                 return

@@ -1,11 +1,11 @@
 """Decides which tables a node compares, and when: those that it leads, one part at a time."""
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from itertools import islice
 
+from regatta import clock
 from regatta import limits
 from regatta.copies.suspects import Part
 from regatta.copies.suspects import PartDigest
@@ -29,7 +29,7 @@ class ComparisonProgress:
 
     def begin(self, part: Part) -> None:
         """Note a new part, which is compared again unless a node sends a digest."""
-        self._index, self._begun_s = part.index, time.monotonic()
+        self._index, self._begun_s = part.index, clock.monotonic()
         self.next_key, self.has_more, self._is_answered = part.behind, True, False
 
     def advance(self, part: Part, finding: PartDigest) -> None:
@@ -43,13 +43,13 @@ class ComparisonProgress:
 
     def can_advance(self) -> bool:
         """Return whether a digest of the newest part has arrived, or the wait for it is over."""
-        return self._is_answered or time.monotonic() > self._begun_s + limits.compare_wait_s
+        return self._is_answered or clock.monotonic() > self._begun_s + limits.compare_wait_s
 
     def is_due(self, interval_s: float) -> bool:
         """Return whether the next round is due. It is earlier if a replica differed."""
         if self.suspects.ends:
             interval_s = min(interval_s, limits.compare_again_s)
-        return time.monotonic() > self._begun_s + interval_s
+        return clock.monotonic() > self._begun_s + interval_s
 
 
 class Rounds:

@@ -2,11 +2,11 @@
 
 import asyncio
 import logging
-import time
 from contextlib import suppress
 
 from google.protobuf.message import DecodeError
 
+from regatta import clock
 from regatta import limits
 from regatta.copies.pieces import IS_RESTORED
 from regatta.copies.pieces import make_catalogue
@@ -87,7 +87,7 @@ class Sender:
         with ReadSnapshot(self._data) as snapshot:
             state = snapshot.restoring(replica.id)
         before, since_s = self._restores.get(replica.id, (None, 0.0))
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if state != before:
             self._restores[replica.id] = state, now_s
         elif state is not None and now_s - since_s > limits.restore_idle_s_max:
@@ -121,7 +121,7 @@ class Sender:
 
     async def _pace(self, size: int) -> None:
         """Wait so that all pieces together stay within `copy_bytes_per_second`."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         wait_s = self._free_s - now_s
         self._free_s = max(now_s, self._free_s) + size / limits.copy_bytes_per_second
         if wait_s > 0:

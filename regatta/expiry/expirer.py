@@ -5,8 +5,8 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import suppress
-from time import monotonic
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import RegattaError
 from regatta.expiry.alive_file import Alive
@@ -103,7 +103,7 @@ class Expirer:
         with ReadSnapshot(data) as snapshot:
             is_new = alive is None and not first_deadlines(snapshot)
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
-        self._pace = Pace(lambda: (monotonic(), driver.storage.machine.queued, count_added()))
+        self._pace = Pace(lambda: (clock.monotonic(), driver.storage.machine.queued, count_added()))
         self._problem = ""  # why the last look failed
         self._passes_over = False  # TTL keys of a followed or staged table, which may go live
         self._added = -1  # deadlines that were added up to the last look
@@ -193,8 +193,8 @@ class Expirer:
         return True
 
     def _alive(self) -> Alive:
-        clock = self._time.clock
-        return Alive(self.decisions.alive_ms, clock.offset_ms, clock.steady_ms)
+        cluster = self._time.clock
+        return Alive(self.decisions.alive_ms, cluster.offset_ms, cluster.steady_ms)
 
     def _cluster(self) -> Cluster:
         others = self._driver.other_nodes

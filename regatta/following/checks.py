@@ -3,9 +3,9 @@
 import asyncio
 import logging
 import random
-import time
 from contextlib import suppress
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.errors import RegattaError
@@ -47,7 +47,7 @@ class Checks:
                 own = Line(
                     cluster=label_of(self._engine.tables.cluster_id),
                     table_count=sum(one.position is not None for one in follower.tables.values()),
-                    lag_ms=max(int((time.monotonic() - follower.as_of_s) * 1000), 0),
+                    lag_ms=max(int((clock.monotonic() - follower.as_of_s) * 1000), 0),
                     stopped_count=follower.stopped_count,
                 )
                 report = ReportRequest(node=self._engine.node, own=own, below=self._reports.lines())

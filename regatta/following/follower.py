@@ -8,11 +8,11 @@ calling, only to learn whether another one was promoted after it.
 import asyncio
 import logging
 import random
-import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing
 from contextlib import suppress
 
+from regatta import clock
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
 from regatta.engine import Engine
@@ -65,7 +65,7 @@ class Follower:
         self.problem = "the leader has not answered yet"  # empty while it is connected
         self._logged: dict[str, str] = {}  # the last problem of each address, while it is not
         self.connected = asyncio.Event()
-        self.heard_s = time.monotonic()  # when the leader had no more than it has told of
+        self.heard_s = clock.monotonic()  # when the leader had no more than it has told of
         # Those that may lack something.
         self._behind = {one for one in self.tables.values() if one.measure(self.heard_s)}
         self._newest_revision = 0  # of any table of the leader
@@ -104,7 +104,7 @@ class Follower:
     @property
     def reaches_origin(self) -> bool:
         """Whether the cluster that takes the writes is another one, and news of it come."""
-        is_current = time.monotonic() - self.heard_s < limits.leader_silence_s_max
+        is_current = clock.monotonic() - self.heard_s < limits.leader_silence_s_max
         return is_current and not (self.problem or self.is_promoted)
 
     def as_of(self, table: FollowedTable) -> float:
@@ -174,7 +174,7 @@ class Follower:
     async def _run(self) -> None:
         retry_s = first_retry_s
         while True:
-            begun_s = time.monotonic()
+            begun_s = clock.monotonic()
             try:
                 await self._follow(await self._engine.cluster_id())
                 continue
@@ -183,7 +183,7 @@ class Follower:
             except Exception:
                 log.exception("following has failed, and begins anew")
                 self._note_problem("a fault of this node: see its log")
-            has_lasted = time.monotonic() - begun_s > limits.follower_retry_s
+            has_lasted = clock.monotonic() - begun_s > limits.follower_retry_s
             retry_s = first_retry_s if has_lasted else min(2 * retry_s, limits.follower_retry_s)
             await self.link.move_on()
             await asyncio.sleep(random.uniform(retry_s / 2, retry_s))
@@ -204,7 +204,7 @@ class Follower:
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = FollowRequest(cluster=own, positions=[position for _, position in asked])
         request.origin = own if self.is_promoted else self._followed_cluster()
-        begun_s = time.monotonic()
+        begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())
         try:
@@ -218,10 +218,10 @@ class Follower:
                 is_same = len(wanted) == len(asked) and all(
                     new[1] is old[1] for new, old in zip(wanted, asked, strict=True)
                 )
-                if not is_same or time.monotonic() > begun_s + call_s_max:
+                if not is_same or clock.monotonic() > begun_s + call_s_max:
                     break
             gap_s = call_gap_s + call_gap_table_s * len(self.tables)
-            await asyncio.sleep(begun_s + gap_s - time.monotonic())
+            await asyncio.sleep(begun_s + gap_s - clock.monotonic())
             if call.done():
                 call.result()
         finally:
@@ -243,7 +243,7 @@ class Follower:
 
     def _arrange(self) -> None:
         """Have each table do what it needs."""
-        is_current = time.monotonic() - self.heard_s < limits.leader_silence_s_max
+        is_current = clock.monotonic() - self.heard_s < limits.leader_silence_s_max
         may_delete = is_current and any(one.gone_s is None for one in self.tables.values())
         base = log_base(self._newest_revision, len(self.path))
         for table in list(self.tables.values()):
@@ -322,7 +322,7 @@ class Follower:
                 self._note_listed(told, table)
             elif table is not None:
                 self._note_gone(table)
-        self.heard_s = min(begun_s + response.as_of_ms / 1000, now_s := time.monotonic())
+        self.heard_s = min(begun_s + response.as_of_ms / 1000, now_s := clock.monotonic())
         self._behind = {one for one in self._behind if one.measure(self.heard_s)}
         # The time of the call tells nothing of the node: this one may have read slowly.
         is_stale = now_s - self.heard_s > limits.leader_silence_s_max < now_s - begun_s
@@ -347,7 +347,7 @@ class Follower:
         if table.gone_s is None:
             if not table.needs_person(table.origin()[0]):
                 log.warning("table %s is deleted in a day, as %s", table_name(table.name), GONE)
-            table.gone_s, self.version = time.monotonic(), self.version + 1
+            table.gone_s, self.version = clock.monotonic(), self.version + 1
             table.lag.hear(0, self.heard_s)
             table.stop()
             self._behind.add(table)

@@ -1,12 +1,12 @@
 """Which tables a node offers to followers: its own, or those that it follows itself."""
 
 import logging
-import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple, Protocol
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Replica
@@ -135,7 +135,7 @@ class Offers:
         """When the origin had no more than this node has, on the monotonic clock."""
         if self._upstream is not None:
             return self._upstream.as_of_s
-        return time.monotonic() - self._engine.status.age_s
+        return clock.monotonic() - self._engine.status.age_s
 
     async def path(self, follower: bytes = b"", origin: bytes = b"") -> list[bytes]:
         """Return the ids of the clusters from the origin to this one.
@@ -163,8 +163,8 @@ class Offers:
             self._successor = origin
             if self.notice:
                 log.error("%s (reported by %s)", self.notice, caller)
-        elif self._upstream is None and time.monotonic() >= self._next_warning_s:
-            self._next_warning_s = time.monotonic() + claim_warning_interval_s
+        elif self._upstream is None and clock.monotonic() >= self._next_warning_s:
+            self._next_warning_s = clock.monotonic() + claim_warning_interval_s
             log.warning(UNTRUSTED_SUCCESSOR, caller)
 
     def is_listed(self, name: bytes) -> bool:

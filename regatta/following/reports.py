@@ -1,10 +1,10 @@
 """What the nodes below this one have told of themselves, for a line each in its status."""
 
-import time
 import zlib
 from collections import Counter
 from collections.abc import Iterator
 
+from regatta import clock
 from regatta import limits
 from regatta.pb.following_pb2 import ReportRequest
 from regatta.pb.regatta_pb2 import ReplicationStatusResponse
@@ -42,7 +42,7 @@ class Reports:
         """Keep a report in the place of the node's last one."""
         key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
-        self._newest[key] = time.monotonic(), client, report.SerializeToString()
+        self._newest[key] = clock.monotonic(), client, report.SerializeToString()
         if len(self._newest) > limits.followers_max:
             [(busiest, _)] = Counter(one[2] for one in self._newest).most_common(1)
             del self._newest[next(one for one in self._newest if one[2] == busiest)]
@@ -66,7 +66,7 @@ class Reports:
 
     def _current(self) -> Iterator[tuple[str, ReportRequest]]:
         for (_, _, subject), (came_s, client, encoded) in sorted(self._newest.items()):
-            age_s, report = time.monotonic() - came_s, ReportRequest.FromString(encoded)
+            age_s, report = clock.monotonic() - came_s, ReportRequest.FromString(encoded)
             if age_s > limits.follower_report_kept_s:
                 continue
             if age_s > 3 * limits.follower_report_s:  # it is gone, or has another leader

@@ -4,12 +4,12 @@ Of each table the node remembers only a position, so that a slow follower takes 
 """
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import suppress
 from functools import partial
 from itertools import islice
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Replica
@@ -58,7 +58,7 @@ class ChangeStream:
         self._engine, self._offers, self._may_read = engine, offers, may_read
         self._cluster, self._origin = request.cluster, request.origin
         self.wanted = {one.table: Wanted(one) for one in request.positions}
-        self._begun_s = time.monotonic()
+        self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
         self._changed: set[bytes] = set()  # since the last beat
         self._unready: set[bytes] = set()  # told without a revision: the follower waits for them
@@ -89,16 +89,16 @@ class ChangeStream:
         response, throttle = FollowResponse(), self._offers.throttle
         while True:
             self._wake.clear()
-            if time.monotonic() >= throttle.changes_s:
+            if clock.monotonic() >= throttle.changes_s:
                 throttle.count(self._add_entries(response), is_copy=False)
-            if time.monotonic() >= self._beat_s:
+            if clock.monotonic() >= self._beat_s:
                 await self._add_beat(response)
             if response.batches or response.ends or response.HasField("as_of_ms"):
                 return response
             if self._due:
-                await asyncio.sleep(min(throttle.changes_s, self._beat_s) - time.monotonic())
+                await asyncio.sleep(min(throttle.changes_s, self._beat_s) - clock.monotonic())
                 continue
-            wait_s = self._beat_s - time.monotonic()
+            wait_s = self._beat_s - clock.monotonic()
             timer = asyncio.get_running_loop().call_later(wait_s, self._wake.set)
             await self._wake.wait()
             timer.cancel()
@@ -120,7 +120,7 @@ class ChangeStream:
 
     async def _add_beat(self, response: FollowResponse) -> None:
         """Add the tables that have changed, and the time as of which that is all."""
-        as_of_s, self._beat_s = self._offers.as_of_s, time.monotonic() + limits.follower_beat_s
+        as_of_s, self._beat_s = self._offers.as_of_s, clock.monotonic() + limits.follower_beat_s
         if self._table_count != len(self._engine.tables):
             await self._list(response)
         names, self._changed = iter(self._changed), set()

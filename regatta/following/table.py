@@ -2,10 +2,10 @@
 
 import asyncio
 import logging
-import time
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Replica
@@ -134,10 +134,10 @@ class FollowedTable:
             self.stop()
         if self.position is not None and not self.lag.leader_revision:
             self.position = None
-        if self.position is not None or self._job is not None or time.monotonic() < self._retry_s:
+        if self.position is not None or self._job is not None or clock.monotonic() < self._retry_s:
             return
         if self.gone_s is not None:
-            is_due = time.monotonic() - self.gone_s > limits.gone_table_kept_s
+            is_due = clock.monotonic() - self.gone_s > limits.gone_table_kept_s
             if leads and may_delete and is_due and not self._is_marked:
                 self._begin(tables.delete, self.name, "its leader, which has not had it for a day")
         elif self.name not in tables and tables.catalogue.leads:
@@ -197,7 +197,7 @@ class FollowedTable:
         if str(error) != self._logged:
             self._logged = str(error)
             log.warning("table %s waits: %s", table_name(self.name), error)
-        self._problem, self._retry_s = str(error), time.monotonic() + limits.follower_retry_s
+        self._problem, self._retry_s = str(error), clock.monotonic() + limits.follower_retry_s
 
     def stop(self) -> None:
         """Do nothing more for the table, until `arrange` finds that there is something to do."""

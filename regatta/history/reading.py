@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Generic, NamedTuple, TypeVar
 
+from regatta import clock
 from regatta.errors import OutOfRange
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.store import RaftLog
@@ -63,8 +64,8 @@ def next_part(
 
 def wait_for_log(log: RaftLog, table: TableState) -> None:
     """Wait a moment until the log's environment has all entries that are applied in *table*."""
-    deadline_s = time.monotonic() + log_wait_s
-    while log.last_index(table.group) < table.applied_index and time.monotonic() < deadline_s:
+    deadline_s = clock.monotonic() + log_wait_s
+    while log.last_index(table.group) < table.applied_index and clock.monotonic() < deadline_s:
         time.sleep(log_wait_s / 20)
 
 

@@ -5,10 +5,10 @@ reads slowly, and any node can continue it.
 """
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import NotFound
 from regatta.errors import OutOfRange
@@ -60,7 +60,7 @@ class TableWatch:
         # The last key whose pair was sent while the state is being sent; else None.
         self._last_key: bytes | None = None
         # When this node had all that any had acknowledged, and when the last response was sent.
-        self._current_s = self._sent_s = time.monotonic()
+        self._current_s = self._sent_s = clock.monotonic()
 
     async def responses(self) -> AsyncGenerator[bytes]:
         """Yield encoded WatchResponses until the client goes. Raises OutOfRange."""
@@ -87,7 +87,7 @@ class TableWatch:
                 raise
             found = [self._begin_state()]
         if found:
-            self._sent_s = time.monotonic()
+            self._sent_s = clock.monotonic()
         return found
 
     @property
@@ -289,7 +289,7 @@ class TableWatch:
             await wait_for_revision(replica, self._index + 1)
             return None
         with suppress(TimeoutError):
-            left_s = self._sent_s + interval_ms / 1000 - time.monotonic()
+            left_s = self._sent_s + interval_ms / 1000 - clock.monotonic()
             async with asyncio.timeout(max(left_s, 0.0)):
                 await wait_for_revision(replica, self._index + 1)
                 return None
@@ -297,14 +297,14 @@ class TableWatch:
 
     async def _progress(self) -> bytes | None:
         """Return the progress, or None if there are changes that come first."""
-        asked_s = time.monotonic()
+        asked_s = clock.monotonic()
         with suppress(RegattaError, TimeoutError):
             async with asyncio.timeout(limits.watch_progress_wait_s):
                 await self._catch_up()
                 self._current_s = asked_s
         if self._is_behind:
             return None
-        self._sent_s = time.monotonic()
+        self._sent_s = clock.monotonic()
         lag_ms = int((self._sent_s - self._current_s) * 1000)
         return WatchResponse(revision=self._revision, lag_ms=lag_ms).SerializeToString()
 

@@ -9,7 +9,6 @@ import asyncio
 import json
 import logging
 import threading
-import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from pathlib import Path
@@ -20,6 +19,7 @@ from confluent_kafka import KafkaError
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
+from regatta import clock
 from regatta.errors import StartError
 from regatta.errors import Unavailable
 from regatta.files import hint_on_missing
@@ -243,7 +243,7 @@ class Admin:
         """Return the client, or a new one if it can't recover by itself."""
         with self._lock:
             if self._client is None or not self._is_usable(self._client):
-                self._reports, self._response_s = Reports(), time.monotonic()
+                self._reports, self._response_s = Reports(), clock.monotonic()
                 self._client = AdminClient(
                     {**self._properties, **QUIET, "statistics.interval.ms": admin_statistics_ms},
                     logger=SILENT,
@@ -259,7 +259,7 @@ class Admin:
         except (KafkaException, Unavailable):
             return False
         # Only a new client reads renewed TLS files.
-        return time.monotonic() - self._response_s < silent_s_max
+        return clock.monotonic() - self._response_s < silent_s_max
 
     @property
     def last_error(self) -> str:
@@ -268,7 +268,7 @@ class Admin:
 
     def note_response(self) -> None:
         """Record that a broker has responded to the client."""
-        self._response_s, self._reports.error = time.monotonic(), ""
+        self._response_s, self._reports.error = clock.monotonic(), ""
 
     def close(self) -> None:
         """Release the client. It disconnects when no request uses it any more."""

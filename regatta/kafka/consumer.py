@@ -19,6 +19,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka import Message
 from confluent_kafka import TopicPartition
 
+from regatta import clock
 from regatta.engine import Engine
 from regatta.engine import Position
 from regatta.errors import Aborted
@@ -110,7 +111,7 @@ class Consumer:
         self._feed = Feed(engine, loop)
         self._refills: dict[str, tuple[float, Refill]] = {}  # by topic, with their begin
         self._undescribed: set[str] = set()  # topics whose configuration brokers don't return
-        begin_s = time.monotonic()
+        begin_s = clock.monotonic()
         self._topics = {
             name: Topic(name, Backoff(random.Random()), CatchUp(begin_s), ttls_ms.get(name, 0))
             for name in topics
@@ -157,7 +158,7 @@ class Consumer:
     @property
     def is_cut_off(self) -> bool:
         """Whether no broker has been connected for a while. Any thread may call this."""
-        return time.monotonic() - self._reached_s >= unreached_s_max
+        return clock.monotonic() - self._reached_s >= unreached_s_max
 
     @property
     def _knows_ends(self) -> bool:
@@ -207,7 +208,7 @@ class Consumer:
         """Process outcomes and poll records; return whether there were records."""
         self._take_outcomes(client, poll_s if self._feed.is_full else 0.0)
         found = not self._feed.is_full and self._poll(client)
-        self._do_upkeep(client, time.monotonic())
+        self._do_upkeep(client, clock.monotonic())
         return found
 
     def _poll(self, client: Client) -> bool:
@@ -233,7 +234,7 @@ class Consumer:
         by_topic, others = split_by_topic(messages, self._orderings)
         for name, (order, keys) in list(self._orderings.items()):
             order.add(by_topic[name])
-            for partition in order.overdue(time.monotonic(), backlog.stall_s_max):
+            for partition in order.overdue(clock.monotonic(), backlog.stall_s_max):
                 order.stop_waiting(partition)
                 self._warn(
                     f"topic {name}: partition {partition} delivers no records, so the others "
@@ -315,7 +316,7 @@ class Consumer:
 
     def _hold(self, client: Client, topic: Topic, error: RegattaError) -> None:
         is_conflict = isinstance(error, Aborted)
-        wait_s = topic.fail(time.monotonic(), retry_at_once=is_conflict)
+        wait_s = topic.fail(clock.monotonic(), retry_at_once=is_conflict)
         topic.may_have_backlog |= topic.failures >= outage_failures_min and not is_conflict
         self._stop_flow(topic)
         self._pause(client, topic)
@@ -355,7 +356,7 @@ class Consumer:
                 seek(client, target(cursor))
             client.resume(partitions_of(topic))
         except KafkaException as error:  # the partition is revoked, or not fetched yet
-            wait_s = topic.fail(time.monotonic(), retry_at_once=False)
+            wait_s = topic.fail(clock.monotonic(), retry_at_once=False)
             self._warn(f"topic {topic.name}: {error}; going on in {wait_s:.1f} s")
             self._assign(client)
             return
@@ -408,7 +409,7 @@ class Consumer:
         if self._engine.peers.is_alone or not topic.cursors:
             return
         try:
-            found = Backlog(ends_of(client, topic), topic.cursors, time.monotonic())
+            found = Backlog(ends_of(client, topic), topic.cursors, clock.monotonic())
         except KafkaException as error:
             self._warn(f"topic {topic.name}: can't look for a backlog in all partitions: {error}")
             return
@@ -492,8 +493,8 @@ class Consumer:
     def _settle(self, client: Client) -> None:
         """Wait a while for batches in flight. Later outcomes are ignored."""
         self._flowing.clear()
-        deadline_s = time.monotonic() + settle_s
-        while not self._feed.is_empty and time.monotonic() < deadline_s:
+        deadline_s = clock.monotonic() + settle_s
+        while not self._feed.is_empty and clock.monotonic() < deadline_s:
             self._take_outcomes(client, poll_s)
 
     def _commit(self, client: Client, *, asynchronous: bool) -> None:
@@ -550,7 +551,7 @@ class Consumer:
             self._assign(client)
         except KafkaException as error:
             self._stop_flow(topic)
-            wait_s = topic.fail(time.monotonic(), retry_at_once=False)
+            wait_s = topic.fail(clock.monotonic(), retry_at_once=False)
             self._warn(f"topic {topic.name}: {error}; going on in {wait_s:.1f} s")
 
     def _on_error(self, error: KafkaError) -> None:
@@ -566,7 +567,7 @@ class Consumer:
 
     def _warn(self, text: str) -> None:
         """Log a warning, unless the same one was logged in the last minute."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if now_s - self._logged.get(text, -repeat_s) >= repeat_s:
             self._logged = {t: at_s for t, at_s in self._logged.items() if now_s - at_s < repeat_s}
             self._logged[text] = now_s
@@ -664,7 +665,7 @@ class Consumer:
 
     def _refill_incomplete(self, topic: Topic, stored: list[Position]) -> None:
         """Start a refill if the table may have keys that are deleted in the topic."""
-        now_s, now_ms = time.monotonic(), unix_ms()
+        now_s, now_ms = clock.monotonic(), unix_ms()
         begun_s, refill = self._refills.get(topic.name, (-refill_pause_s, None))
         if now_s - begun_s < refill_pause_s or (refill and not refill.is_over):
             return
@@ -752,12 +753,12 @@ def seek(client: Client, topic_partition: TopicPartition) -> None:
 
     Raises KafkaException if the partition is not being fetched within seek_s_max.
     """
-    deadline_s = time.monotonic() + seek_s_max
+    deadline_s = clock.monotonic() + seek_s_max
     while True:
         try:
             return client.seek(topic_partition)
         except KafkaException as error:
-            if error.args[0].code() != KafkaError._STATE or time.monotonic() > deadline_s:
+            if error.args[0].code() != KafkaError._STATE or clock.monotonic() > deadline_s:
                 raise
         time.sleep(seek_retry_s)
 

@@ -6,7 +6,6 @@ been removed before they were read.
 
 import math
 import threading
-import time
 from base64 import b64decode
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
@@ -22,6 +21,7 @@ from confluent_kafka.admin._config import ConfigResource
 from confluent_kafka.admin._listoffsets import OffsetSpec
 from confluent_kafka.admin._topic import TopicDescription
 
+from regatta import clock
 from regatta.kafka.client import Admin
 
 interval_s = 30.0  # between requests
@@ -118,7 +118,7 @@ def unix_ms() -> int:
     The wall clock is needed to know what a table has missed while its node was down. If it is wrong
     by hours, tables may be refilled without need.
     """
-    return round(time.time() * 1000)
+    return round(clock.unix_time() * 1000)
 
 
 def result_of(answer: Future[T], timeout_s: float) -> T | None:

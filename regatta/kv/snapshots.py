@@ -6,7 +6,6 @@ thread, and only then opens its snapshot. The slots are limited for the process 
 
 import asyncio
 import logging
-import time
 from collections import Counter
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
@@ -14,6 +13,7 @@ from itertools import islice
 from types import TracebackType
 from typing import Self, TypeVar
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
@@ -106,7 +106,7 @@ class Reading:
 
     def pause(self) -> None:
         """Mark that the read waits for its client."""
-        self.idle_since_s = time.monotonic()
+        self.idle_since_s = clock.monotonic()
 
     def resume(self) -> None:
         """Mark that the client reads on. Raises ResourceExhausted if the snapshot has expired."""
@@ -143,7 +143,7 @@ class Snapshots:
     @property
     def figures(self) -> Figures:
         """The numbers for metrics; any thread may read them."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         ages_s = [now_s - held.begun_s for held in tuple(self._held) if held.begun_s]
         return Figures(
             len(self._held),
@@ -276,7 +276,7 @@ class Snapshots:
             if any(reading.expired for reading in self._held):
                 return  # one is being closed
             least = self._held_count[self._next_client()]
-            now_s = time.monotonic()
+            now_s = clock.monotonic()
             found = [
                 reading
                 for reading in self._held
@@ -293,7 +293,7 @@ class Snapshots:
         """Open the snapshot of *reading*; called by the threads."""
         snapshot = ReadSnapshot(self._environment)
         reading.snapshot = snapshot
-        reading.begun_s = time.monotonic()
+        reading.begun_s = clock.monotonic()
         if reading.is_over:
             snapshot.cancel()  # it was ended before it had a snapshot
         return snapshot
@@ -362,7 +362,7 @@ class Snapshots:
             self._expire_costly()
         except RegattaError as error:
             log.error("can't tell what snapshots cost: %s", error)
-        oldest_s = time.monotonic() - limits.scan_total_s_max
+        oldest_s = clock.monotonic() - limits.scan_total_s_max
         for reading in tuple(self._held):
             if reading.begun_s and reading.begun_s < oldest_s:
                 self._expire(reading, too_old)

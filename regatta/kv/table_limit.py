@@ -1,9 +1,8 @@
 """Limits the creation of tables, since any put to a new name creates one."""
 
 import logging
-import time
-from collections.abc import Callable
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import ResourceExhausted
 
@@ -21,7 +20,6 @@ class TableLimit:
         self,
         tables_max: int = limits.tables_max,
         per_second_max: int = limits.tables_made_per_second_max,
-        clock: Callable[[], float] = time.monotonic,
         *,
         by_writes: bool = True,
     ) -> None:
@@ -29,11 +27,10 @@ class TableLimit:
         self.by_writes = by_writes
         self._tables_max = tables_max
         self._per_second_max = per_second_max
-        self._clock = clock
         self._burst = per_second_max * limits.tables_made_burst_s
         self._tokens = self._burst
         self._warned = False  # the log has a warning that the limit is reached
-        self._seen_s = clock()
+        self._seen_s = clock.monotonic()
 
     def take(self, table_count: int) -> None:
         """Take a token for a new table beside *table_count* others.
@@ -53,7 +50,7 @@ class TableLimit:
                 self._warned = True
                 log.warning("%s: writes to new ones are refused", text)
             return f"{text}: write to one that there is, or start the node with more"
-        now_s = self._clock()
+        now_s = clock.monotonic()
         saved = (now_s - self._seen_s) * self._per_second_max
         self._tokens, self._seen_s = min(self._burst, self._tokens + saved), now_s
         if self._tokens >= 1:

@@ -1,11 +1,11 @@
 """The watchers that wait for changes, of all tables: continues those that are behind."""
 
 import asyncio
-import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Protocol
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import RegattaError
 from regatta.http2 import Call
@@ -79,17 +79,17 @@ class WaitingWatchers:
 
     async def _tell(self) -> None:
         """Tell the progress: all that any node had acknowledged some time ago has been sent."""
-        current_s = time.monotonic()
+        current_s = clock.monotonic()
         while (due_s := self.native.progress_due_s()) is not None:
             if due_s > 0:
                 await asyncio.sleep(due_s)
                 continue
-            asked_s = time.monotonic()
+            asked_s = clock.monotonic()
             with suppress(RegattaError, TimeoutError):
                 async with asyncio.timeout(limits.watch_progress_wait_s):
                     await self._catch_up(self._replica)
                     current_s = asked_s
-            self.native.tell_progress(int((time.monotonic() - current_s) * 1000))
+            self.native.tell_progress(int((clock.monotonic() - current_s) * 1000))
             await asyncio.sleep(0)
         self._telling = None
 

@@ -7,10 +7,10 @@ differences are left, so that no table moves back and forth. A node that can't l
 import logging
 import math
 import random
-import time
 from collections import Counter
 from collections.abc import Collection
 
+from regatta import clock
 from regatta.replica.driver import Driver
 from regatta.replica.replica import Replica
 from regatta.store import META_GROUP
@@ -29,14 +29,14 @@ class Balance:
 
     def __init__(self, driver: Driver, own: int) -> None:
         self._driver, self._own = driver, own
-        self._checked_s = time.monotonic()
+        self._checked_s = clock.monotonic()
         self._able_s: dict[int, float] = {}  # since when each other node could lead
         self._obstacles: dict[int, str] = {}  # why other nodes can't lead, at the last check
         self._logged: dict[int, str] = {}  # those of them that were logged
 
     def rebalance(self, voters: Collection[int]) -> None:
         """Transfer some tables to other *voters* if this node leads too many."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if now_s < self._checked_s + interval_s:
             return
         self._checked_s = now_s

@@ -3,11 +3,11 @@
 import asyncio
 import logging
 import ssl
-import time
 from datetime import UTC
 from datetime import datetime
 from pathlib import Path
 
+from regatta import clock
 from regatta.net import Validity
 from regatta.net import validity
 
@@ -40,9 +40,9 @@ class Expiry:
         """Keep *end_s* up to date, and warn of a problem now and once a day."""
         warned_s = -DAY_S
         while True:
-            problem = self.problem(time.time())
-            if problem and time.monotonic() - warned_s >= DAY_S:
-                warned_s = time.monotonic()
+            problem = self.problem(clock.unix_time())
+            if problem and clock.monotonic() - warned_s >= DAY_S:
+                warned_s = clock.monotonic()
                 self._log.warning("the certificate %s %s", self._cert_file, problem)
             await asyncio.sleep(check_interval_s)
 

@@ -3,12 +3,12 @@
 import logging
 import os
 import ssl
-import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from regatta import clock
 from regatta.errors import StartError
 from regatta.files import hint_on_missing
 from regatta.net._records import Records
@@ -100,11 +100,11 @@ class Reloaded(Generic[Made]):
         self._stamps = self._read_stamps()
         self._newest = make()
         self._logged_problem: str | None = None  # the last logged problem with changed files
-        self._checked_s = time.monotonic()
+        self._checked_s = clock.monotonic()
 
     def newest(self) -> Made:
         """Return the object for the files as they were within check_interval_s."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if now_s - self._checked_s >= check_interval_s:
             self._checked_s = now_s
             self._refresh()

@@ -6,11 +6,11 @@ that were lost or restored from a copy lack some, and only the other nodes know.
 
 import asyncio
 import random
-import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from enum import Enum
 
+from regatta import clock
 from regatta.pb.peer_pb2 import Handshake
 from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.peer.call import call
@@ -65,10 +65,10 @@ class PermissionCheck:
     async def run(self, report: Callable[[str], None]) -> None:
         """Return once the node may take part. *report* is called with obstacles."""
         self._ask_all()
-        begin_s = time.monotonic()
+        begin_s = clock.monotonic()
         try:
             while (reason := self._objection()) or not self._has_enough_answers(
-                time.monotonic() - begin_s
+                clock.monotonic() - begin_s
             ):
                 if reason:
                     report(reason)

@@ -75,7 +75,7 @@ class PendingWrite:
     def fail(self, error: RegattaError) -> int:
         """Pass on that it was not applied, or that this is unknown."""
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
-        """Answer if the deadline was before *time_ns*, on the clock of time.monotonic_ns().
+        """Answer if the deadline was before *time_ns*, on the clock of clock.monotonic_ns().
 
         *is_dropped* says that a late write is never applied.
         """

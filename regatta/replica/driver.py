@@ -6,9 +6,9 @@ import logging
 import os
 import secrets
 import select
-import time
 from collections.abc import Callable, Collection
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import Internal
 from regatta.errors import RegattaError
@@ -280,7 +280,7 @@ class Driver:
         Ticker.
         """
         self._send_to_peer, self._on_behind = send, on_behind
-        self._ticked_s = self._log_seen_s = time.monotonic()
+        self._ticked_s = self._log_seen_s = clock.monotonic()
         self._ticker = Ticker(
             self.handler, self._node, self._cluster, copied_bytes, self.cluster_time
         )
@@ -346,7 +346,7 @@ class Driver:
 
     def _tick(self) -> None:
         """Advance the clock of all replicas with peers."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         passed = int((now_s - self._ticked_s) / self._cluster.tick_s)
         self._ticked_s += passed * self._cluster.tick_s
         if passed > self._cluster.election_ticks:
@@ -500,8 +500,8 @@ class Driver:
         """Transfer the leadership of all groups to other nodes, as far as that takes a moment."""
         led = self._ticker.hand_over() if self._ticker is not None else []
         self._run_soon()
-        deadline_s = time.monotonic() + limits.hand_over_s_max
-        while any(replica.leads for replica in led) and time.monotonic() < deadline_s:
+        deadline_s = clock.monotonic() + limits.hand_over_s_max
+        while any(replica.leads for replica in led) and clock.monotonic() < deadline_s:
             await asyncio.sleep(0.005)
 
     async def close(self) -> bool:
@@ -510,11 +510,11 @@ class Driver:
         Returns False if a thread is stuck: then only the end of the process ends it.
         """
         self.renewals.release()
-        deadline_s = time.monotonic() + limits.close_timeout_s
+        deadline_s = clock.monotonic() + limits.close_timeout_s
         while (
             (self.backlog.count or self.handler.is_busy)
             and not (self._failed or self._stalled)
-            and time.monotonic() < deadline_s
+            and clock.monotonic() < deadline_s
         ):
             await asyncio.sleep(0.005)
         self.backlog.is_open = False
@@ -570,7 +570,7 @@ class Driver:
         """
         if replica.is_latest:
             return
-        asked_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        asked_ns = clock.boottime_ns()
         if age_s and self.leaders.is_current(replica.id, asked_ns - int(age_s * 1e9)):
             return
         read = FutureRead(asyncio.get_running_loop().create_future())
@@ -634,7 +634,7 @@ class Driver:
     def _check_deadlines(self) -> None:
         """Answer writes whose deadlines have passed, and check again while there are others."""
         self._deadline_timer = None
-        time_ns = time.monotonic_ns()
+        time_ns = clock.monotonic_ns()
         for replica in list(self._with_deadlines):
             if not self.handler.check_deadlines(replica, time_ns):
                 del self._with_deadlines[replica]
@@ -714,7 +714,7 @@ class Driver:
 
     def _make_room(self) -> None:
         """Compact all logs, to free the pages of entries that aren't needed."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if (
             not self.admission.room.log.short
             or self._unswept
@@ -742,7 +742,7 @@ class Driver:
         if self._log_is_slow and message.type in LEADING:
             return  # so that they elect another leader
         if message.type == MessageType.SNAP:
-            self._offers[group, message.to] = time.monotonic()
+            self._offers[group, message.to] = clock.monotonic()
         if self._send_to_peer is not None:
             self._send_to_peer(group, message)
         else:

@@ -2,8 +2,8 @@
 
 import asyncio
 from collections.abc import Callable
-from time import monotonic
 
+from regatta import clock
 from regatta import limits
 from regatta.replica._pending import PendingWrite
 from regatta.replica.replica import Replica
@@ -31,7 +31,7 @@ class RenewalBatcher:
 
     def hold(self, replica: Replica, write: PendingWrite) -> bool:
         """Take a renewal and propose it later, or return false: the caller proposes it then."""
-        now_s = monotonic()
+        now_s = clock.monotonic()
         self._stream_count = self._stream_count + 1 if now_s - self._last_s < gap_s_max else 1
         self._last_s = now_s
         if self._timer is None:
@@ -48,7 +48,7 @@ class RenewalBatcher:
             return
         self._timer.cancel()
         held, self._held, self._timer = self._held, {}, None
-        if (now_s := monotonic()) - self._last_s > gap_s_max:
+        if (now_s := clock.monotonic()) - self._last_s > gap_s_max:
             self._paused_until_s = now_s + pause_s
         for replica, writes in held.items():
             replica.proposed.extend(writes)

@@ -5,6 +5,7 @@ import os
 import threading
 import time
 
+from regatta import clock
 from regatta import limits
 from regatta.store._batches import BatchWriter
 from regatta.store._env import READERS_FULL
@@ -54,11 +55,11 @@ class Checkpointer:
                 self._changed.wait_for(lambda: self._is_asked)
                 self._changed.wait_for(
                     lambda: self._is_hurried or self._is_closed,
-                    max(0.0, made_s + intervals * limits.checkpoint_interval_s - time.monotonic()),
+                    max(0.0, made_s + intervals * limits.checkpoint_interval_s - clock.monotonic()),
                 )
                 self._is_asked = self._is_hurried = False
                 is_last = self._is_closed
-            made_s, before_s = time.monotonic(), time.thread_time()
+            made_s, before_s = clock.monotonic(), time.thread_time()
             self._make()
             is_costly = time.thread_time() - before_s > limits.checkpoint_costly_s
             intervals = limits.checkpoint_costly_intervals if is_costly else 1

@@ -9,10 +9,10 @@ undamaged, and its next start is quick.
 import contextlib
 import faulthandler
 import logging
-import time
 from pathlib import Path
 from typing import IO
 
+from regatta import clock
 from regatta.errors import StartError
 from regatta.files import open_own
 from regatta.store._check import FreeListDamage
@@ -90,12 +90,14 @@ def check_after_crash(report: CrashReport, log_dir: Path, data_dir: Path) -> Non
         log_dir,
         data_dir,
     )
-    start_s = time.monotonic()
+    start_s = clock.monotonic()
     page_count = 0
     for directory in (log_dir, data_dir):
         if (directory / "data.mdb").exists():
             page_count += check_or_repair(directory)
-    log.warning("%d pages checked in %.1f s: all are sound", page_count, time.monotonic() - start_s)
+    log.warning(
+        "%d pages checked in %.1f s: all are sound", page_count, clock.monotonic() - start_s
+    )
 
 
 def check_or_repair(directory: Path) -> int:

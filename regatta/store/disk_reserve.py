@@ -6,8 +6,8 @@ when the disk is nearly full.
 """
 
 import mmap
-import time
 
+from regatta import clock
 from regatta import limits
 from regatta.store._env import Environment
 
@@ -118,7 +118,7 @@ class DiskReserve:
 
         To be called regularly; the arguments are those of `reserve`.
         """
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         is_urgent = is_urgent or self.is_tight
         if now_s - self._measured_s < (tight_interval_s if is_urgent else measure_interval_s):
             return False

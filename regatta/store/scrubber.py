@@ -2,10 +2,10 @@
 
 import logging
 import threading
-import time
 from collections.abc import Callable
 from typing import NamedTuple
 
+from regatta import clock
 from regatta import limits
 from regatta.errors import RegattaError
 from regatta.store._env import Environment
@@ -63,16 +63,16 @@ class Scrubber:
             log.error("nobody looks for damage in %s: %s", self._environment.path, error)
             return
         while not self._closing.is_set():
-            begun_s = time.monotonic()
+            begun_s = clock.monotonic()
             self.run_round(scrub)
-            self._closing.wait(begun_s + limits.scrub_round_s_min - time.monotonic())
+            self._closing.wait(begun_s + limits.scrub_round_s_min - clock.monotonic())
 
     def run_round(self, scrub: Scrub) -> None:
         """Check every page at least once."""
         slice_s = limits.scrub_slice_bytes / max(self._bytes_per_second, 1)
         is_last = False
         while not is_last and not self._closing.is_set():
-            due_s = time.monotonic() + slice_s
+            due_s = clock.monotonic() + slice_s
             try:
                 pages, finding, is_last = scrub.run_slice(limits.scrub_slice_bytes)
             except (RegattaError, MemoryError) as error:
@@ -83,7 +83,7 @@ class Scrubber:
             if finding is not None:
                 self._report(finding)
             if not is_last:
-                self._closing.wait(due_s - time.monotonic())
+                self._closing.wait(due_s - clock.monotonic())
         if is_last:
             self.figures = self.figures._replace(rounds=self.figures.rounds + 1)
 

@@ -5,8 +5,8 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from time import monotonic
 
+from regatta_client import clock
 from regatta_client._calls import Call
 from regatta_client._link import Link
 from regatta_client.address import Address
@@ -46,7 +46,7 @@ class SharedLink:
     async def opened(self, until_s: float) -> Link | None:
         """Return the link once it is open, or None if gRPC has to try. Raises RegattaError."""
         try:
-            async with asyncio.timeout(until_s - monotonic()):
+            async with asyncio.timeout(until_s - clock.monotonic()):
                 await self._opened.wait()
         except TimeoutError:
             raise DeadlineExceeded(OUT_OF_TIME, self._url) from None
@@ -84,12 +84,14 @@ class SharedLink:
             self._timer.cancel()
         self._timer, self.due_s = None, due_s
         if due_s < math.inf:
-            self._timer = self.loop.call_later(min(due_s - monotonic(), look_s_max), self._look)
+            self._timer = self.loop.call_later(
+                min(due_s - clock.monotonic(), look_s_max), self._look
+            )
 
     def _look(self) -> None:
         assert self.link is not None
         count = len(self.link.session.calls)
-        self.look_at(monotonic() + max(self.link.expire(), look_s_min))
+        self.look_at(clock.monotonic() + max(self.link.expire(), look_s_min))
         if len(self.link.session.calls) < count and self.link.is_silent():
             self.is_retired = True
         self._flush()
@@ -151,13 +153,13 @@ class AsyncDirect:
         loop = asyncio.get_running_loop()
         shared = self._links.get(loop)
         if shared is None or shared.is_retired or (shared.link and not shared.link.is_usable()):
-            if monotonic() < self._dialer.paused_until_s:
+            if clock.monotonic() < self._dialer.paused_until_s:
                 return None
             shared = self._replace(loop)
         link = shared.link or await shared.opened(until_s)
         if link is None:
             return None
-        call = link.begin(path, request, until_s - monotonic(), needs)
+        call = link.begin(path, request, until_s - clock.monotonic(), needs)
         if call.code < 0:
             waiter = call.waiter = asyncio.Future(loop=loop)
             if not shared.is_flushing:

@@ -1,13 +1,13 @@
 """A connection to a node, and whether it still brings answers."""
 
 import math
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
 from google.protobuf.message import Message
 
+from regatta_client import clock
 from regatta_client.errors import OUT_OF_TIME
 from regatta_client.settings import silent_s_max
 
@@ -31,7 +31,7 @@ class Connection:
 
         Without the type of an *answer*, it takes and returns encoded messages.
         """
-        self._asked_s = min(self._asked_s, time.monotonic())
+        self._asked_s = min(self._asked_s, clock.monotonic())
         method = self._methods.get(path)
         if method is None:
             codec = (lambda one: one.SerializeToString(), answer.FromString) if answer else ()
@@ -52,6 +52,6 @@ class Connection:
             details = getattr(error, "details", None)  # which errors of gRPC have
             if details is not None and details() != OUT_OF_TIME:
                 self.note_answer()
-            elif time.monotonic() - self._asked_s >= silent_s_max:
+            elif clock.monotonic() - self._asked_s >= silent_s_max:
                 self.is_lost = True
             raise

@@ -2,11 +2,11 @@
 
 import socket
 import threading
-import time
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from regatta_client import clock
 from regatta_client._calls import Session
 from regatta_client._link import Link
 from regatta_client.address import Address
@@ -71,14 +71,14 @@ class Dialer:
         except NoConnection as error:
             dial.error = error
         except (OSError, ValueError, ImportError):  # a Python may lack `ssl`
-            self.paused_until_s = time.monotonic() + retry_s
+            self.paused_until_s = clock.monotonic() + retry_s
         finally:
             dial.ended.set()
             on_end()
 
     def _open(self) -> Link:
         places = places_of(self.address)
-        left_s = partial(time_left_s, time.monotonic() + connect_timeout_s)
+        left_s = partial(time_left_s, clock.monotonic() + connect_timeout_s)
         try:
             return self._greet(connect(places, left_s, self.address), left_s)
         except TimeoutError:
@@ -151,6 +151,6 @@ def connect(places: list[tuple[int, Any]], left_s: Callable[[], float], address:
 
 def time_left_s(until_s: float) -> float:
     """Return the time until then. Raises TimeoutError if there is none."""
-    if (left_s := until_s - time.monotonic()) <= 0:
+    if (left_s := until_s - clock.monotonic()) <= 0:
         raise TimeoutError("timed out")
     return left_s

@@ -1,8 +1,8 @@
 """Unary calls to one node over links, for threads: each call has a link of its own."""
 
 from contextlib import suppress
-from time import monotonic
 
+from regatta_client import clock
 from regatta_client._link import Link
 from regatta_client.address import Address
 from regatta_client.dialer import Dial
@@ -33,7 +33,7 @@ class Direct:
         if link is None:
             return None
         try:
-            call = link.exchange(path, request, until_s - monotonic(), needs)
+            call = link.exchange(path, request, until_s - clock.monotonic(), needs)
         except BaseException:  # such as Ctrl-C, at any point
             self._drop(link)
             raise
@@ -69,10 +69,10 @@ class Direct:
 
     def _open(self, until_s: float) -> Link | None:
         """Return a new link, or None if gRPC has to try. Raises RegattaError."""
-        if monotonic() < self._dialer.paused_until_s:
+        if clock.monotonic() < self._dialer.paused_until_s:
             return None
         dial = self._take_dial() or self._dialer.dial()
-        if not dial.ended.wait(until_s - monotonic()):
+        if not dial.ended.wait(until_s - clock.monotonic()):
             self._dials.append(dial)  # the node may be further away than a call may take
             raise DeadlineExceeded(OUT_OF_TIME, self._url)
         link = dial.result()

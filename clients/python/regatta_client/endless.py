@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from regatta_client import clock
+
 look_s = 0.5  # between two looks for silent nodes
 
 
@@ -29,7 +31,7 @@ class EndlessCall:
 
     def wait(self) -> None:
         """Expect an answer from now on: until then, the caller was busy with the one before."""
-        self.due_s = time.monotonic() + self.silent_s_max
+        self.due_s = clock.monotonic() + self.silent_s_max
 
     def note_answer(self) -> None:
         """Take note of an answer."""
@@ -91,6 +93,6 @@ class EndlessCalls:
                 if not self._running:
                     self._is_looking = False
                     return
-                late = [call for call in self._running if call.due_s < time.monotonic()]
+                late = [call for call in self._running if call.due_s < clock.monotonic()]
             for call in late:
                 call.leave()

@@ -2,11 +2,11 @@
 
 import math
 import sys
-import time
 from collections.abc import Callable, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from operator import attrgetter
 from typing import TypeVar, overload
 
+from regatta_client import clock
 from regatta_client.arguments import Text
 from regatta_client.arguments import to_bytes
 from regatta_client.changes import Cursor
@@ -98,13 +98,13 @@ class Mirrored(Mapping[bytes, bytes]):
     @property
     def age_s(self) -> float:
         """How old it is at most: it has everything that was written so many seconds ago."""
-        return time.monotonic() - self._current_s
+        return clock.monotonic() - self._current_s
 
     # Changes. Others get their turn whenever one of these yields.
 
     def _apply(self, response: WatchResponse) -> Iterator[None]:
         """Change the pairs as a response says."""
-        now_s, self.error = time.monotonic(), None
+        now_s, self.error = clock.monotonic(), None
         if response.state_begin:
             self._coming, self._state_begun_s = SortedPairs(), now_s
         if response.changes:

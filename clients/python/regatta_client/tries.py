@@ -1,10 +1,10 @@
 """Which node is asked next when one doesn't answer, and when."""
 
 import math
-import time
 from collections.abc import Sequence
 from typing import Any
 
+from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.connection import Connection
 from regatta_client.errors import Cancelled
@@ -63,14 +63,14 @@ class Tries:
         self._enough = len(nodes) // 2 + 1 if is_renewal else len(nodes) if is_read else 1
         if not 0 <= timeout_s <= endless_s:  # gRPC knows no endless time
             timeout_s = endless_s if timeout_s > 0 else 0.0
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         self._deadline_s = now_s + timeout_s
         self.node = nodes[0]  # to ask now
         self.until_s = now_s + timeout_s / self._enough  # some time is left to the other nodes
 
     def left_s(self) -> float:
         """Return how much time is left."""
-        return max(self._deadline_s - time.monotonic(), 0.0)
+        return max(self._deadline_s - clock.monotonic(), 0.0)
 
     def wait_s(self, failure: Any) -> float:
         """Return how long to wait until the next try. Raises what is wrong if there is none."""
@@ -83,7 +83,7 @@ class Tries:
             error = self._error or error  # a node that has failed may have the method
         elif isinstance(error, Unavailable | DeadlineExceeded):
             self._error = error
-            self.node.avoided_until_s = time.monotonic() + avoid_s
+            self.node.avoided_until_s = clock.monotonic() + avoid_s
             self.node.probed_s = -math.inf  # another version may take its place
         else:
             raise error from None
@@ -122,7 +122,7 @@ class EndlessTries:
     def __init__(self, nodes: Sequence[Node], timeout_s: float) -> None:
         """*timeout_s* limits the time until the first answer. *nodes* are asked in their order."""
         self._nodes = nodes
-        self._deadline_s = time.monotonic() + timeout_s
+        self._deadline_s = clock.monotonic() + timeout_s
         self._answered_s = math.inf  # when the first answer of the present try came
         self._tried = 0
         self._failed = 0  # since a try that has lasted
@@ -137,11 +137,11 @@ class EndlessTries:
     def note_answer(self) -> None:
         """Take note of an answer: the node works."""
         if self._answered_s == math.inf:
-            self._has_begun, self._answered_s = True, time.monotonic()
+            self._has_begun, self._answered_s = True, clock.monotonic()
 
     def error(self, failure: Any) -> RegattaError:
         """Return why a try has ended, and go to the next node. Raises it if no try mends that."""
-        error, now_s = error_at(self.node, failure), time.monotonic()
+        error, now_s = error_at(self.node, failure), clock.monotonic()
         passes = isinstance(error, PASSING) or (self._has_begun and isinstance(error, FULL))
         self._lacking_count = self._lacking_count + 1 if isinstance(error, Unimplemented) else 0
         passes = passes or 0 < self._lacking_count < len(self._nodes)

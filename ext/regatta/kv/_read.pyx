@@ -10,6 +10,8 @@ from libc.string cimport memcmp
 from libc.string cimport memcpy
 from libc.string cimport memset
 
+from regatta.clock cimport boot_ns
+from regatta.clock cimport clock_ns
 from regatta.http2._grpc cimport NO_TIMEOUT
 from regatta.http2._handler cimport ANSWERED
 from regatta.http2._handler cimport BATCHED
@@ -34,12 +36,10 @@ from regatta.kv._request cimport keys_decode
 from regatta.kv._request cimport keys_next
 from regatta.kv._request cimport request_decode
 from regatta.kv._request cimport request_is_sound
-from regatta.measure._histogram cimport now_ns
 from regatta.measure._native_calls cimport NATIVE_CALLS_NUMBERS
 from regatta.measure._native_calls cimport NativeCalls
 from regatta.replica._leaders cimport Leader
 from regatta.replica._leaders cimport Leaders
-from regatta.replica._leaders cimport boot_ns
 from regatta.store._batch_reader cimport BatchReader
 from regatta.store._catalogue cimport META_GROUP
 from regatta.store._env cimport get
@@ -162,7 +162,7 @@ cdef class SessionRead:
     @property
     def is_wanted(self):
         """Whether the client still waits; after its deadline this sends an error."""
-        if self.stream != NULL and now_ns() > self.deadline_ns:
+        if self.stream != NULL and clock_ns() > self.deadline_ns:
             self.end(NULL, 0, DEADLINE_EXCEEDED, NO_LEADER)
         return self.stream != NULL
 
@@ -249,7 +249,7 @@ cdef class ReadHandler(NativeHandler):
         self.renew_budget()
         self.batches += 1
         if self.batch_begun_ns != 0:
-            batch_ns = now_ns() - self.batch_begun_ns
+            batch_ns = clock_ns() - self.batch_begun_ns
             self.batch_begun_ns = 0
             self.ranges.end_batch(batch_ns)
             self.iterations.end_batch(batch_ns)
@@ -305,7 +305,7 @@ cdef class ReadHandler(NativeHandler):
         """Have the snapshot of this batch. Returns LMDB's code."""
         if not self.view.live:
             if self.batches % TIMED_EVERY == 0:
-                self.batch_begun_ns = now_ns()
+                self.batch_begun_ns = clock_ns()
             if self.age_ns_max != 0:
                 self.current_since_ns = boot_ns() - <int64_t>self.age_ns_max
                 self.changes_seen = self.leaders.changes()
@@ -321,7 +321,7 @@ cdef class ReadHandler(NativeHandler):
                 or self.access is not None
                 and not self.access.allow_txn(reply, request.table, message)):
             return FALLBACK
-        begun_ns = now_ns()
+        begun_ns = clock_ns()
         if (self.open_snapshot() != 0
                 or self.view.find(request.table.data, request.table.size, &table) != 0
                 or request.linearizable and self.may_lag(table.id)
@@ -332,7 +332,7 @@ cdef class ReadHandler(NativeHandler):
             reply_shrink(reply)
             return FALLBACK
         self.txns.begin_pending()
-        self.txns.end_pending(OK, now_ns() - begun_ns)
+        self.txns.end_pending(OK, clock_ns() - begun_ns)
         return ANSWERED
 
     cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
@@ -376,7 +376,7 @@ cdef class ReadHandler(NativeHandler):
     cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
         """Answer the call once the leader has confirmed that this node has the newest data."""
         cdef SessionRead read = self.session_read(group, message)
-        read.deadline_ns = now_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
+        read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
                                        else reply.timeout_ns)
         self.confirm(group, read)
         read.streams, read.stream = <Streams>reply.streams, reply.stream

@@ -18,6 +18,7 @@ from libc.stdlib cimport free
 from libc.stdlib cimport malloc
 from libc.string cimport memset
 
+from regatta.clock cimport clock_ns
 from regatta.history._changes cimport Selection
 from regatta.history._changes cimport delete_append
 from regatta.history._changes cimport put_append
@@ -49,7 +50,6 @@ from regatta.kv._feeds cimport feeds_get
 from regatta.kv._feeds cimport feeds_init
 from regatta.kv._feeds cimport feeds_match
 from regatta.kv._feeds cimport feeds_remove
-from regatta.measure._histogram cimport now_ns
 from regatta.raft._message cimport Entry
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._env cimport Environment
@@ -199,7 +199,7 @@ cdef class Watchers:
         link_init(&watcher.progress, watcher)
         link_append(&feed.watchers, &watcher.link)
         if interval_ms:
-            watcher.told_ns = now_ns()
+            watcher.told_ns = clock_ns()
             link_append(&self.intervals[interval_of(interval_ms)], &watcher.progress)
         feed.count += 1
         self.count += 1
@@ -245,7 +245,7 @@ cdef class Watchers:
         if failed < 0:
             streams.broken = streams.output_due = True
         streams.wake()
-        self.counts.finish(code, (now_ns() - begun_ns) / 1e9)
+        self.counts.finish(code, (clock_ns() - begun_ns) / 1e9)
         return 0
 
     # Those that are behind.
@@ -403,13 +403,13 @@ cdef class Watchers:
             if not link_alone(&self.intervals[i]):
                 first_ns = (<Watcher *>self.intervals[i].after.owner).told_ns + interval_ns(i)
                 due_ns = min(due_ns, first_ns) if due_ns else first_ns
-        return (due_ns - now_ns()) / 1e9 if due_ns else None
+        return (due_ns - clock_ns()) / 1e9 if due_ns else None
 
     def tell_progress(self, uint64_t lag_ms):
         cdef uint8_t[PROGRESS_BYTES_MAX] message
         cdef uint8_t *at = number_write(message + PREFIX_BYTES, REVISION_FIELD, self.revision)
         cdef size_t left = deliveries_max, size
-        cdef int64_t time_ns = now_ns()
+        cdef int64_t time_ns = clock_ns()
         cdef Watcher *watcher
         cdef int i
         at[0] = LAG_TAG
@@ -545,7 +545,7 @@ cdef void on_closed(Source *source) noexcept nogil:
     with gil:
         watchers = <Watchers>watcher.owner
         watchers.remove(watcher)
-        watchers.counts.finish(CANCELLED, (now_ns() - begun_ns) / 1e9)
+        watchers.counts.finish(CANCELLED, (clock_ns() - begun_ns) / 1e9)
 
 
 cdef void on_sent(Source *source) noexcept nogil:

@@ -6,6 +6,7 @@ from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
 from libc.string cimport memcmp
 
+from regatta.clock cimport clock_ns
 from regatta.http2._grpc cimport NO_TIMEOUT
 from regatta.http2._handler cimport ANSWERED
 from regatta.http2._handler cimport FALLBACK
@@ -30,7 +31,6 @@ from regatta.kv._write_request cimport Write
 from regatta.kv._write_request cimport encode_command
 from regatta.kv._write_request cimport write_decode
 from regatta.kv._write_request cimport write_is_sound
-from regatta.measure._histogram cimport now_ns
 from regatta.measure._native_calls cimport NativeCalls
 from regatta.replica._clock cimport ClusterClock
 from regatta.replica._leaders cimport Leaders
@@ -227,7 +227,7 @@ cdef class SessionWrite(PendingWrite):
         else:
             self.streams.answer_pending(self.stream, answer, size, code, text)
         self.streams = None
-        calls.end_pending(code, now_ns() - self.begun_ns)
+        calls.end_pending(code, clock_ns() - self.begun_ns)
 
 
 cdef inline bint may_wait(const Write *write, SessionWrite kept) noexcept:
@@ -349,7 +349,7 @@ cdef class WriteHandler(NativeHandler):
         if group is None:
             return self.decline_new(name, write.adds_data, calls, reply)
         if self.batch_begun_ns == 0:
-            self.batch_begun_ns = now_ns()
+            self.batch_begun_ns = clock_ns()
         command = encode_command(write)
         share = <Backlog?>group.backlog
         taken = self.backlog.take(share, len(command), work_us, write.adds_data, 1, True)

@@ -8,8 +8,8 @@ cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.memoryview cimport PyMemoryView_FromMemory
 from libc.stdint cimport uint8_t
-from posix.time cimport clock_gettime, timespec
 
+from regatta.clock cimport coarse_ns
 from regatta.http2._budget cimport Budget, budget_is_spent, process_budget
 from regatta.http2._handler cimport NativeHandler
 from regatta.http2._session cimport Session
@@ -18,9 +18,6 @@ from regatta.net.origin import refuse_all
 from regatta.net.peers import parse_identity
 from regatta.net.peers import peer_of
 from regatta.net._sweep cimport Sweeper, Swept
-
-cdef extern from "time.h" nogil:
-    enum: CLOCK_MONOTONIC_COARSE  # a few nanoseconds, and some milliseconds late
 
 cdef extern from "Python.h":
     int PyBUF_WRITE
@@ -45,12 +42,6 @@ cdef bytes PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 # One buffer for the whole process, since its data is processed before the next read.
 cdef uint8_t[INPUT_BYTES] INPUT
 cdef object INPUT_VIEW = PyMemoryView_FromMemory(<char *>INPUT, INPUT_BYTES, PyBUF_WRITE)
-
-
-cdef inline double coarse_now_s() noexcept nogil:
-    cdef timespec now
-    clock_gettime(CLOCK_MONOTONIC_COARSE, &now)
-    return now.tv_sec + now.tv_nsec * 1e-9
 
 
 @cython.final
@@ -83,7 +74,7 @@ cdef class Connection(Swept):
         self.sweeper, self.slot = listener.sweeper, slot
         self.connect, self.make_http1 = connect, make_http1
         self.first_bytes = b""
-        self.used_s = coarse_now_s()
+        self.used_s = coarse_ns() / 1e9
 
     # -- called by the event loop ----------------------------------------------------------------
 
@@ -108,7 +99,7 @@ cdef class Connection(Swept):
         return INPUT_VIEW
 
     def buffer_updated(self, Py_ssize_t nbytes):
-        self.used_s = coarse_now_s()
+        self.used_s = coarse_ns() / 1e9
         if not self.has_received:
             self.has_received = True
             if self.session is not None:

@@ -2,7 +2,7 @@
 from libc.stdint cimport int64_t
 from libc.stdint cimport uint64_t
 
-from regatta.replica._leaders cimport boot_ns
+from regatta.clock cimport boot_ns
 
 
 cdef class ClusterClock:

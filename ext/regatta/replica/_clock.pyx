@@ -1,7 +1,6 @@
 cimport cython
-from posix.time cimport CLOCK_REALTIME
-from posix.time cimport clock_gettime
-from posix.time cimport timespec
+
+from regatta.clock cimport unix_ns
 
 
 @cython.final
@@ -18,6 +17,4 @@ cdef class ClusterClock:
 
     @property
     def machine_ms(self):
-        cdef timespec at
-        clock_gettime(CLOCK_REALTIME, &at)
-        return <int64_t>at.tv_sec * 1000 + at.tv_nsec // 1_000_000
+        return unix_ns() // 1_000_000

@@ -2,18 +2,6 @@
 from libc.stddef cimport size_t
 from libc.stdint cimport int64_t
 from libc.stdint cimport uint64_t
-from posix.time cimport clock_gettime
-from posix.time cimport timespec
-
-cdef extern from "<time.h>" nogil:
-    enum: CLOCK_BOOTTIME
-
-cdef inline int64_t boot_ns() noexcept nogil:
-    """Return the time since the machine was started, also while it was suspended."""
-    cdef timespec at
-    clock_gettime(CLOCK_BOOTTIME, &at)
-    return <int64_t>at.tv_sec * 1_000_000_000 + at.tv_nsec
-
 
 cdef struct Leader:             # of one group, as far as this node knows
     uint64_t group              # 0 for a free slot

@@ -3,11 +3,11 @@
 import argparse
 import json
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from regatta import clock
 from regatta.command.client import target
 from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import CommandError
@@ -76,11 +76,11 @@ class Report(BackupListener):
         self._action = action
         self._as_json = as_json
         self._rewrites = sys.stderr.isatty() and not as_json
-        self._printed_s = time.monotonic()
+        self._printed_s = clock.monotonic()
 
     def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
         """Print the progress of a table, if the last line is old enough."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if now_s - self._printed_s < (redraw_s if self._rewrites else line_s):
             return
         self._printed_s = now_s

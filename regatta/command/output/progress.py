@@ -1,11 +1,11 @@
 """Progress of long commands on standard error: a bar on a terminal, else a line every 10 s."""
 
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Protocol
 
+from regatta import clock
 from regatta.command.output.text import print_notice
 
 line_s = 10.0  # between lines
@@ -36,11 +36,11 @@ class Lines:
 
     def __init__(self, what: str, total: int | None) -> None:
         self._what, self._total = what, total
-        self._begun_s = self._printed_s = time.monotonic()
+        self._begun_s = self._printed_s = clock.monotonic()
 
     def __call__(self, count: int, done: int) -> None:
         """Print a line if the last one is old."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         if now_s < self._printed_s + line_s:
             return
         self._printed_s = now_s

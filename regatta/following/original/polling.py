@@ -2,12 +2,12 @@
 
 import asyncio
 import logging
-import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from contextlib import suppress
 from dataclasses import dataclass
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import is_table_name
@@ -95,23 +95,23 @@ class Poller:
         self._positions = {one.table: one for one in request.positions}
         await self._list()
         yield self._beat(FollowResponse(path=PATH), begun_s)
-        beat_s = time.monotonic() + limits.follower_beat_s
+        beat_s = clock.monotonic() + limits.follower_beat_s
         while True:
             for name, found in await self._poll_due(beat_s):
                 async with aclosing(self._convert(name, found)) as responses:
                     async for response in responses:
                         yield response
                         await asyncio.sleep(0)
-            if time.monotonic() >= beat_s:
+            if clock.monotonic() >= beat_s:
                 gone = [
                     FollowResponse.Table(name=one, is_deleted=True) for one in await self._list()
                 ]
                 yield self._beat(FollowResponse(tables=gone), begun_s)
-                beat_s = time.monotonic() + limits.follower_beat_s
+                beat_s = clock.monotonic() + limits.follower_beat_s
 
     async def _list(self) -> set[bytes]:
         """Ask for the names of the tables; return those that are gone."""
-        asked_s = time.monotonic()
+        asked_s = clock.monotonic()
         try:
             found = await self._link.call(LIST, b"", limits.leader_silence_s_max)
         except Unimplemented:
@@ -137,7 +137,7 @@ class Poller:
         """Poll the tables that have waited longest; else wait for one, or until *end_s*."""
         self._wake.clear()
         soonest = sorted((one.due_s, name) for name, one in self._tables.items())
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         names = [name for due_s, name in soonest[: limits.original_polls_max] if due_s <= now_s]
         if not names:
             with suppress(TimeoutError):
@@ -148,7 +148,7 @@ class Poller:
 
     async def _poll(self, name: bytes) -> ReplicateResponse | None:
         """Note a table's revision; return the response if its entries are wanted."""
-        table, position, asked_s = self._tables[name], self._positions.get(name), time.monotonic()
+        table, position, asked_s = self._tables[name], self._positions.get(name), clock.monotonic()
         revision = position.revision if position else self._stored_revision(name)
         table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
         table.due_s = asked_s + table.pause_s

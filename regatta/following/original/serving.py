@@ -5,10 +5,10 @@ conditions on revisions, and a command of an unknown type would stop them.
 """
 
 import asyncio
-import time
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Iterable, Iterator
 
+from regatta import clock
 from regatta import limits
 from regatta.backups import frames
 from regatta.backups.taking import chunk_of
@@ -99,7 +99,7 @@ class TableServer:
                     raise OutOfRange  # a promotion has skipped revisions, and it takes no gaps
                 converted = responses_of(changes, range(before + 1, self._revision + 1), last)
                 for response in await asyncio.to_thread(list, converted):
-                    await asyncio.sleep(self._offers.throttle.changes_s - time.monotonic())
+                    await asyncio.sleep(self._offers.throttle.changes_s - clock.monotonic())
                     self._offers.throttle.count(response.ByteSize(), is_copy=False)
                     yield response
                 await asyncio.sleep(0 if self._revision > before else log_wait_s)

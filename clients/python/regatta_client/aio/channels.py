@@ -3,7 +3,6 @@
 import asyncio
 import os
 import threading
-import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from typing import Any
 
@@ -31,6 +30,8 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is rais
 
 import grpc
 
+from regatta_client import clock
+
 
 class AsyncChannels:
     """Channels to nodes, each opened when it is needed first."""
@@ -47,7 +48,7 @@ class AsyncChannels:
         """Return what one node answers. Raises RegattaError."""
         connection = self._connection(node)
         method = connection.method("unary_unary", path, None)
-        timeout_s = max(until_s - time.monotonic(), 0.0)
+        timeout_s = max(until_s - clock.monotonic(), 0.0)
         try:
             with connection.waiting():
                 found: bytes = await method(

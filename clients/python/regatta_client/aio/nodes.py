@@ -2,12 +2,12 @@
 
 import asyncio
 import itertools
-import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import Message
 
+from regatta_client import clock
 from regatta_client import compiled
 from regatta_client import forks
 from regatta_client.address import Address
@@ -192,7 +192,7 @@ class AsyncNodes:
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
         """Return all nodes: another one first each time, but last those that have just failed."""
-        first, now_s = next(self._turns) % len(nodes), time.monotonic()
+        first, now_s = next(self._turns) % len(nodes), clock.monotonic()
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
 
 

@@ -1,8 +1,8 @@
 """Finds out whether a node supports the request fields of version 0.7, before they are sent."""
 
-import time
 from typing import Protocol
 
+from regatta_client import clock
 from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import InvalidArgument
@@ -31,7 +31,7 @@ class AsyncSend(Protocol):
 
 async def require(feature: Feature, tries: Tries, send: AsyncSend) -> None:
     """Raise Unimplemented unless the current node of *tries* supports *feature*."""
-    node, now_s = tries.node, time.monotonic()
+    node, now_s = tries.node, clock.monotonic()
     is_supported = node.is_current
     if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):
         is_supported = await is_current(node, tries.until_s, send)

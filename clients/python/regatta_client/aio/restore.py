@@ -2,12 +2,12 @@
 
 import asyncio
 import math
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 from regatta_client import backup_files
+from regatta_client import clock
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.backup_files import SavedTable
 from regatta_client.backup_files import name_of
@@ -65,7 +65,7 @@ class AsyncRestore:
                     position, until_s = reached.position, math.inf
                 return await self._send(table, position)
             except (Unavailable, DeadlineExceeded) as error:
-                now_s = time.monotonic()
+                now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
                     error.remedy = error.remedy or "Restore it again: it goes on where it was."

@@ -1,0 +1,31 @@
+from posix.time cimport CLOCK_REALTIME
+
+cdef int64_t virtual_ns = 0
+cdef int64_t unix_offset_ns = 0     # of the time of day to the virtual time
+
+
+cdef int64_t unix_ns() noexcept nogil:
+    return virtual_ns + unix_offset_ns if virtual_ns else system_ns(CLOCK_REALTIME)
+
+
+def monotonic():
+    return clock_ns() / 1e9
+
+
+def monotonic_ns():
+    return clock_ns()
+
+
+def boottime_ns():
+    return boot_ns()
+
+
+def unix_time():
+    return unix_ns() / 1e9
+
+
+def set_virtual(int64_t time_ns):
+    global virtual_ns, unix_offset_ns
+    if not virtual_ns:
+        unix_offset_ns = system_ns(CLOCK_REALTIME) - time_ns
+    virtual_ns = time_ns

@@ -1,0 +1,118 @@
+"""Virtual time for tests of timeouts, retries, elections and expiry.
+
+`run()` is asyncio.run() with a clock that stands still while there is work to do, and then jumps to
+the next timer. An hour passes in milliseconds, and a busy machine causes no timeout. Work includes
+ready sockets, executor jobs, and the threads that the test has started, such as a node's storage
+threads. It does not include other processes, which keep the real time.
+"""
+
+import asyncio
+import math
+import selectors
+import threading
+import time
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
+from typing import Any, TypeVar
+from unittest.mock import patch
+
+import regatta_client.clock
+from regatta import clock
+
+START_NS = 100_000 * 10**9
+BUSY_PAUSE_S = 0.0005
+
+Result = TypeVar("Result")
+
+
+def advance(seconds: float) -> None:
+    """Move the virtual time forward; only within `frozen()`."""
+    clock.set_virtual(clock.monotonic_ns() + math.ceil(seconds * 1e9))
+
+
+@contextmanager
+def frozen() -> Iterator[None]:
+    """Stop the clock of the server's and the client's modules, until `advance()` moves it."""
+    clock.set_virtual(START_NS)
+    try:
+        with patch.multiple(regatta_client.clock, monotonic=clock.monotonic, sleep=advance):
+            yield
+    finally:
+        clock.set_virtual(0)
+
+
+def run(main: Coroutine[Any, Any, Result]) -> Result:
+    """Run a coroutine on virtual time, and return its result."""
+    with frozen(), asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        return runner.run(main)
+
+
+class VirtualLoop(asyncio.SelectorEventLoop):
+    """An event loop that advances the virtual time instead of sleeping."""
+
+    def __init__(self) -> None:
+        self._job_count = 0
+        self._older_threads = set(threading.enumerate())
+        super().__init__(JumpingSelector(self._is_busy))
+
+    def time(self) -> float:
+        """Return the virtual time."""
+        return clock.monotonic()
+
+    def run_in_executor(
+        self, executor: Any, func: Callable[..., Result], *args: Any
+    ) -> asyncio.Future[Result]:
+        """Run a job in a thread; no time passes until it has returned."""
+        job = super().run_in_executor(executor, func, *args)
+        self._job_count += 1
+        job.add_done_callback(self._end_job)
+        return job
+
+    def _end_job(self, _job: object) -> None:
+        self._job_count -= 1
+
+    def _is_busy(self) -> bool:
+        threads = set(threading.enumerate()) - self._older_threads
+        return self._job_count > 0 or not are_asleep([thread.native_id for thread in threads])
+
+
+class JumpingSelector(selectors.DefaultSelector):
+    """A selector whose timeouts take no real time."""
+
+    def __init__(self, is_busy: Callable[[], bool]) -> None:
+        super().__init__()
+        self._is_busy = is_busy
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        """Return the ready files, or advance the time by *timeout* if none can become ready."""
+        if not timeout:
+            return super().select(timeout)
+        while self._is_busy():
+            if ready := super().select(BUSY_PAUSE_S):
+                return ready
+        if not (ready := super().select(0)):
+            advance(timeout)
+        return ready
+
+
+def are_asleep(thread_ids: list[int | None]) -> bool:
+    """Return whether all these threads wait, and none of them was about to wake another one."""
+    if None in thread_ids:  # it is starting
+        return False
+    try:
+        before = [cpu_time_ns(each) for each in thread_ids]
+        is_waiting = all(state(each) == b"S" for each in thread_ids)
+        return is_waiting and before == [cpu_time_ns(each) for each in thread_ids]
+    except OSError:  # it is ending
+        return False
+
+
+def state(thread_id: int) -> bytes:
+    """Return the kernel's letter for the state of a thread."""
+    with open(f"/proc/self/task/{thread_id}/stat", "rb", buffering=0) as stat:
+        return stat.read(128).rpartition(b")")[2].split()[0]
+
+
+def cpu_time_ns(thread_id: int) -> int:
+    """Return the CPU time of a thread. Unlike pthread_getcpuclockid(), it may have ended."""
+    return time.clock_gettime_ns(~thread_id << 3 | 6)
