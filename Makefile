@@ -50,9 +50,10 @@ run-client: .venv/.built ## writes four pairs to it and reads them back
 # them one after the other. A test that hangs fails after its time, and so does one in which a process
 # ends (testing/watchdog.py).
 TOGETHER := -n5 --dist=loadgroup --max-worker-restart=8
+QUICK := -m "smoke or not long" --hypothesis-profile=quick
 # Whoever names tests gets all of those.
 test: .venv/.built .venv/.requirements-dev ## tests what changes break most often; ARGS="-k words" chooses
-	.venv/bin/python -m pytest $(TOGETHER) $(if $(filter -k tests/% bench/%,$(ARGS)),,-m "not long") $(ARGS)
+	.venv/bin/python -m pytest $(TOGETHER) $(if $(filter -k tests/% bench/%,$(ARGS)),,$(QUICK)) $(ARGS)
 
 test-long: .venv/.built .venv/.requirements-dev ## runs the other tests
 	.venv/bin/python -m pytest $(TOGETHER) -m long $(ARGS)

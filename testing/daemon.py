@@ -11,7 +11,6 @@ import os
 import random
 import socket
 import sys
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -29,7 +28,7 @@ from grpc_health.v1 import health_pb2
 from regatta.pb import regatta_pb2
 from testing.program import Program
 from testing.program import ProgramError
-from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 PORTS = range(10_000, 32_000)  # the kernel gives those above to outgoing connections
 
@@ -116,11 +115,7 @@ class Server(Program):
 
     def wait_for_line(self, text: str) -> None:
         """Return once *text* is in standard error, to which the log is written a little later."""
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while text not in self.stderr:
-            if time.monotonic() > deadline_s:
-                raise ProgramError(f"there is no {text!r} in:\n{self.stderr}")
-            time.sleep(0.01)
+        wait_until(lambda: text in self.stderr, lambda: f"no {text!r} in:\n{self.stderr}")
 
     def start(self) -> None:
         """Start the server and return once its health check answers SERVING."""
@@ -133,15 +128,13 @@ class Server(Program):
         self.run([*self.command_prefix, *self.command()], SSL_CERT_FILE=os.devnull)
 
     def wait_until_serving(self) -> None:
-        """Return once the health check answers SERVING; raise ProgramError after two minutes."""
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline_s:
-            if not self.is_running():
-                raise ProgramError(f"the server ended while starting:\n{self.stderr}")
-            if self._is_serving():
-                return
-            time.sleep(0.02)
-        raise ProgramError(f"no health check was answered in time:\n{self.stderr}")
+        """Return once the health check answers SERVING; raise ProgramError if the server exits."""
+        wait_until(
+            lambda: not self.is_running() or self._is_serving(),
+            lambda: f"the server is not healthy:\n{self.stderr}",
+        )
+        if not self.is_running():
+            raise ProgramError(f"the server ended while starting:\n{self.stderr}")
 
     def _is_serving(self) -> bool:
         # Knocking first is cheaper than a gRPC channel, which backs off after a refusal.

@@ -13,9 +13,19 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
 
+# Half of the default election timeout. With less, a busy machine causes elections.
+SHORT_ELECTIONS = "--raft.election-rtt=10"
 
-def make_nodes(directory: Path, count: int, *flags: str) -> list[Daemon]:
-    """Return so many nodes that know each other, not started, with their files in *directory*."""
+
+def make_nodes(
+    directory: Path, count: int, *flags: str, short_elections: bool = True
+) -> list[Daemon]:
+    """Return so many nodes that know each other, not started, with their files in *directory*.
+
+    Benchmarks turn *short_elections* off, to measure the default timeout.
+    """
+    if short_elections:
+        flags = (SHORT_ELECTIONS, *flags)
     certificate = Certificate.make(directory)
     nodes = []
     for number in range(1, count + 1):
@@ -48,6 +58,8 @@ def make_joining_node(nodes: list[Daemon], number: int, *flags: str) -> Daemon:
     place.mkdir()
     node = Daemon(place, nodes[0].certificate)
     members = ",".join(f"{n}=127.0.0.1:{one.raft_port}" for n, one in enumerate(nodes, 1))
+    if SHORT_ELECTIONS in nodes[0].flags:
+        flags = (SHORT_ELECTIONS, *flags)
     node.flags = (f"--raft.node-id={number}", f"--raft.initial-members={members}", *flags)
     return node
 
@@ -83,8 +95,10 @@ def running(nodes: list[Daemon]) -> Iterator[None]:
 
 
 @contextmanager
-def cluster(directory: Path, count: int = 3, *flags: str) -> Iterator[list[Daemon]]:
+def cluster(
+    directory: Path, count: int = 3, *flags: str, short_elections: bool = True
+) -> Iterator[list[Daemon]]:
     """Run a cluster of new nodes."""
-    nodes = make_nodes(directory, count, *flags)
+    nodes = make_nodes(directory, count, *flags, short_elections=short_elections)
     with running(nodes):
         yield nodes

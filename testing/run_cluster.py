@@ -49,7 +49,7 @@ def main() -> int:
         signal.signal(number, lambda *_: stopped.set())
     with (
         tempfile.TemporaryDirectory(prefix="regatta-cluster-") as folder,
-        cluster(Path(folder), 3, *flags, *sys.argv[1:]) as nodes,
+        cluster(Path(folder), 3, *flags, *sys.argv[1:], short_elections=False) as nodes,
     ):
         print(describe(nodes, folder), flush=True)
         stopped.wait()

@@ -33,6 +33,9 @@ def advance(seconds: float) -> None:
 @contextmanager
 def frozen() -> Iterator[None]:
     """Stop the clock of the server's and the client's modules, until `advance()` moves it."""
+    if regatta_client.clock.sleep is advance:  # it is stopped already
+        yield
+        return
     clock.set_virtual(START_NS)
     try:
         with patch.multiple(regatta_client.clock, monotonic=clock.monotonic, sleep=advance):

@@ -3,20 +3,21 @@
 import gc
 import os
 import signal
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
 
 from regatta.http2 import _session
 from regatta.http2 import _stream
+from testing import virtual_time
 from testing import watchdog
+from testing.daemon import Daemon
 from testing.fixtures import share_fixtures
+from testing.selection import register_profiles
 from tests.needs import summary
 
-# Each run has the same examples. How long one takes depends on the machine; tests have time limits.
-settings.register_profile("regatta", deadline=None, derandomize=True)
-settings.load_profile("regatta")
+register_profiles()
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -57,6 +58,23 @@ def pytest_collection_finish() -> None:
 def pytest_runtest_setup() -> None:
     """Keep the memory that a connection is said to hold from depending on the tests before."""
     _stream.empty_pool()
+
+
+@pytest.fixture
+def frozen_time() -> Iterator[None]:
+    """Stop the clock; the test moves it with virtual_time.advance()."""
+    with virtual_time.frozen():
+        yield
+
+
+@pytest.fixture(autouse=True)
+def _require_mark_for_own_daemon(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Keep `make test` quick: a start costs as much as a hundred tests. Shared daemons are free."""
+    with pytest.MonkeyPatch.context() as patch:
+        if not any(map(request.node.get_closest_marker, ("long", "smoke"))):
+            message = "use a shared daemon, or mark the test `long` or `smoke`; see tests/README.md"
+            patch.setattr(Daemon, "launch", lambda _: pytest.fail(message))
+        yield
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

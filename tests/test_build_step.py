@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.long
 STEP = Path(__file__).parents[1] / ".ci/step"
 
 

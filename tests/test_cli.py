@@ -14,6 +14,7 @@ from regatta.command.names import COMMANDS
 from regatta.command.names import listed
 from regatta.config import FLAGS
 
+pytestmark = pytest.mark.long
 ROOT = Path(__file__).parents[1]
 
 
@@ -134,6 +135,7 @@ def test_a_mistake_is_told_in_two_lines(arguments: list[str], lines: list[str]) 
     assert done.stderr.splitlines() == [f"regatta: {lines[0]}", lines[1]]
 
 
+@pytest.mark.smoke
 def test_a_node_without_a_certificate_tells_how_to_get_one(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "regatta"],

@@ -227,6 +227,7 @@ def test_the_changelog_begins_with_the_version_that_the_command_tells() -> None:
     assert first[1] == __version__
 
 
+@pytest.mark.long
 def test_a_node_keeps_its_data_where_the_page_says(tmp_path: Path) -> None:
     make_certificate, start = blocks("docs/install.md", "Keep your data")
     shell(tmp_path, make_certificate.replace("regatta cert", f"{sys.executable} -m regatta cert"))
@@ -236,6 +237,7 @@ def test_a_node_keeps_its_data_where_the_page_says(tmp_path: Path) -> None:
         assert (tmp_path / "regatta/data-1-1/data.mdb").exists()
 
 
+@pytest.mark.long
 def test_a_node_in_production_starts_as_it_is_configured(tmp_path: Path) -> None:
     for command in blocks("docs/production.md", "Certificate"):
         shell(tmp_path, command.replace("regatta cert", f"{sys.executable} -m regatta cert"))

@@ -5,16 +5,17 @@ import logging
 import pytest
 
 from regatta.paced_log import PacedLog
+from testing import virtual_time
 
 
+@pytest.mark.usefixtures("frozen_time")
 def test_what_is_too_much_is_left_out_and_counted(caplog: pytest.LogCaptureFixture) -> None:
-    now_s = 0.0
     caplog.set_level(logging.INFO)
-    log = PacedLog(logging.getLogger("test"), 2, 10.0, lambda: now_s)
+    log = PacedLog(logging.getLogger("test"), 2, 10.0)
     for number in range(5):
         log.info("line %d", number)
         log.debug("nobody asked for this one")
-    now_s = 10.0
+    virtual_time.advance(10.0)
     log.info("line %d", 5)
     log.info("line %d", 6)
     assert caplog.messages == [

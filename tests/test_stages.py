@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.long
 STAGES = Path(__file__).parents[1] / ".ci/stages"
 SCRIPT = """set -euo pipefail
 finally() { echo cleaned up; }

@@ -19,7 +19,7 @@ SUITE = """
 import ctypes, os, time
 import pytest
 
-pytestmark = pytest.mark.xdist_group("all")
+pytestmark = [pytest.mark.xdist_group("all"), pytest.mark.long]
 
 @pytest.fixture
 def slow():

@@ -82,7 +82,7 @@ def main() -> None:
             directory.mkdir()
         with (
             Daemon(alone, Certificate.make(alone), "--log-level=WARN") as node,
-            cluster(others, 3, "--log-level=WARN") as nodes,
+            cluster(others, 3, "--log-level=WARN", short_elections=False) as nodes,
         ):
             drive(node, pairs, "--fill")
             write_beside(node, pairs, backup)

@@ -54,7 +54,9 @@ def main() -> None:
     pairs = int(given.gigabytes * 2**30 / VALUE_BYTES)
     with tempfile.TemporaryDirectory(prefix="regatta-copy-") as place, ExitStack() as stack:
         flags = "--log-level=INFO", "--raft.log-kept-bytes=67108864"
-        nodes = make_nodes(Path(place), 3, *flags, "--raft.log-max-bytes=67108864")
+        nodes = make_nodes(
+            Path(place), 3, *flags, "--raft.log-max-bytes=67108864", short_elections=False
+        )
         for node in nodes:
             stack.callback(node.kill_9)
         for node in nodes[:2]:

@@ -101,7 +101,7 @@ def main() -> None:
     options, flags = parser.parse_known_args()
     with (
         tempfile.TemporaryDirectory() as folder,
-        cluster(Path(folder), 3, "--log-level=WARN", *flags) as nodes,
+        cluster(Path(folder), 3, "--log-level=WARN", *flags, short_elections=False) as nodes,
     ):
         found = [round_s(nodes, gracefully=options.gracefully) for _ in range(options.rounds)]
     for what, gaps in zip(("writes", "reads"), zip(*found, strict=True), strict=True):

@@ -64,7 +64,7 @@ def main() -> None:
     limits = "--tables.max-made-per-second=100000", "--log-level=WARN"
     with (
         tempfile.TemporaryDirectory() as folder,
-        cluster(Path(folder), 3, *limits, *flags) as nodes,
+        cluster(Path(folder), 3, *limits, *flags, short_elections=False) as nodes,
     ):
         begin_s = time.monotonic()
         make_tables(nodes[0], options.tables)

@@ -98,7 +98,7 @@ def main() -> None:
     options = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as folder,
-        cluster(Path(folder), 3, *options.flag) as nodes,
+        cluster(Path(folder), 3, *options.flag, short_elections=False) as nodes,
     ):
         with nodes[0].channel() as channel:
             KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=CALL_S)

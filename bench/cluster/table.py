@@ -107,7 +107,7 @@ def regatta(folder: Path, stack: ExitStack) -> Cluster:
     """Start our own cluster."""
     from bench.cluster.failover import leader_of
 
-    nodes = make_nodes(folder, 3, "--log-level=WARN")
+    nodes = make_nodes(folder, 3, "--log-level=WARN", short_elections=False)
     start([*nodes], stack)
     for node in nodes:
         node.wait_until_serving()

@@ -43,7 +43,7 @@ def blocking(source: Path) -> str:
     for pattern, replacement in CHANGES:
         text = re.sub(pattern, replacement, text)
     name = f"blocking/{source.name}"
-    fix = ["check", "--select=I,F401,UP028", "--fix-only", "--unsafe-fixes"]
+    fix = ["check", "--select=I,F401,F811,UP028", "--fix-only", "--unsafe-fixes"]
     for words in (fix, ["format"]):
         command = [sys.executable, "-m", "ruff", *words, "-q", f"--stdin-filename={PACKAGE / name}"]
         text = subprocess.check_output([*command, "-"], input=text, text=True)

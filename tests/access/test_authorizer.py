@@ -22,6 +22,7 @@ from tests.access.ways import by_http1
 from tests.access.ways import by_http2
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 KV, TABLES, MAINTENANCE = "/regatta.v1.KV/", "/regatta.v1.Tables/", "/regatta.v1.Maintenance/"
 CLUSTER, MEMBERS = "/regatta.v1.Cluster/", "/regatta.v1.Members/"
 REFLECTION = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"

@@ -15,6 +15,7 @@ from tests.access import files
 from tests.access.files import subject
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 CONNECTIONS = 12  # so that node and reader process have some of them
 OK = grpc.StatusCode.OK
 DENIED = grpc.StatusCode.PERMISSION_DENIED
@@ -49,6 +50,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, clients: dict[str, Path]) -> 
         yield made
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize(
     ("name", "token", "reading", "writing"),
     [

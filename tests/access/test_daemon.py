@@ -25,6 +25,7 @@ from tests.cluster.raw_http2 import H2
 from tests.cluster.raw_http2 import frame
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 PUT = pb.PutRequest(table=b"orders", key=b"k", value=b"v")
 RANGE = pb.RangeRequest(table=b"orders", key=b"k")
 READ_ONE = [{"rights": "read", "table": "orders"}]

@@ -14,6 +14,7 @@ from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import TxnRequest
+from testing.selection import examples
 
 OVERLONG = b"\x80" * 10 + b"\x01"
 
@@ -100,7 +101,7 @@ messages = st.one_of(
 )
 
 
-@settings(max_examples=1000)
+@settings(max_examples=examples(1000))
 @given(messages)
 def test_every_message_that_protobuf_refuses_has_a_fault_and_no_other(data):
     described = broken_field.describe(TxnRequest, data)

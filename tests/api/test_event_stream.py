@@ -34,7 +34,7 @@ from tests.api.peer import router_of
 from tests.needs import needs_curl
 from tests.workers.processes import Node
 
-pytestmark = needs_curl
+pytestmark = [needs_curl, pytest.mark.long]
 certificate = fixtures.certificate
 VERSIONS = ["--http1.1", "--http2"]
 
@@ -136,6 +136,7 @@ def keys_in(event: Event) -> list[str]:
     return [one.get("deleted_text") or one["put"]["key_text"] for one in changes]
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("version", VERSIONS)
 def test_a_table_is_followed_from_its_state_on(node: Daemon, kv: KV, version: str) -> None:
     table = "state" + version[6]
@@ -374,7 +375,6 @@ async def test_a_client_that_leaves_ends_its_watch(option: str) -> None:
     assert not router.exchanges
 
 
-@pytest.mark.long
 @pytest.mark.skipif(browser_path() is None, reason="needs Chromium")
 def test_a_browser_follows_a_table_across_a_restart(
     tmp_path: Path, certificate: Certificate

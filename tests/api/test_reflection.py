@@ -168,6 +168,7 @@ def test_extensions_are_found_by_type_and_number():
     assert {"x.e101", "x.Scope.e102"} <= set(catalogue.by_symbol)
 
 
+@pytest.mark.long
 def test_reflection_and_health_do_not_import_grpc():
     program = (
         "import sys, regatta.api.reflection, regatta.api.health;"

@@ -16,6 +16,8 @@ from regatta.errors import Code
 from regatta.errors import RegattaError
 from regatta.http2 import live_streams
 from regatta.pb import regatta_pb2
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.api.peer import Peer
 from tests.api.peer import router_of
 from tests.api.services import Data
@@ -593,7 +595,7 @@ async def test_a_stream_that_is_not_read_expires_and_frees_its_snapshot(bound):
     kinds.server_stream = large
     peer = Peer(router_of(Store(), Upkeep(), kinds), window_bytes=1 << 16)
     call = peer.call("/tests.Kinds/ServerStream", data())
-    await asyncio.wait_for(freed.wait(), 5)
+    await asyncio.wait_for(freed.wait(), TIMEOUT_S)
     while not call.ended:
         call.read()
         await settle()
@@ -653,8 +655,7 @@ async def test_a_plain_request_whose_body_never_ends_is_given_up(monkeypatch):
     router = router_of(Store(), Upkeep())
     peer = Peer(router)
     call = peer.http("POST", "/v1/maintenance/hash", b"{", end=False)
-    while router.exchanges:
-        await asyncio.sleep(0.01)
+    await wait_until_async(lambda: not router.exchanges)
     peer.pump()
     assert call.headers[":status"] == "504"
     peer.close()

@@ -20,6 +20,7 @@ from regatta.http2 import Call
 from regatta.net import listen
 from regatta.pb import regatta_pb2
 from testing.program import output_of
+from testing.waiting import wait_until_async
 from tests.api.peer import router_of
 from tests.api.services import Store
 from tests.api.services import Upkeep
@@ -156,11 +157,9 @@ async def test_grpcio_meets_its_deadline_and_cancels():
             await transact(regatta_pb2.TxnRequest(), timeout=0.05)
         assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
         call = transact(regatta_pb2.TxnRequest())
-        while not node.router.exchanges:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: node.router.exchanges)
         call.cancel()
-        while node.router.exchanges:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: not node.router.exchanges)
 
 
 async def test_grpcio_sees_codes_and_texts():

@@ -73,7 +73,7 @@ def test_a_restored_table_has_the_deadlines_that_it_had(
                 more, expected = await backup_while_writing(engine, random, **moment)
                 chunks += more
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    asyncio.run(run())
 
 
 async def restored(
@@ -103,7 +103,7 @@ def test_deadlines_move_by_the_time_since_the_backup(tmp_path: Path) -> None:
             found = await restored(engine, chunks, 2, taken_ms=now_ms + DAY_MS)
             assert found == without_revisions([ends, KeyValue(key=b"stays", value=b"value")])
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    asyncio.run(run())
 
 
 def test_nodes_that_know_no_deadlines_are_not_given_any(
@@ -121,7 +121,7 @@ def test_nodes_that_know_no_deadlines_are_not_given_any(
             with pytest.raises(FailedPrecondition, match="older version"):
                 await restored(engine, ending, 2, taken_ms=1)
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    asyncio.run(run())
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -144,4 +144,4 @@ def test_the_original_gets_the_pairs_without_their_deadlines(
                 found[command.kv.key] = command.kv.value
             assert found == {pair.key: pair.value for pair in expected}
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    asyncio.run(run())

@@ -19,6 +19,7 @@ from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.store.disk_reserve import DiskReserve
+from testing.waiting import TIMEOUT_S
 from tests.backups.streams import backup
 from tests.backups.streams import messages
 from tests.backups.streams import put_back
@@ -61,7 +62,7 @@ def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(
                 assert (await ask(engine)).problem == "the table is being restored"
             assert (await backup(engine))[-1].key_count == 1
             monkeypatch.setattr(limits, "restore_idle_s_max", 0.0)
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(TIMEOUT_S):
                 while (await ask(engine)).problem:
                     await asyncio.sleep(0.01)
             assert pairs(engine) == {b"key": b"value"}

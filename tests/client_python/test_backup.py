@@ -22,6 +22,7 @@ from regatta_client import Watcher
 from regatta_client.blocking import restore
 from regatta_client.frames import place_of
 from testing.daemon import Daemon
+from testing.waiting import wait_until
 
 
 class Notes(BackupListener):
@@ -52,6 +53,7 @@ def filled(table: Table) -> Iterator[Table]:
     table.delete_range(everything=True)
 
 
+@pytest.mark.smoke
 def test_a_table_comes_back_from_a_backup_and_what_has_changed_since(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
@@ -76,6 +78,7 @@ def test_a_table_comes_back_from_a_backup_and_what_has_changed_since(
     assert len(list(tmp_path.iterdir())) == 2
 
 
+@pytest.mark.long
 def test_the_old_names_of_a_listener_work(db: Client, filled: Table, tmp_path: Path) -> None:
     class Old(Watcher):
         """As in programs that were written for version 0.6."""
@@ -91,6 +94,7 @@ def test_the_old_names_of_a_listener_work(db: Client, filled: Table, tmp_path: P
     assert Old.tables == taken + restored
 
 
+@pytest.mark.long
 def test_backups_of_the_original_can_be_restored(db: Client, filled: Table, tmp_path: Path) -> None:
     db.backup(tmp_path, tables=[filled.name.decode()])
     before, path = db.hash(filled.name), tmp_path / "manifest.json"
@@ -104,6 +108,7 @@ def test_backups_of_the_original_can_be_restored(db: Client, filled: Table, tmp_
     assert again.key_count == filled.count()
 
 
+@pytest.mark.long
 def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Path) -> None:
     rewritten = []
 
@@ -123,6 +128,7 @@ def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Pat
     assert rewritten == [tmp_path / f"{filled.name.decode()}.bak.part"]
 
 
+@pytest.mark.long
 def test_a_new_backup_takes_the_place_of_the_old_one_or_leaves_it(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
@@ -137,6 +143,7 @@ def test_a_new_backup_takes_the_place_of_the_old_one_or_leaves_it(
     assert new not in old
 
 
+@pytest.mark.long
 def test_tables_are_deleted_and_made_while_they_are_backed_up(db: Client, tmp_path: Path) -> None:
     large, small = db.table("large"), db.table("small")
     small.put("key", "value")
@@ -162,6 +169,7 @@ def test_tables_are_deleted_and_made_while_they_are_backed_up(db: Client, tmp_pa
     ]
 
 
+@pytest.mark.long
 def test_a_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="no backup is in"):
         db.backup(tmp_path, incremental=True)
@@ -223,6 +231,7 @@ def test_a_restore_goes_on_at_the_frame_that_has_the_position(tmp_path: Path) ->
     assert place_of(files, 300_000) == (2, 0, 300_000)
 
 
+@pytest.mark.long
 def test_a_backup_that_begins_while_another_is_written_is_refused(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
@@ -241,6 +250,7 @@ def test_a_backup_that_begins_while_another_is_written_is_refused(
     assert {path.name for path in tmp_path.iterdir()} == {"manifest.json", f"{name}.1.bak"}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("harm", [Path.unlink, lambda path: path.write_bytes(b"less")])
 def test_an_incremental_backup_replaces_files_that_are_gone_or_damaged(
     db: Client, filled: Table, tmp_path: Path, harm: Callable[[Path], object]
@@ -256,6 +266,7 @@ def test_an_incremental_backup_replaces_files_that_are_gone_or_damaged(
     assert db.hash(filled.name) == before
 
 
+@pytest.mark.long
 def test_a_restored_pair_has_the_time_that_it_had_left(
     db: Client, table: Table, tmp_path: Path
 ) -> None:
@@ -266,13 +277,11 @@ def test_a_restored_pair_has_the_time_that_it_had_left(
     time.sleep(1)
     (again,) = db.backup(tmp_path, tables=[name], incremental=True)
     assert again.key_count == 5
-    while table.exists("ends"):
-        time.sleep(0.1)
+    wait_until(lambda: not table.exists("ends"))
     time.sleep(1)
     db.restore(tmp_path)
     pair = table.get("ends")
     assert pair is not None
     assert 0 < pair.deadline_ms - time.time() * 1000 < 2900
-    while table.exists("ends"):
-        time.sleep(0.1)
+    wait_until(lambda: not table.exists("ends"))
     assert list(table.keys()) == [b"a", b"ab", b"b", b"stays"]

@@ -15,6 +15,8 @@ from regatta_client import DeadlineExceeded
 from regatta_client import settings
 from testing.daemon import Daemon
 
+pytestmark = pytest.mark.long
+
 
 class Proxy:
     """Passes bytes on, until it forgets the connections that there are without closing them."""

@@ -48,6 +48,7 @@ def test_parts_need_no_line_between_them(made: Certificate, tmp_path: Path) -> N
     assert credentials.read(tmp_path / "both", "key", credentials.KEY) == key.encode()
 
 
+@pytest.mark.long
 def test_a_file_of_no_use_is_told_with_what_to_do(made: Certificate, tmp_path: Path) -> None:
     binary, locked, old = (tmp_path / name for name in ("binary", "locked", "old"))
     binary.write_bytes(ssl.PEM_cert_to_DER_cert(made.certificate_path.read_text()))

@@ -19,6 +19,7 @@ from testing.daemon import Daemon
 from testing.nodes import cluster
 from testing.waiting import wait_until
 
+pytestmark = pytest.mark.long
 CALL_S = 20.0  # enough for an election on a busy machine
 
 
@@ -139,7 +140,6 @@ def put(table: Table, key: str | bytes, value: str) -> None:
             continue
 
 
-@pytest.mark.long
 def test_watches_and_mirrors_miss_nothing_while_nodes_are_restarted(nodes: list[Daemon]) -> None:
     found: list[list[tuple[int, bytes, bytes | None]]] = [[] for _ in range(3)]
     is_over = threading.Event()

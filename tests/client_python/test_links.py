@@ -29,6 +29,7 @@ from testing.waiting import wait_until
 from tests.client_python.shared_node import options
 from tests.client_python.shared_node import stopped
 
+pytestmark = pytest.mark.long
 ONE_WAY = True
 BEGIN = """
 import os, sys
@@ -132,7 +133,6 @@ def test_a_long_call_finds_out_that_its_node_is_gone(node: Daemon, monkeypatch) 
             db.table("gone").put("key", "1")
 
 
-@pytest.mark.long
 def test_no_write_fails_or_comes_twice_while_connections_are_replaced(
     tmp_path: Path, certificate: Certificate
 ) -> None:

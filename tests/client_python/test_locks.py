@@ -23,6 +23,7 @@ from regatta_client.blocking.session import job_keys_min
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 THREADS, STEPS = 8, 50
@@ -125,6 +126,7 @@ def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> No
     second.release()
 
 
+@pytest.mark.long
 def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
     ca = node.certificate.certificate_path
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -148,6 +150,7 @@ def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon, db: Client)
     lock.release()
 
 
+@pytest.mark.long
 def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> None:
     first, second = db.lock("outlasts", ttl_s=60), db.lock("outlasts")
     first.acquire()
@@ -163,6 +166,7 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
     first.release()  # else it would be renewed beside later tests
 
 
+@pytest.mark.long
 def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> None:
     with db.session(ttl_s=3) as session:
         assert session.put(table, "mine", "1")
@@ -173,6 +177,7 @@ def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> 
     assert "mine" not in table
 
 
+@pytest.mark.long
 def test_a_session_keeps_more_keys_than_one_job_renews(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -211,7 +216,7 @@ def test_an_election_has_one_leader(node: Daemon) -> None:
                 other = asyncio.create_task(election.campaign("bob").acquire())
                 await asyncio.sleep(0.2)
                 assert not other.done()
-            assert await asyncio.wait_for(other, 5)
+            assert await asyncio.wait_for(other, TIMEOUT_S)
             leader = await election.leader()
             assert leader is not None
             assert leader.value == b"bob"

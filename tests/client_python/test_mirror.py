@@ -208,6 +208,7 @@ def test_tasks_have_mirrors(node: Daemon) -> None:
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_a_mirror_leaves_a_node_that_stands_still(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         addresses = [f"localhost:{node.port}" for node in nodes]

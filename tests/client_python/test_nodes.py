@@ -19,6 +19,7 @@ from tests.access import files
 from tests.client_python.connecting import reaches
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scheme", ["http", "unix", "unixs"])
 def test_a_client_speaks_what_the_node_speaks(
     tmp_path: Path, certificate: Certificate, scheme: str
@@ -34,6 +35,7 @@ def test_a_client_speaks_what_the_node_speaks(
         node.kill_9()
 
 
+@pytest.mark.long
 def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
     other = authority.node("kv.example.com")  # signed by an authority, and for another host
@@ -52,6 +54,7 @@ def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
         reaches(f"localhost:{node.port}", insecure=True)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("days", "reason"), [((-9, -1), "has expired"), ((1, 9), "is not yet valid")]
 )
@@ -70,6 +73,7 @@ def test_a_certificate_of_another_time_is_told(
         node.kill_9()
 
 
+@pytest.mark.long
 def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate) -> None:
     rights = files.write_all(tmp_path / "access.yaml")
     ca = certificate.certificate_path
@@ -90,6 +94,7 @@ def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate)
         reaches("https://localhost:1", token="operator\n")
 
 
+@pytest.mark.long
 def test_a_node_knows_clients_by_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
     own, client = authority.node("localhost", "127.0.0.1"), authority.client("orders")
@@ -101,6 +106,7 @@ def test_a_node_knows_clients_by_certificate(tmp_path: Path) -> None:
             reaches(address, ca=ca)
 
 
+@pytest.mark.long
 def test_what_is_wrong_with_a_connection_is_told(node: Daemon, tmp_path: Path) -> None:
     other = Certificate.make(tmp_path).certificate_path
     ca = node.certificate.certificate_path
@@ -118,6 +124,7 @@ def test_what_is_wrong_with_a_connection_is_told(node: Daemon, tmp_path: Path) -
         assert reason in str(caught.value)
 
 
+@pytest.mark.long
 def test_files_that_belong_to_something_else_are_told(node: Daemon, tmp_path: Path) -> None:
     own, other = node.certificate, Certificate.make(tmp_path)
     address, ca = f"127.0.0.1:{node.port}", own.certificate_path
@@ -127,6 +134,7 @@ def test_files_that_belong_to_something_else_are_told(node: Daemon, tmp_path: Pa
         reaches(address, ca=ca, cert=ca, key=other.key_path)
 
 
+@pytest.mark.long
 def test_a_client_goes_past_a_node_that_is_not_there(node: Daemon, tmp_path: Path) -> None:
     addresses = [f"https://localhost:{free_port()}", f"https://localhost:{node.port}"]
     for number in range(2):  # either is asked first

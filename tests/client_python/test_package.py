@@ -65,6 +65,7 @@ def run(*command: str | Path, where: Path = ROOT) -> str:
     return done.stdout
 
 
+@pytest.mark.long
 def test_generated_modules_are_up_to_date(tmp_path: Path) -> None:
     run(sys.executable, CLIENT / "make_blocking.py", tmp_path)
     for directory in (tmp_path, tmp_path / "blocking"):
@@ -77,6 +78,7 @@ def test_generated_modules_are_up_to_date(tmp_path: Path) -> None:
     }
 
 
+@pytest.mark.long
 def test_the_readme_shows_what_its_examples_print(node: Daemon, tmp_path: Path) -> None:
     (tmp_path / "hack").mkdir()
     shutil.copy(node.certificate.certificate_path, tmp_path / "hack/server.crt")
@@ -110,6 +112,7 @@ def test_every_public_name_is_where_type_checkers_look_for_it() -> None:
         assert getattr(regatta_client, name).__name__ == OLD_NAMES.get(name, name)
 
 
+@pytest.mark.long
 def test_the_client_needs_no_server_and_loads_nothing_before_it_is_used() -> None:
     modules = [
         ".".join(path.relative_to(CLIENT).with_suffix("").parts)

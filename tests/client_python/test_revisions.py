@@ -55,6 +55,7 @@ def tables(
         yield found
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", READS)
 def test_a_table_that_was_made_anew_is_read(tables: dict[str, Table], name: str) -> None:
     began_s = time.monotonic()

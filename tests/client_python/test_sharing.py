@@ -14,6 +14,8 @@ from testing.daemon import Daemon
 from tests.client_python.shared_node import options
 from tests.client_python.shared_node import stopped
 
+pytestmark = pytest.mark.long
+
 
 def test_each_thread_gets_its_own_answers(table: Table) -> None:
     def use(name: int) -> None:

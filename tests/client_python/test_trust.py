@@ -34,6 +34,7 @@ def _environment(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name, raising=False)
 
 
+@pytest.mark.long
 def test_a_file_of_the_system_is_trusted(company: Daemon, monkeypatch: pytest.MonkeyPatch) -> None:
     address = f"https://localhost:{company.port}"
     with pytest.raises(NoConnection, match="its certificate is not trusted"):
@@ -47,6 +48,7 @@ def test_a_file_of_the_system_is_trusted(company: Daemon, monkeypatch: pytest.Mo
     assert reaches(address)
 
 
+@pytest.mark.long
 def test_a_directory_of_the_system_is_trusted(
     company: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -161,6 +161,7 @@ def test_an_old_node_restores_only_backups_without_ttls(
     assert old.writes == []
 
 
+@pytest.mark.long
 def test_a_ttl_needs_no_permission_to_read_and_no_spare_operation(
     certificate: Certificate, tmp_path: Path
 ) -> None:

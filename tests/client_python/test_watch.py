@@ -21,6 +21,7 @@ from regatta_client import Watch
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import wait_until
+from testing.waiting import wait_until_async
 from tests.cluster.filling import FLAGS as SHORT_LOGS
 
 
@@ -145,6 +146,7 @@ def test_the_steps_of_a_watch_are_seen(table: Table) -> None:
     assert [change.key for change in changed.changes] == [b"a", b"b"]
 
 
+@pytest.mark.long
 def test_a_watch_goes_on_when_its_node_comes_back(own_node: Daemon) -> None:
     found = []
     with connect(own_node) as db:
@@ -191,6 +193,7 @@ def test_a_revision_that_is_gone_is_not_waited_for(table: Table) -> None:
                 next(watch)
 
 
+@pytest.mark.long
 def test_changes_that_the_log_no_longer_has_are_gone(tmp_path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate, *SHORT_LOGS) as node, connect(node) as db:
         table = db.table("table")
@@ -205,6 +208,7 @@ def test_changes_that_the_log_no_longer_has_are_gone(tmp_path, certificate: Cert
         assert (last.key, int(last.value)) == (b"key", 19)
 
 
+@pytest.mark.long
 def test_a_table_that_was_made_anew_is_another_one(own_node: Daemon) -> None:
     with connect(own_node) as db:
         for _ in range(2):  # the second table has later revisions
@@ -256,8 +260,7 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
             await table.put("a", "1")
             lists: list[list[Change]] = [[], [], []]
             tasks = [asyncio.create_task(watch(db, found)) for found in lists]
-            while not all(lists):
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: all(lists))
             tasks[0].cancel()
             with pytest.raises(asyncio.CancelledError):
                 await tasks[0]
@@ -267,8 +270,7 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
             async for change in table.watch(state=True):
                 assert change.value == b"2"
                 break
-            while not all(len(found) == 2 for found in lists[1:]):
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: all(len(found) == 2 for found in lists[1:]))
         await asyncio.gather(*tasks[1:])  # closing the client has ended them
         assert len(lists[0]) == 1
 

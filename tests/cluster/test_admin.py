@@ -26,6 +26,7 @@ from testing.daemon import Daemon
 from testing.daemon import free_port
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
+from testing.waiting import wait_until_async
 from tests.cluster.scrape import Answer
 from tests.cluster.scrape import Metrics
 from tests.cluster.scrape import fetch
@@ -36,12 +37,14 @@ from tests.needs import needs_tracing
 DEFAULT_PORT = 8079
 
 
+@pytest.mark.smoke
 def test_a_serving_node_is_healthy_and_ready(shared_daemon: Daemon) -> None:
     for path in ("/healthz", "/readyz", "/readyz?verbose=1"):
         answer = fetch(shared_daemon, path)
         assert (answer.status, answer.body) == (200, b"")
 
 
+@pytest.mark.long
 def test_the_first_page_lists_the_others(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/")
     assert answer.status == 200
@@ -49,11 +52,13 @@ def test_the_first_page_lists_the_others(shared_daemon: Daemon) -> None:
         assert fetch(shared_daemon, line.split()[0]).status == 200
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("path", ["/metrics/", "/debug/pprof", "//metrics", "/v1/kv/put"])
 def test_everything_else_is_not_found(shared_daemon: Daemon, path: str) -> None:
     assert fetch(shared_daemon, path).status == 404
 
 
+@pytest.mark.long
 def test_only_reading_is_allowed(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/metrics", "POST")
     assert (answer.status, answer.headers["allow"]) == (405, "GET, HEAD")
@@ -61,6 +66,7 @@ def test_only_reading_is_allowed(shared_daemon: Daemon) -> None:
     assert (answer.status, answer.body) == (200, b"")
 
 
+@pytest.mark.long
 def test_metrics_are_packed_only_for_those_who_ask(shared_daemon: Daemon) -> None:
     plain = fetch(shared_daemon, "/metrics")
     assert "content-encoding" not in plain.headers
@@ -73,6 +79,7 @@ def test_metrics_are_packed_only_for_those_who_ask(shared_daemon: Daemon) -> Non
     assert Metrics(packed.text)("regatta_api_connections") >= 0.0
 
 
+@pytest.mark.long
 def test_openmetrics_is_answered_to_those_who_ask(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/metrics", Accept="application/openmetrics-text;version=1.0.0")
     assert answer.headers["content-type"].startswith("application/openmetrics-text")
@@ -106,8 +113,7 @@ def test_those_who_ask_together_share_an_answer() -> None:
         first = asyncio.create_task(ask())
         assert await asyncio.to_thread(begun.wait, 10)
         others = [asyncio.create_task(ask()) for _ in range(20)]
-        while len(admin._answering) < 21:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: len(admin._answering) >= 21)
         go_on.set()
         assert await first == "1"
         # It had begun before they asked: theirs is a newer one.
@@ -117,6 +123,7 @@ def test_those_who_ask_together_share_an_answer() -> None:
     uvloop.run(scenario())
 
 
+@pytest.mark.long
 def test_a_request_that_does_not_come_in_time_ends_the_connection(
     stopped_daemon: Daemon,
 ) -> None:
@@ -131,6 +138,7 @@ def test_a_request_that_does_not_come_in_time_ends_the_connection(
             assert 0.2 < time.monotonic() - begun_s < 5.0
 
 
+@pytest.mark.long
 def test_those_who_say_nothing_keep_nobody_from_asking(shared_daemon: Daemon) -> None:
     with contextlib.ExitStack() as silent:
         for _ in range(connections_max + 20):
@@ -139,6 +147,7 @@ def test_those_who_say_nothing_keep_nobody_from_asking(shared_daemon: Daemon) ->
             assert fetch(shared_daemon, "/healthz").status == 200
 
 
+@pytest.mark.long
 def test_tls_without_need_is_logged(shared_daemon: Daemon) -> None:
     with socket.create_connection(("127.0.0.1", shared_daemon.rest_port)) as plain:
         client = f"127.0.0.1:{plain.getsockname()[1]}"
@@ -147,6 +156,7 @@ def test_tls_without_need_is_logged(shared_daemon: Daemon) -> None:
     shared_daemon.wait_for_line(f"a malformed request of {client}: ")
 
 
+@pytest.mark.long
 def test_readiness_tells_that_the_node_is_stopping(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         # A call in flight keeps the node from stopping at once.
@@ -174,6 +184,7 @@ def tracer_of(process: int) -> int:
     return int(tracer)
 
 
+@pytest.mark.long
 @needs_tracing
 def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
     with daemon.channel() as channel:
@@ -206,6 +217,7 @@ def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
     assert reasons <= {"the node is starting\n", "the log is being replayed\n"}
 
 
+@pytest.mark.long
 @needs_tracing
 def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) -> None:
     calls = "pwrite64,pwritev,writev"
@@ -280,6 +292,7 @@ def readiness(daemon: Daemon, status: int) -> Answer:
     return answer
 
 
+@pytest.mark.long
 def test_a_port_that_was_asked_for_and_is_taken_stops_the_start(stopped_daemon: Daemon) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -294,6 +307,7 @@ def test_a_port_that_was_asked_for_and_is_taken_stops_the_start(stopped_daemon: 
     assert "Traceback" not in done.stderr
 
 
+@pytest.mark.long
 def test_a_default_port_that_is_taken_costs_a_warning(stopped_daemon: Daemon) -> None:
     command = [part for part in stopped_daemon.command() if not part.startswith("--rest.address")]
     stopped_daemon.command = lambda: command  # type: ignore[method-assign]
@@ -308,6 +322,7 @@ def test_a_default_port_that_is_taken_costs_a_warning(stopped_daemon: Daemon) ->
     assert f"no metrics: can't listen on 127.0.0.1:{DEFAULT_PORT}: Address already" in warning
 
 
+@pytest.mark.long
 def test_a_node_can_do_without_the_port(stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = ("--rest.address=",)
     stopped_daemon.rest_port = free_port()
@@ -316,6 +331,7 @@ def test_a_node_can_do_without_the_port(stopped_daemon: Daemon) -> None:
         fetch(stopped_daemon, "/healthz")
 
 
+@pytest.mark.long
 def test_pages_of_other_sites_are_refused(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for name, value in (
@@ -329,6 +345,7 @@ def test_pages_of_other_sites_are_refused(stopped_daemon: Daemon) -> None:
     assert fetch(stopped_daemon, "/metrics", Host="localhost:1").status == 200
 
 
+@pytest.mark.long
 def test_operators_are_answered_when_clients_have_all_descriptors(daemon: Daemon) -> None:
     used = max(int(name) for name in os.listdir(f"/proc/{daemon.process_id}/fd"))
     most = used + operators_descriptors + 20

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from testing.authority import Authority
@@ -65,6 +66,7 @@ def promtool(*arguments: str, directory: Path) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.long
 def test_a_node_tells_all_that_is_asked_for(stopped_daemon: Daemon, tmp_path: Path) -> None:
     kafka = ("--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1")
     tls = node_flags(Authority(tmp_path / "authority").node("localhost"))
@@ -78,6 +80,7 @@ def test_a_node_tells_all_that_is_asked_for(stopped_daemon: Daemon, tmp_path: Pa
     assert asked | COUNTERS <= told
 
 
+@pytest.mark.long
 def test_the_dashboard_is_what_its_program_makes() -> None:
     program = DASHBOARD.with_name("dashboard.py")
     made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)

@@ -45,6 +45,7 @@ from tests.cluster.backup_commands import command
 from tests.cluster.backup_commands import run
 from tests.cluster.filling import FLAGS as SHORT_LOGS
 
+pytestmark = pytest.mark.long
 MIB = 1 << 20
 SERVICE = "maintenance.v1.Maintenance"
 Pairs = dict[bytes, bytes]
@@ -145,7 +146,6 @@ def test_all_tables_come_back(stopped_daemon: Daemon, tmp_path: Path, workers: i
     assert hash_of(daemon) == before
 
 
-@pytest.mark.long
 def test_a_backup_is_as_of_one_index_while_others_write(daemon: Daemon, tmp_path: Path) -> None:
     count = 1000
     fill(daemon, b"table", count, 20_000)
@@ -195,7 +195,6 @@ def loaded_by_upstream(path: Path) -> Pairs:
     return pairs | batch
 
 
-@pytest.mark.long
 def test_the_original_can_load_it(daemon: Daemon, tmp_path: Path) -> None:
     fill(daemon, b"table", 500, 16_000)
     fill(daemon, b"large", 5, 2 * MIB)
@@ -227,7 +226,6 @@ def position(node: Daemon, directory: Path) -> int:
         return found
 
 
-@pytest.mark.long
 def test_a_cluster_gets_a_table_in_spite_of_interruptions(tmp_path: Path, daemon: Daemon) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 2000, 20_000)
@@ -289,7 +287,6 @@ class ImpatientDaemon(Daemon):
         return [sys.executable, "-c", IMPATIENT, *super().command()[3:]]
 
 
-@pytest.mark.long
 def test_a_restore_that_stands_still_keeps_no_node_away(tmp_path: Path, daemon: Daemon) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 1000, 20_000)
@@ -317,7 +314,6 @@ def test_a_restore_that_stands_still_keeps_no_node_away(tmp_path: Path, daemon: 
         wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal hashes")
 
 
-@pytest.mark.long
 def test_what_goes_wrong_leaves_no_half_table(daemon: Daemon, tmp_path: Path) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 600, 20_000)
@@ -366,7 +362,6 @@ def test_what_goes_wrong_leaves_no_half_table(daemon: Daemon, tmp_path: Path) ->
         assert (code, "no backup is in" in said) == (1, True), said
 
 
-@pytest.mark.long
 def test_a_backup_goes_on_with_a_node_that_comes_back(daemon: Daemon, tmp_path: Path) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 2000, 20_000)

@@ -36,6 +36,7 @@ from testing.daemon import unary
 from testing.nodes import make_nodes
 from testing.nodes import running
 
+pytestmark = pytest.mark.long
 CALL_S = 20.0
 LIST = (
     b"POST /v1/tables/list HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n"
@@ -83,7 +84,6 @@ async def outcome(port: int, context: ssl.SSLContext) -> str:
         return str(error.reason)
 
 
-@pytest.mark.long
 def test_a_storm_of_handshakes_is_sorted_out_and_holds_nobody_up(
     node: Daemon, authority: Authority
 ) -> None:
@@ -206,7 +206,6 @@ def read(node: Daemon) -> bytes:
         return bytes(KV(channel).range(request, timeout=CALL_S).kvs[0].value)
 
 
-@pytest.mark.long
 def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path) -> None:
     first, second = Authority(tmp_path / "first"), Authority(tmp_path / "second")
     nodes = make_nodes(tmp_path, 3)

@@ -55,6 +55,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Calls]]:
         yield [Calls(node) for node in nodes]
 
 
+@pytest.mark.long
 def test_a_node_alone_is_its_own_cluster(alone: Calls) -> None:
     answer = alone("Cluster/MemberList", pb.MemberListRequest())
     (member,) = answer.members
@@ -66,6 +67,7 @@ def test_a_node_alone_is_its_own_cluster(alone: Calls) -> None:
     assert (code, "--raft.initial-members" in text) == ("FAILED_PRECONDITION", True)
 
 
+@pytest.mark.long
 def test_the_status_has_every_table_and_settings_if_asked(alone: Calls) -> None:
     alone("KV/Put", pb.PutRequest(table=b"table", key=b"key", value=b"value"))
     status = alone("Cluster/Status", pb.StatusRequest())
@@ -85,6 +87,7 @@ def test_clients_take_the_version_for_a_new_one() -> None:
     assert (int(major), int(minor)) >= (0, 5)
 
 
+@pytest.mark.long
 def test_every_node_tells_the_same_members(three: list[Calls]) -> None:
     urls = [[f"https://127.0.0.1:{calls.node.port}"] for calls in three]
     ports = [[f"127.0.0.1:{calls.node.raft_port}"] for calls in three]
@@ -101,6 +104,7 @@ def test_every_node_tells_the_same_members(three: list[Calls]) -> None:
         assert [(one.id, one.role) for one in listed] == [(1, "voter"), (2, "voter"), (3, "voter")]
 
 
+@pytest.mark.long
 def test_every_node_has_the_table_at_the_same_index(three: list[Calls]) -> None:
     three[0]("Tables/Create", pb.CreateTableRequest(name="indexes"))
     written = three[1]("KV/Put", pb.PutRequest(table=b"indexes", key=b"key"))
@@ -114,6 +118,7 @@ def test_every_node_has_the_table_at_the_same_index(three: list[Calls]) -> None:
         wait_until(lambda calls=calls: state(calls) == expected, "the write on every node")
 
 
+@pytest.mark.long
 def test_a_node_leads_a_table_that_it_was_given(three: list[Calls]) -> None:
     three[0]("Tables/Create", pb.CreateTableRequest(name="given"))
     put = pb.PutRequest(table=b"given", key=b"key")
@@ -134,6 +139,7 @@ FIRST_USES: dict[str, Callable[[str], Message]] = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("method", FIRST_USES)
 def test_a_new_table_is_known_to_a_node_that_was_behind(three: list[Calls], method: str) -> None:
     name, maker, behind = method.replace("/", " "), three[0], three[1]
@@ -145,6 +151,7 @@ def test_a_new_table_is_known_to_a_node_that_was_behind(three: list[Calls], meth
     behind(method, FIRST_USES[method](name))
 
 
+@pytest.mark.long
 def test_reads_that_may_be_old_find_a_new_table_as_well(three: list[Calls]) -> None:
     for number in range(6):
         three[number % 3]("Tables/Create", pb.CreateTableRequest(name=f"read {number}"))
@@ -152,6 +159,7 @@ def test_reads_that_may_be_old_find_a_new_table_as_well(three: list[Calls]) -> N
         assert three[(number + 1) % 3]("KV/Range", request).count == 0
 
 
+@pytest.mark.long
 def test_what_was_made_and_deleted_is_listed_so_on_every_node(three: list[Calls]) -> None:
     def names(calls: Calls) -> set[str]:
         return {table.name for table in calls("Tables/List", pb.ListTablesRequest()).tables}

@@ -17,6 +17,7 @@ from tests.cluster.raw_http2 import frame
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 
+pytestmark = pytest.mark.long
 CODINGS: dict[str, tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]] = {
     "gzip": (gzip.compress, gzip.decompress),
     "snappy": (

@@ -29,6 +29,7 @@ from tests.cluster.filling import fill
 from tests.cluster.filling import writing
 from tests.store.storage import damage
 
+pytestmark = pytest.mark.long
 nodes = filling.nodes
 
 
@@ -44,7 +45,6 @@ def is_equal(nodes: list[Daemon]) -> bool:
     return len({hash_of(node) for node in nodes}) == 1
 
 
-@pytest.mark.long
 def test_a_node_that_is_new_gets_what_logs_have_no_more(nodes: list[Daemon]) -> None:
     fill(nodes[0], 3000, 1000)
     nodes[2].start()
@@ -67,7 +67,6 @@ def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-@pytest.mark.long
 def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     def raise_revision(above: int) -> bool:
         with nodes[0].channel() as channel, suppress(grpc.RpcError):
@@ -97,7 +96,6 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     assert max(found[0].values()) > 10**9
 
 
-@pytest.mark.long
 def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None:
     """Also the one that leads; reads and writes go on meanwhile."""
     fill(nodes[0], 3000, 2000, tables=3)
@@ -122,7 +120,6 @@ def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None
     wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
 
 
-@pytest.mark.long
 def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     fill(nodes[0], 10, 10, tables=2)
@@ -136,7 +133,6 @@ def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes[:2]), "equal hashes")
 
 
-@pytest.mark.long
 def test_a_damaged_table_is_taken_anew(nodes: list[Daemon]) -> None:
     fill(nodes[0], 3000, 1000)
     nodes[2].start()
@@ -149,7 +145,6 @@ def test_a_damaged_table_is_taken_anew(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-@pytest.mark.long
 def test_a_copy_goes_on_after_crashes(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     for wait_s in (0.7, 0.8, 0.9, 1.0, 1.1) * 2:
@@ -160,7 +155,6 @@ def test_a_copy_goes_on_after_crashes(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-@pytest.mark.long
 def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
@@ -174,7 +168,6 @@ def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
     assert nodes[2].stderr.count("group 10001 is copied from another node") == 1
 
 
-@pytest.mark.long
 def test_a_node_stops_while_a_copy_stands_still(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
@@ -185,14 +178,12 @@ def test_a_node_stops_while_a_copy_stands_still(nodes: list[Daemon]) -> None:
     assert time.monotonic() - begin_s < 10
 
 
-@pytest.mark.long
 def test_many_tables_are_copied_two_at_a_time(nodes: list[Daemon]) -> None:
     fill(nodes[0], 300, 1000, tables=20)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-@pytest.mark.long
 def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
     nodes: list[Daemon],
 ) -> None:

@@ -28,6 +28,7 @@ from tests.cluster.history import Txn
 from tests.cluster.history import Workload
 from tests.cluster.requests import send
 
+pytestmark = pytest.mark.long
 ROUND_COUNT = int(os.environ.get("REGATTA_KILL_ROUNDS", "3"))
 SEED = os.environ.get("REGATTA_KILL_SEED", "1")
 CLIENT_COUNT = 16
@@ -142,6 +143,7 @@ def test_verifier_finds_a_damaged_page(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(300 + 20 * ROUND_COUNT)
+@pytest.mark.smoke
 def test_acknowledged_writes_outlive_kill_9(stopped_daemon: Daemon) -> None:
     daemon = stopped_daemon
     chance = random.Random(SEED)

@@ -41,6 +41,7 @@ from tests.cluster.model import Request
 from tests.cluster.model import Table
 from tests.cluster.model import check_size
 
+pytestmark = pytest.mark.long
 EXAMPLE_COUNT = int(os.environ.get("REGATTA_MODEL_EXAMPLES", "5"))
 TABLE_COUNT = 3  # in each example
 

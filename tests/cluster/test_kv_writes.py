@@ -191,6 +191,7 @@ def test_counts_stay_right_over_every_kind_of_write(table: Table) -> None:
 # A restart.
 
 
+@pytest.mark.smoke
 def test_a_restart_changes_nothing_that_a_client_sees_but_the_term(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     with stopped_daemon.channel() as channel:

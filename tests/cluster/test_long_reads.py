@@ -19,6 +19,7 @@ from testing.waiting import TIMEOUT_S
 from tests.cluster.scrape import scrape
 from tests.cluster.tables import op_put
 
+pytestmark = pytest.mark.long
 PAIR_COUNT = 5000
 CALL_COUNT = 300  # of each kind
 OWN_READERS = 8  # of the node: checkpoints, views, scrapes

@@ -61,10 +61,12 @@ def test_fnv1_is_the_published_one() -> None:
     assert fnv1(b"foobar") == 0x340D8765A4DDA9C2
 
 
+@pytest.mark.long
 def test_hash_is_fnv1_over_name_key_and_value_in_order(maintenance: Maintenance) -> None:
     assert maintenance.hash() == hash_of(FILLED)
 
 
+@pytest.mark.long
 def test_hash_has_a_header_without_a_revision(maintenance: Maintenance) -> None:
     header = maintenance.header()
     assert header.replica_id == header.raft_leader_id == 1
@@ -73,6 +75,7 @@ def test_hash_has_a_header_without_a_revision(maintenance: Maintenance) -> None:
     assert header.revision == 0
 
 
+@pytest.mark.long
 def test_hash_changes_with_a_value_and_back(maintenance: Maintenance, calls: KV) -> None:
     table, before = Table(calls, b"a"), maintenance.hash()
     table.put(b"k1", b"other")
@@ -82,6 +85,7 @@ def test_hash_changes_with_a_value_and_back(maintenance: Maintenance, calls: KV)
     assert maintenance.hash() == before
 
 
+@pytest.mark.long
 def test_hash_does_not_depend_on_how_the_data_came_about(
     maintenance: Maintenance, calls: KV
 ) -> None:
@@ -97,6 +101,7 @@ def test_hash_does_not_depend_on_how_the_data_came_about(
     assert maintenance.hash() == before
 
 
+@pytest.mark.long
 def test_hash_is_the_same_after_a_restart(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for end in (stopped_daemon.stop, stopped_daemon.kill_9):
@@ -110,6 +115,7 @@ def test_hash_is_the_same_after_a_restart(stopped_daemon: Daemon) -> None:
             assert Maintenance(channel).hash() == before
 
 
+@pytest.mark.long
 def test_hash_of_a_new_node_is_that_of_nothing(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         assert Maintenance(channel).hash() == fnv1(b"")
@@ -117,6 +123,7 @@ def test_hash_of_a_new_node_is_that_of_nothing(daemon: Daemon) -> None:
         assert Maintenance(channel).hash() == fnv1(b"")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("operation", [ResetRequest.NODE, ResetRequest.CLUSTER])
 @pytest.mark.parametrize("member", [0, 1])
 def test_reset_empties_every_table(
@@ -128,6 +135,8 @@ def test_reset_empties_every_table(
         assert Table(calls, name).pairs() == {}
 
 
+@pytest.mark.long
+@pytest.mark.smoke
 def test_reset_with_a_table_empties_only_that_table(maintenance: Maintenance, calls: KV) -> None:
     assert refusal(maintenance.reset, table=b"")[0] == "INVALID_ARGUMENT"
     assert refusal(maintenance.reset, table=b"missing") == ("NOT_FOUND", "table not found")
@@ -136,6 +145,7 @@ def test_reset_with_a_table_empties_only_that_table(maintenance: Maintenance, ca
     assert {name: Table(calls, name).pairs() for name in FILLED} == FILLED | {b"a": {}}
 
 
+@pytest.mark.long
 def test_tables_take_writes_after_a_reset(maintenance: Maintenance, calls: KV) -> None:
     table = Table(calls, b"a")
     last = table.put(b"k1", b"v1").header
@@ -158,6 +168,7 @@ def test_a_reset_outlives_a_kill(daemon: Daemon) -> None:
         assert Maintenance(channel).hash() == fnv1(b"")
 
 
+@pytest.mark.long
 def test_a_reset_of_another_member_is_refused_and_empties_nothing(
     maintenance: Maintenance,
 ) -> None:
@@ -168,6 +179,7 @@ def test_a_reset_of_another_member_is_refused_and_empties_nothing(
     assert maintenance.hash() == before
 
 
+@pytest.mark.long
 def test_an_unknown_operation_is_refused_and_empties_nothing(maintenance: Maintenance) -> None:
     before = maintenance.hash()
     assert refusal(maintenance.reset, operation=2) == (

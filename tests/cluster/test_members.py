@@ -114,6 +114,7 @@ def put_until_gone(channel: grpc.Channel, number: int) -> str:
             return str(error.details())
 
 
+@pytest.mark.long
 def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) -> None:
     nodes = make_nodes(tmp_path, 3)
     elsewhere = f"--raft.listen-address=127.0.0.1:{free_port()}"  # than it says
@@ -246,6 +247,7 @@ def test_a_new_node_takes_the_address_of_the_one_that_is_lost(nodes: list[Daemon
     assert keys(nodes[0], linearizable=True) == [b"key", b"more"]
 
 
+@pytest.mark.smoke
 def test_one_node_becomes_three(tmp_path: Path) -> None:
     first = Daemon(tmp_path / "node-1", Certificate.make(tmp_path))
     first.directory.mkdir()

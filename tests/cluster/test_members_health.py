@@ -55,6 +55,7 @@ def status(node: Daemon, *flags: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
 
 
+@pytest.mark.long
 def test_a_node_that_is_alone_is_well(shared_daemon: Daemon) -> None:
     done = status(shared_daemon, "-o", "json")
     assert done.returncode == 0, done.stderr

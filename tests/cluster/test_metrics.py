@@ -25,6 +25,7 @@ from tests.cluster.tables import Table
 from tests.cluster.tables import op_put
 from tests.cluster.tables import refusal
 
+pytestmark = pytest.mark.long
 STARTED, HANDLED = "grpc_server_started_total", "grpc_server_handled_total"
 RECEIVED, SENT = "grpc_server_msg_received_total", "grpc_server_msg_sent_total"
 COUNTS = (STARTED, HANDLED, RECEIVED, SENT)
@@ -132,6 +133,7 @@ def test_reads_that_python_answers_are_counted_with_the_native_ones(
     assert of_calls(before, scrape(shared_daemon), "Range") == expected
 
 
+@pytest.mark.smoke
 def test_writes_and_streams_are_counted_message_by_message(
     shared_daemon: Daemon, table: Table
 ) -> None:
@@ -300,7 +302,6 @@ def test_every_metric_is_explained(stopped_daemon: Daemon) -> None:
     assert names == explained
 
 
-@pytest.mark.long
 def test_only_so_many_tables_are_shown(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         put = KV(channel).put

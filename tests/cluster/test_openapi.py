@@ -43,6 +43,7 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
 ]
 
 
+@pytest.mark.long
 def test_the_description_is_what_its_program_makes() -> None:
     program = FILE.with_name("generate.py")
     made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)
@@ -101,6 +102,7 @@ def test_a_daemon_answers_what_the_description_says(
         check(closed, name_of(operation["responses"]["200"]), answer.json)
 
 
+@pytest.mark.long
 def test_errors_are_as_the_description_says(daemon: Daemon, closed: dict[str, Any]) -> None:
     for path in ROUTES:
         answer = send(daemon, path, [])

@@ -22,6 +22,7 @@ from tests.cluster.node_calls import put
 from tests.nemesis.network import Line
 from tests.nemesis.network import Network
 
+pytestmark = pytest.mark.long
 AGE = "regatta_data_age_seconds"
 LONG_S = 3600.0
 
@@ -115,7 +116,6 @@ def test_a_bound_of_the_node_holds_for_all_its_reads(cluster: Cluster) -> None:
     assert keys(far) == [b"new", b"old"]
 
 
-@pytest.mark.long
 def test_data_is_as_old_as_the_question_that_was_answered(cluster: Cluster) -> None:
     """An answer that was under way for long tells of the time before that."""
     delay_s = 0.3
@@ -130,7 +130,6 @@ def test_data_is_as_old_as_the_question_that_was_answered(cluster: Cluster) -> N
         assert time.monotonic() - begin_s > 2 * delay_s  # it was asked anew: there and back
 
 
-@pytest.mark.long
 def test_a_table_that_sleeps_is_not_old(cluster: Cluster) -> None:
     name = "dragonboat_transport_message_send_success_total"
 

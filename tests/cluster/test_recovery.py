@@ -39,6 +39,7 @@ from testing.waiting import wait_until
 from tests.cluster.filling import fill
 from tests.cluster.members import is_known
 
+pytestmark = pytest.mark.long
 # Runs the command, and dies after a step of it.
 DYING = """
 import importlib, os, signal, sys
@@ -185,7 +186,6 @@ def new_node(place: Path, number: int, known: Daemon) -> Daemon:
     return node
 
 
-@pytest.mark.long
 def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_path: Path) -> None:
     written = lose_most(nodes)
     survivor, former, lost = nodes
@@ -231,7 +231,6 @@ STEPS = (
 )
 
 
-@pytest.mark.long
 def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
     nodes: list[Daemon], tmp_path: Path
 ) -> None:
@@ -261,7 +260,6 @@ def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
         node.kill_9()
 
 
-@pytest.mark.long
 def test_it_is_refused_where_there_is_a_better_way(nodes: list[Daemon]) -> None:
     node, nowhere = nodes[0], nodes[0].directory / "nowhere"
     node.kill_9()
@@ -339,7 +337,6 @@ def is_compacted(node: Daemon, table: str) -> bool:
             return True
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("is_new", [True, False], ids=["new member", "tables made while away"])
 def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
     tmp_path: Path, is_new: bool

@@ -362,6 +362,7 @@ def test_the_largest_value_goes_in_and_out(client: Client, table: Table) -> None
     assert answer.json["kvs"][0]["value"] == encoded(value)
 
 
+@pytest.mark.long
 def test_grpc_timeout_is_the_deadline(client: Client, table: Table) -> None:
     # A hash over this much takes several times the 10 ms that a deadline is exact to.
     for number in range(16):

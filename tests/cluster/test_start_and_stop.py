@@ -18,6 +18,7 @@ from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 
+pytestmark = pytest.mark.long
 # The tests may run under nohup, and a node leaves alone what it is told to ignore.
 MINDS_SIGHUP = ("env", "--default-signal=HUP")
 

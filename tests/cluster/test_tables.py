@@ -17,6 +17,8 @@ from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.needs import needs_curl
 
+pytestmark = pytest.mark.long
+
 
 class Tables:
     """The calls of regatta.v1.Tables and two of KV, by name."""
@@ -66,6 +68,7 @@ def refusal(call: object, *arguments: object) -> tuple[grpc.StatusCode, str]:
     return caught.value.code(), caught.value.details()
 
 
+@pytest.mark.smoke
 def test_a_new_table_is_there_at_once(tables: Tables) -> None:
     group = tables.create("users")
     assert int(group) > 10_000

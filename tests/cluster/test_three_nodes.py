@@ -27,6 +27,8 @@ from tests.cluster.node_calls import put
 from tests.cluster.node_calls import readiness
 from tests.needs import needs_tracing
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
@@ -34,6 +36,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
         yield nodes
 
 
+@pytest.mark.smoke
 def test_any_node_takes_writes_and_reads_what_any_other_took(nodes: list[Daemon]) -> None:
     written = []
     for number in range(9):
@@ -48,6 +51,7 @@ def test_any_node_takes_writes_and_reads_what_any_other_took(nodes: list[Daemon]
         wait_until(lambda node=node: keys(node) == written, "the same pairs on every node")
 
 
+@pytest.mark.smoke
 def test_two_nodes_go_on_without_the_leader_and_it_catches_up(nodes: list[Daemon]) -> None:
     leader = put(nodes[0], b"before").raft_leader_id
     lost = nodes[leader - 1]
@@ -91,7 +95,6 @@ def test_a_read_waits_for_the_revision_that_it_asks_for(nodes: list[Daemon]) -> 
     assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
 
 
-@pytest.mark.long
 def test_linearizable_reads_of_a_key_are_never_behind_on_any_node(nodes: list[Daemon]) -> None:
     """They wait natively, and many at a time."""
     put(nodes[0], b"key", b"0")
@@ -113,7 +116,6 @@ def test_linearizable_reads_of_a_key_are_never_behind_on_any_node(nodes: list[Da
     assert [scrape[name] for scrape in scraped] == [2.0, 2.0, 2.0]
 
 
-@pytest.mark.long
 def test_a_cluster_that_comes_back_has_all_from_the_first_read_on(nodes: list[Daemon]) -> None:
     """Its nodes have gone back to checkpoints, which may not even have the table."""
     put(nodes[0], b"key", b"value")
@@ -149,7 +151,6 @@ def test_a_cluster_is_reset_by_any_node(nodes: list[Daemon]) -> None:
         assert keys(node, linearizable=True) == []
 
 
-@pytest.mark.long
 def test_a_node_that_has_lost_its_directories_is_refused(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     lost = nodes[2]
@@ -191,7 +192,6 @@ def test_others_lead_while_the_leaders_disk_is_stuck(nodes: list[Daemon]) -> Non
         tracer.wait()
 
 
-@pytest.mark.long
 def test_nodes_can_know_each_other_by_certificates(tmp_path: Path) -> None:
     certificate = Certificate.make(tmp_path)
     files = certificate.certificate_path, certificate.key_path, certificate.certificate_path
@@ -211,7 +211,6 @@ def test_nodes_can_know_each_other_by_certificates(tmp_path: Path) -> None:
         assert "no connection to node 1" in nodes[2].stderr
 
 
-@pytest.mark.long
 def test_tables_with_nothing_to_do_sleep_and_wake(nodes: list[Daemon]) -> None:
     tables = [b"table %d" % number for number in range(30)]
 

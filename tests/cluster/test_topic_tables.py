@@ -34,6 +34,7 @@ from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
 from tests.cluster.tables import refusal
 
+pytestmark = pytest.mark.long
 READ_ONLY = ("INVALID_ARGUMENT", "table is read-only")
 NOBODY = "--kafka.brokers=127.0.0.1:1"
 
@@ -179,6 +180,7 @@ def test_a_stop_ends_the_wait_for_topics_at_once(stopped_daemon: Daemon) -> None
     assert "Traceback" not in daemon.stderr
 
 
+@pytest.mark.smoke
 def test_the_api_opens_when_the_topics_are_there(stopped_daemon: Daemon) -> None:
     brokers = Producer({"test.mock.num.brokers": 1, "log_level": 0})
     (broker,) = brokers.list_topics(timeout=TIMEOUT_S).brokers.values()

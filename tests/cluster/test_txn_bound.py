@@ -13,6 +13,7 @@ from testing.daemon import Daemon
 from tests.cluster.tables import op_put
 from tests.cluster.tables import refusal
 
+pytestmark = pytest.mark.long
 PUT = op_put(b"k", b"v")
 
 

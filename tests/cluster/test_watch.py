@@ -23,6 +23,8 @@ from tests.nemesis.written import Change
 from tests.nemesis.written import Log
 from tests.nemesis.written import Written
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
@@ -42,6 +44,7 @@ def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: T
         assert last.lag_ms < 5000
 
 
+@pytest.mark.smoke
 def test_all_changes_of_a_revision_come_together(channel: grpc.Channel, table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     with Watch(channel, table.name) as watch:
@@ -71,6 +74,7 @@ def test_a_large_revision_comes_in_parts(channel: grpc.Channel, table: Table) ->
     assert {part.revision for part in parts} == {large}
 
 
+@pytest.mark.smoke
 def test_a_state_beside_writers_is_exact(channel: grpc.Channel, table: Table) -> None:
     """It takes several responses, and the writer changes what is sent already and what is not."""
     keys, large = [b"%02d" % number for number in range(60)], bytes(50_000)

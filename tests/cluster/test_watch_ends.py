@@ -19,6 +19,7 @@ from tests.cluster.watches import Watch
 from tests.cluster.watches import told
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 REPLACED = "OUT_OF_RANGE", "the table was restored or reset"
 
 

@@ -17,6 +17,7 @@ from tests.cluster.tables import Table
 from tests.cluster.watches import Watch
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 MIB = 1 << 20
 VALUE_BYTES = MIB // 4
 # Else a client reads some MiB ahead.
@@ -74,7 +75,6 @@ def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Cer
         assert more_disk - disk < 10 * MIB
 
 
-@pytest.mark.long
 def test_many_watches_through_a_reader_process(tmp_path: Path, certificate: Certificate) -> None:
     with Node(tmp_path, certificate, "--api.workers=1") as node, ExitStack() as stack:
         node.wait_for_workers(1)

@@ -27,6 +27,7 @@ from tests.nemesis.written import Change
 from tests.nemesis.written import Log
 from tests.nemesis.written import Written
 
+pytestmark = pytest.mark.long
 FAR_S = 0.5  # longer than the others take for a change
 
 

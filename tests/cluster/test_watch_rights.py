@@ -15,6 +15,7 @@ from tests.access.files import subject
 from tests.cluster.watches import Watch
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 OTHER_KEYS = [{"rights": "read", "table": "orders", "key-prefix": "us/"}]
 ALLOWED = {"key": b"eu/", "range_end": b"eu0"}
 READER = [("authorization", "Bearer reader")]

@@ -14,6 +14,7 @@ from regatta.pb.mvcc_pb2 import RequestOp
 from testing.daemon import KV
 from testing.daemon import Daemon
 
+pytestmark = pytest.mark.long
 LETTERS = (b"a", b"b", b"\xff")
 tables = (b"table-%d" % number for number in count())
 

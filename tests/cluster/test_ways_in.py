@@ -17,6 +17,7 @@ from testing.daemon import Certificate
 from testing.daemon import free_port
 from tests.needs import needs_curl
 
+pytestmark = pytest.mark.long
 ROOT = Path(__file__).parents[2]
 PUT = '{"table":"dGFibGVfMQ==","key":"a2V5XzE=","value":"dGFibGVfMXZhbHVlXzE="}'
 RANGE = '{"table":"dGFibGVfMQ==","key":"a2V5XzE="}'
@@ -97,7 +98,6 @@ def refusal(directory: Path, *flags: str, **variables: str) -> tuple[int, list[s
 
 @needs_curl
 @pytest.mark.parametrize("scheme", ["", "https", "http", "unix", "unixs"])
-@pytest.mark.long
 def test_curl_grpcurl_and_our_client_reach_the_daemon(
     tmp_path: Path, certificate: Certificate, scheme: str
 ) -> None:

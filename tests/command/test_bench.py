@@ -10,6 +10,8 @@ from regatta.command.exits import WRONG_USAGE
 from tests.command.user import Done
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("load", ["read", "write", "mixed", "scan"])
 def test_a_node_can_be_measured(user: User, load: str) -> None:

@@ -42,6 +42,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+@pytest.mark.long
 def test_only_the_owner_can_read_keys_and_others_all_else(made: Path) -> None:
     files = [path for path in made.rglob("*") if path.is_file()]
     assert len(files) == 4 + 6 + 3
@@ -49,6 +50,7 @@ def test_only_the_owner_can_read_keys_and_others_all_else(made: Path) -> None:
         assert path.stat().st_mode & 0o777 == (0o600 if path.suffix == ".key" else 0o644), path
 
 
+@pytest.mark.long
 def test_each_certificate_is_good_for_its_purpose_alone(made: Path) -> None:
     node, client = made / "kv1.example.com", made / "orders"
     purposes = {
@@ -69,6 +71,7 @@ def test_each_certificate_is_good_for_its_purpose_alone(made: Path) -> None:
         assert found == expected, certificate
 
 
+@pytest.mark.long
 def test_lifetimes_end_with_the_authority(tmp_path: Path) -> None:
     def end(path: str) -> str:
         certificate = x509.load_pem_x509_certificate((tmp_path / path).read_bytes())
@@ -79,6 +82,7 @@ def test_lifetimes_end_with_the_authority(tmp_path: Path) -> None:
     assert end("orders/client.crt") == end("ca.crt")
 
 
+@pytest.mark.long
 def test_nothing_is_ever_written_over(made: Path) -> None:
     before = {path: path.read_bytes() for path in made.rglob("*") if path.is_file()}
     for arguments, name in (
@@ -95,6 +99,7 @@ def test_nothing_is_ever_written_over(made: Path) -> None:
     assert before == {path: path.read_bytes() for path in made.rglob("*") if path.is_file()}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("arguments", "code", "problem"),
     [

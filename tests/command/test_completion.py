@@ -10,6 +10,7 @@ from regatta.command.completion import SHELLS
 from regatta.command.exits import SUCCESS
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
 CASES = [
     (["ge"], ["get"]),
     (["--kafka.bro"], ["--kafka.brokers"]),

@@ -20,6 +20,8 @@ from testing.daemon import Daemon
 from tests.command.user import User
 from tests.command.user import failure
 
+pytestmark = pytest.mark.long
+
 
 def test_exit_codes_tell_what_went_wrong(user: User, table: str) -> None:
     assert failure(user.run("get", table, "none")) == (

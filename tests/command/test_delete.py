@@ -1,8 +1,12 @@
 """`regatta del`, in pipes and after a question."""
 
+import pytest
+
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_keys_are_deleted(user: User, table: str) -> None:

@@ -12,6 +12,8 @@ from regatta.command.exits import WRONG_USAGE
 from testing.daemon import free_port as any_port
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(("family", "host"), LOCALHOST)
 def test_a_port_that_somebody_has_is_not_taken(

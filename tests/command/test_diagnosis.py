@@ -17,6 +17,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import free_port
 
+pytestmark = pytest.mark.long
 NOBODY_LISTENS = "nobody listens there"
 
 

@@ -68,6 +68,7 @@ def test_what_is_written_wrong_is_explained(encoding: str, text: str, reason: st
         DECODERS[encoding](text)
 
 
+@pytest.mark.long
 def test_keys_and_values_can_be_written_in_other_ways(user: User, table: str) -> None:
     assert user.run("put", table, "--in=escaped", r"\x00\xff", r"a\n").code == SUCCESS
     assert user.run("get", table, "--in=hex", "00ff").out == b"a\n"
@@ -81,6 +82,7 @@ def test_keys_and_values_can_be_written_in_other_ways(user: User, table: str) ->
     assert user.run("scan", "--", "-t").out == b"-k\t-v\n"
 
 
+@pytest.mark.long
 def test_the_bytes_of_the_command_line_count_in_every_locale(user: User, table: str) -> None:
     if user.shell("localedef -i de_DE -f ISO-8859-1 ./de_DE.ISO-8859-1").code:
         pytest.skip("needs localedef and its sources")

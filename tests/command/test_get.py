@@ -16,6 +16,7 @@ from tests.command.user import User
 from tests.command.user import failure
 from tests.command.user import variables_of
 
+pytestmark = pytest.mark.long
 ANY = bytes(range(256))
 STDIN = "--keys-from=-"
 
@@ -30,6 +31,7 @@ def test_a_value_comes_back_byte_for_byte(user: User, table: str, tmp_path: Path
     assert user.run("get", table, "any") == (SUCCESS, b"", "")
 
 
+@pytest.mark.smoke
 def test_several_values_come_with_their_keys(user: User, table: str) -> None:
     missing = f"regatta: there is no key none in {table}\n"
     assert user.run("get", table, "b", "none", "a") == (NOT_FOUND, b"b\t3\na\t1\n", missing)

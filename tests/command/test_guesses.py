@@ -12,6 +12,7 @@ import pytest
 from regatta.command.formats.json_lines import field
 from regatta.command.formats.json_lines import to_json
 from regatta.command.pair_files.checks import Refused
+from testing.selection import mostly_long
 from tests.command.reading import with_flags
 
 Pairs = list[tuple[str, str]]
@@ -263,7 +264,7 @@ def assert_exact(text: str, pairs: Pairs, given: list[str], truth: list[str], st
     return len(flags) - len(given)
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", mostly_long(range(4)))
 def test_tables_load_exactly_or_name_the_flag_with_which_they_do(seed: int) -> None:
     chance, refused, count = Random(seed), 0, 1000
     for _ in range(count):

@@ -1,7 +1,11 @@
 """`regatta hash`."""
 
+import pytest
+
 from regatta.command.exits import SUCCESS
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_a_hash_is_another_one_after_a_write(user: User, table: str) -> None:

@@ -1,7 +1,11 @@
 """Modules that are loaded when they are used."""
 
+import pytest
+
 from regatta.command.exits import SUCCESS
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_a_module_that_was_put_off_is_there_when_it_is_used(user: User) -> None:

@@ -17,7 +17,10 @@ from regatta_client import Table
 from testing.daemon import Daemon
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
 
+
+@pytest.mark.smoke
 def test_a_dump_makes_the_same_table_again(user: User, table: str) -> None:
     assert user.run("put", table, "--in=escaped", r"\x00\xff\n", r"\xfe").code == SUCCESS
     dumped = user.run("dump", table)

@@ -15,6 +15,8 @@ from regatta_client import Table
 from tests.command.user import User
 from tests.command.user import failure
 
+pytestmark = pytest.mark.long
+
 
 def test_a_command_runs_with_the_lock_and_its_exit_code_comes_back(user: User) -> None:
     done = user.run("lock", "code", "--", "sh", "-c", 'echo "$REGATTA_LOCK_TOKEN"; exit 7')

@@ -2,9 +2,13 @@
 
 import json
 
+import pytest
+
 from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_pairs_have_forms_for_programs(user: User, table: str) -> None:

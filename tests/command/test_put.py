@@ -10,6 +10,8 @@ from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
+
 
 def test_a_put_may_have_a_condition(user: User, table: str) -> None:
     def put(*arguments: str) -> tuple[int, str]:

@@ -12,6 +12,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
 SECRETS = "sesame-of-a-flag", "sesame-of-a-file", "sesame-of-a-property"
 OF_A_FLAG, OF_A_FILE, OF_A_PROPERTY = SECRETS
 MISSPELT = "sesame-of-nothing"  # the node doesn't know that it is one

@@ -1,6 +1,10 @@
 """`regatta scan`: which keys it chooses."""
 
+import pytest
+
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_a_scan_chooses_keys(user: User, table: str) -> None:

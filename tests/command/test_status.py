@@ -4,8 +4,12 @@ import json
 import os
 import signal
 
+import pytest
+
 from regatta.command.exits import INTERRUPTED
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_the_status_names_tables(user: User, table: str) -> None:

@@ -4,11 +4,15 @@ import json
 import os
 from base64 import b64decode
 
+import pytest
+
 from regatta.command.exits import FAILED
 from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_tables_are_made_listed_and_deleted(user: User) -> None:

@@ -116,6 +116,7 @@ def test_the_development_certificate_is_trusted_here_alone_and_told_once(
     assert capfd.readouterr().err == ""
 
 
+@pytest.mark.long
 def test_a_token_is_not_in_the_list_of_processes(user: User) -> None:
     reading, writing = os.pipe()
     flags = ("--watch", "-o", "json", "--token=hunter2")

@@ -10,6 +10,8 @@ from regatta.command.exits import SUCCESS
 from testing.daemon import Daemon
 from tests.command.user import User
 
+pytestmark = pytest.mark.long
+
 
 def test_streams_that_are_closed_are_empty(user: User, table: str) -> None:
     done = user.shell(f"""

@@ -14,6 +14,7 @@ from tests.command.user import User
 hour_ms = 3_600_000
 
 
+@pytest.mark.long
 def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str) -> None:
     assert user.run("put", table, "ends", "soon", "--ttl=1h").code == SUCCESS
     dumped = user.run("dump", table).out
@@ -33,6 +34,7 @@ def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str
     assert begun_ms - 1000 < deadlines["ends"] - lines[-1]["ttl_ms"] < ended_ms + 1000
 
 
+@pytest.mark.long
 def test_a_loaded_pair_ends(user: User, table: str) -> None:
     text = b'{"key": "a", "value": "2", "ttl_ms": 300}\n{"key": "ab", "value": "2"}\n'
     assert user.run("load", table, typed=text).code == SUCCESS
@@ -93,6 +95,7 @@ def test_what_is_no_time_is_refused_by_its_line(given: str) -> None:
         times_left((cells % given).encode())
 
 
+@pytest.mark.long
 def test_nothing_is_stored_of_a_file_with_a_wrong_time(user: User, table: str) -> None:
     (user.home / "file").write_text('{"key":"c","value":""}\n{"key":"d","value":"","ttl_ms":-1}\n')
     done = user.run("load", table, "file")

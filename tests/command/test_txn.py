@@ -1,9 +1,13 @@
 """`regatta txn`: all of it is done, or nothing."""
 
+import pytest
+
 from regatta.command.exits import CONDITION_FALSE
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from tests.command.user import User
+
+pytestmark = pytest.mark.long
 
 
 def test_a_transaction_is_done_as_a_whole(user: User, table: str) -> None:

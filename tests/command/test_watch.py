@@ -22,6 +22,8 @@ from tests.command.user import variables_of
 from tests.command.watching import client_of
 from tests.command.watching import watching
 
+pytestmark = pytest.mark.long
+
 
 def test_each_change_is_a_line_at_once(user: User, users: Table) -> None:
     with watching(user, users) as watch:

@@ -21,6 +21,7 @@ from tests.command.user import User
 from tests.command.watching import client_of
 from tests.command.watching import watching
 
+pytestmark = pytest.mark.long
 SHOW = 'echo "$REGATTA_COUNT $REGATTA_EVENT $REGATTA_KEY=${REGATTA_VALUE-none}"'
 
 

@@ -21,6 +21,7 @@ from tests.command.user import ROOT
 from tests.command.user import User
 from tests.command.watching import client_of
 
+pytestmark = pytest.mark.long
 PAGE = (ROOT / "docs/changes.md").read_text()
 PROGRAM = re.compile(r"^```python\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
 CACHE, COPY = PROGRAM.findall(PAGE)

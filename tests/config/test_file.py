@@ -26,6 +26,7 @@ from regatta.config.flags import Given
 from regatta.config.flags import resolve_flag
 from regatta.config.formats import PARSERS
 from regatta.errors import StartError
+from testing.selection import examples
 
 fuzz_examples = int(os.environ.get("REGATTA_FUZZ_EXAMPLES", "40"))  # of each form
 
@@ -325,11 +326,12 @@ WORDS = (
 )
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize("form", PARSERS)
 def test_no_text_is_too_strange(tmp_path_factory: pytest.TempPathFactory, form: str) -> None:
     path = tmp_path_factory.mktemp("strange") / f"config.{form}"
 
-    @settings(max_examples=fuzz_examples, database=None)
+    @settings(max_examples=examples(fuzz_examples), database=None)
     @given(lists(sampled_from(WORDS) | text(max_size=3), max_size=25).map("".join))
     def makes_settings_or_one_line(content: str) -> None:
         path.write_bytes(content.encode(errors="surrogatepass"))

@@ -51,6 +51,7 @@ def test_it_is_closed_where_clients_have_to_show_more(
     assert reason in found if reason else found == ""
 
 
+@pytest.mark.long
 def test_others_than_this_machine_see_nothing_without_rights(stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = (f"--rest.address=http://0.0.0.0:{stopped_daemon.rest_port}",)
     stopped_daemon.start()
@@ -74,12 +75,14 @@ def guarded(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) 
         yield node
 
 
+@pytest.mark.long
 def test_strangers_are_asked_for_a_token(guarded: Daemon) -> None:
     for route in (*Calls.routes, "no-such"):
         assert ask(guarded, route, table=b"orders", key=b"eu/1").status == 401
         assert ask(guarded, route, "wrong", table=b"orders", key=b"eu/1").status == 401
 
 
+@pytest.mark.long
 def test_sizes_need_read_or_admin_permission_on_the_whole_table(guarded: Daemon) -> None:
     for token, expected in {"reader": 0, "writer": 0, "keeper": 2, "operator": 2}.items():
         table = ask(guarded, "tables", token).fields["tables"][-1]
@@ -87,6 +90,7 @@ def test_sizes_need_read_or_admin_permission_on_the_whole_table(guarded: Daemon)
         assert bool(table["data_bytes"]) == table["has_sizes"]
 
 
+@pytest.mark.long
 def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
     orders = {"table": b"orders"}
     assert names(ask(guarded, "tables", "operator")) == [b"orders", b"others", b"tmp"]
@@ -133,6 +137,7 @@ def start(directory: Path, own: Path, client: Path, *flags: str) -> Daemon:
     return node
 
 
+@pytest.mark.long
 def test_certificates_count_as_for_clients(tmp_path: Path, clients: dict[str, Path]) -> None:
     own, alice, bob = clients["node"], clients["alice"], clients["bob"]
     rights = {"reader": subject([{"rights": "read", "table": "orders"}], cn="alice")}
@@ -147,6 +152,7 @@ def test_certificates_count_as_for_clients(tmp_path: Path, clients: dict[str, Pa
             ask(node, "tables", tls=client_context(ca))
 
 
+@pytest.mark.long
 def test_a_name_counts_only_if_the_clients_authority_has_signed_it(
     tmp_path: Path, clients: dict[str, Path]
 ) -> None:
@@ -163,6 +169,7 @@ def test_a_name_counts_only_if_the_clients_authority_has_signed_it(
         assert ask(node, "tables", "token", tls=tls).status == 200
 
 
+@pytest.mark.long
 def test_clients_with_other_names_than_the_allowed_one_see_nothing(
     tmp_path: Path, clients: dict[str, Path]
 ) -> None:
@@ -175,6 +182,7 @@ def test_clients_with_other_names_than_the_allowed_one_see_nothing(
         assert (answer.status, "--api.allowed-cn" in answer.problem) == (403, True)
 
 
+@pytest.mark.long
 def test_who_comes_by_a_proxy_needs_a_token(stopped_daemon: Daemon, guarded: Daemon) -> None:
     stopped_daemon.start()
     by_proxy = {"X-Forwarded-For": "192.0.2.1"}
@@ -184,6 +192,7 @@ def test_who_comes_by_a_proxy_needs_a_token(stopped_daemon: Daemon, guarded: Dae
     assert ask(guarded, "tables", "operator", headers=by_proxy).status == 200
 
 
+@pytest.mark.long
 def test_pages_of_other_sites_are_refused(guarded: Daemon) -> None:
     for headers in (
         {"Origin": "https://evil.example"},

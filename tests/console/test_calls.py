@@ -41,6 +41,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
         yield node
 
 
+@pytest.mark.long
 def test_the_node_shows_what_it_does(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"shown", key=b"k", value=b"v" * 100))
     health = ask(node, "health").fields
@@ -60,6 +61,7 @@ def test_the_node_shows_what_it_does(node: Daemon, kv: KV) -> None:
     assert names(ask(node, "tables", text="HOW")) == [b"shown"]
 
 
+@pytest.mark.long
 def test_settings_have_their_places_and_no_secrets(node: Daemon) -> None:
     found = ask(node, "settings").fields
     flags = {flag["name"]: flag for group in found["groups"] for flag in group["flags"]}
@@ -72,6 +74,7 @@ def test_settings_have_their_places_and_no_secrets(node: Daemon) -> None:
     assert "secret" not in str(found).replace("kafka.secret", "")
 
 
+@pytest.mark.long
 def test_members_are_shown_without_the_token_of_their_service(node: Daemon) -> None:
     (without,) = ask(node, "members").fields["members"]
     assert "led_count" not in without
@@ -79,6 +82,7 @@ def test_members_are_shown_without_the_token_of_their_service(node: Daemon) -> N
     assert (member["id"], member["role"], member["is_there"]) == (1, "voter", True)
 
 
+@pytest.mark.smoke
 def test_a_pair_is_written_read_and_deleted(node: Daemon) -> None:
     place = {"table": b"pairs", "key": b"\0\xff"}
     revision = ask(node, "put", **place, value=b"value", revision=0).fields["revision"]
@@ -103,6 +107,7 @@ def test_a_pair_is_written_read_and_deleted(node: Daemon) -> None:
     )
 
 
+@pytest.mark.long
 def test_a_pair_that_is_changed_keeps_its_deadline(node: Daemon, kv: KV) -> None:
     place = {"table": b"pairs", "key": b"ends"}
     kv.put(PutRequest(**place, value=b"old", ttl_ms=3_600_000))
@@ -114,6 +119,7 @@ def test_a_pair_that_is_changed_keeps_its_deadline(node: Daemon, kv: KV) -> None
     assert (after["value"], after["deadline_ms"]) == (b64(b"new"), before["deadline_ms"])
 
 
+@pytest.mark.long
 def test_of_a_long_value_the_beginning_is_shown(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"long", key=b"k", value=b"x" * (2 << 20)))
     pair = ask(node, "pair", table=b"long", key=b"k").fields
@@ -122,6 +128,7 @@ def test_of_a_long_value_the_beginning_is_shown(node: Daemon, kv: KV) -> None:
     assert rest["value"] == b64(b"xx")
 
 
+@pytest.mark.long
 def test_many_who_ask_at_once_take_little_memory(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"long", key=b"k", value=b"x" * (2 << 20)))
     before_bytes = peak_bytes(node.process_id)
@@ -139,6 +146,7 @@ def test_many_who_ask_at_once_take_little_memory(node: Daemon, kv: KV) -> None:
     assert peak_bytes(node.process_id) - before_bytes < 200 << 20
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("separator", [b"", b"/", b"::"])
 def test_a_tree_has_every_key_once(node: Daemon, kv: KV, separator: bytes) -> None:
     chance, table = random.Random(4711), b"tree" + separator.replace(b"/", b"-")
@@ -176,6 +184,7 @@ def test_a_tree_has_every_key_once(node: Daemon, kv: KV, separator: bytes) -> No
     assert list(walk(b"")) == sorted(keys)
 
 
+@pytest.mark.long
 def test_a_search_goes_on_page_by_page(node: Daemon, kv: KV) -> None:
     pairs = {f"user/{number:05}": "" for number in range(12_000)}
     fill(kv, b"searched", pairs | {"cafe\u0301": "", "user/Zo\u00eb": "", "z": ""})
@@ -199,6 +208,7 @@ def test_a_search_goes_on_page_by_page(node: Daemon, kv: KV) -> None:
     assert max(counts) <= 2_000  # a page ends soon once it has a thousand
 
 
+@pytest.mark.long
 def test_a_page_has_an_end(node: Daemon, kv: KV) -> None:
     for number in range(1_100):
         kv.put(PutRequest(table=b"pages", key=b"%01000d" % number))
@@ -207,6 +217,7 @@ def test_a_page_has_an_end(node: Daemon, kv: KV) -> None:
     assert len(ask(node, "tables", limit=10**9).fields["tables"]) <= 1_000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("route", "fields", "status", "problem"),
     [
@@ -234,6 +245,7 @@ def test_what_is_wrong_is_told(
     assert answer.problem.startswith(problem)
 
 
+@pytest.mark.long
 def test_a_body_is_a_short_json_object(node: Daemon) -> None:
     answer = ask(node, "put", value="x" * body_bytes_max)
     assert (answer.status, "regatta put" in answer.problem) == (429, True)
@@ -243,6 +255,7 @@ def test_a_body_is_a_short_json_object(node: Daemon) -> None:
     assert fetch(node, "/console/api/overview").status == 400
 
 
+@pytest.mark.long
 def test_files_are_packed_and_sent_once(node: Daemon) -> None:
     page = fetch(node, "/console")
     assert (page.status, page.headers["content-type"]) == (200, "text/html; charset=utf-8")
@@ -262,6 +275,7 @@ def test_files_are_packed_and_sent_once(node: Daemon) -> None:
     assert fetch(node, "/console", "POST").status == 405
 
 
+@pytest.mark.long
 def test_a_node_that_may_only_be_read_is_not_written_to(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for route in ("put", "delete"):
@@ -270,6 +284,7 @@ def test_a_node_that_may_only_be_read_is_not_written_to(stopped_daemon: Daemon) 
     assert names(ask(stopped_daemon, "tables")) == []
 
 
+@pytest.mark.long
 def test_nothing_is_loaded_before_somebody_looks() -> None:
     code = (
         "import sys, regatta.node.serve, regatta.admin.port\n"
@@ -283,6 +298,7 @@ def test_the_page_lists_every_route() -> None:
     assert re.findall(r"^\| `/console/api/(\w+)` \|", text, re.MULTILINE) == list(Calls.routes)
 
 
+@pytest.mark.long
 def test_packages_have_the_pages(tmp_path: Path) -> None:
     subprocess.run(
         [sys.executable, "setup.py", "-q", "build_py", f"--build-lib={tmp_path}"],
@@ -296,6 +312,7 @@ def test_packages_have_the_pages(tmp_path: Path) -> None:
     ]
 
 
+@pytest.mark.long
 def test_a_body_that_breaks_off_is_no_fault_of_the_node(node: Daemon) -> None:
     head = "POST /console/api/tables HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n"
     for _ in range(3):

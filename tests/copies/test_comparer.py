@@ -13,6 +13,7 @@ from regatta.copies.suspects import Part
 from regatta.copies.suspects import PartDigest
 from regatta.engine import Engine
 from regatta.pb.mvcc_pb2 import Command
+from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.replica.neighbours import TICK_S
 from tests.replica.neighbours import Neighbours
@@ -52,7 +53,7 @@ def run(root: Path, work: Callable[[Neighbours, list[Engine]], object], *silent:
         await work(nodes, engines)  # type: ignore[misc]
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(all_of_it(), 60))
+    virtual_time.run(all_of_it())
 
 
 def reasons(engines: list[Engine]) -> list[list[str]]:
@@ -176,6 +177,7 @@ def test_how_far_topics_have_gone_is_compared(tmp_path: Path) -> None:
         return found.digest
 
     one, same, other = (
-        asyncio.run(digest_of(tmp_path / name, end)) for name, end in (("1", 5), ("2", 5), ("3", 6))
+        virtual_time.run(digest_of(tmp_path / name, end))
+        for name, end in (("1", 5), ("2", 5), ("3", 6))
     )
     assert one == same != other

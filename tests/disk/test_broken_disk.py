@@ -16,6 +16,7 @@ from tests.disk.faults import Outcome
 from tests.disk.faults import long_form
 from tests.disk.faults import run
 
+pytestmark = pytest.mark.long
 Mount = Callable[..., None]
 Report = Callable[[Outcome], None]
 Strace = Callable[..., tuple[str, ...]]

@@ -24,6 +24,7 @@ from tests.disk.faults import fill
 from tests.disk.faults import free_bytes
 from tests.disk.faults import long_form
 
+pytestmark = pytest.mark.long
 MIB = 1 << 20
 REFUSED = "RESOURCE_EXHAUSTED: the disk is nearly full: "
 RECOVERY_S = 5.0

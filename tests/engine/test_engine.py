@@ -23,6 +23,7 @@ from regatta.replica.table_commands import upstream_command
 from regatta.store import Position
 from regatta.store.disk_reserve import DiskReserve
 from regatta.store.table_meta import Upstream
+from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
@@ -123,8 +124,7 @@ async def refill(path: Path, count: int) -> None:
     async with engine_in(path) as engine:
         await write(engine, *[put(b"%d" % number) for number in range(50)])
         assert len(pairs(engine)) == count
-        while not engine.scrubber.figures.rounds:
-            await asyncio.sleep(0.001)
+        await wait_until_async(lambda: engine.scrubber.figures.rounds)
         assert not len(engine.tables.damaged)
 
 
@@ -138,8 +138,7 @@ def test_a_damaged_list_of_free_pages_is_mended_by_the_next_start(
             for number in range(50):
                 await write(engine, put(b"%d" % number))
             spoil_free_list(tmp_path / "data" / "data.mdb")
-            while not len(engine.tables.damaged):
-                await asyncio.sleep(0.001)
+            await wait_until_async(lambda: len(engine.tables.damaged))
             with pytest.raises(DataLoss):
                 await write(engine, put(b"key"))
         await refill(tmp_path, 50)

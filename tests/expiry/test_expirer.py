@@ -13,7 +13,8 @@ from regatta.expiry import expirer
 from regatta.expiry.expirer import TableLog
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import KeyValue
-from testing.waiting import TIMEOUT_S
+from testing import virtual_time
+from testing.waiting import wait_until_async
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
@@ -28,9 +29,7 @@ async def write_due(engine: Engine, *tables: bytes) -> None:
 
 
 async def is_gone(engine: Engine, table: bytes) -> None:
-    async with asyncio.timeout(TIMEOUT_S):
-        while b"due" in pairs(engine, table):
-            await asyncio.sleep(0.01)
+    await wait_until_async(lambda: b"due" not in pairs(engine, table))
 
 
 def test_pairs_expire_while_the_queue_is_full(tmp_path: Path) -> None:
@@ -45,7 +44,7 @@ def test_pairs_expire_while_the_queue_is_full(tmp_path: Path) -> None:
             await is_gone(engine, b"busy")
             backlog.add(0, -2 * limits.queue_bytes_max, 0)
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_table_that_does_not_answer_stops_no_other(
@@ -66,7 +65,7 @@ def test_a_table_that_does_not_answer_stops_no_other(
             await is_gone(engine, b"table")
             assert b"due" in pairs(engine, b"stuck")
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_look_that_fails_is_tried_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -85,4 +84,4 @@ def test_a_look_that_fails_is_tried_again(tmp_path: Path, monkeypatch: pytest.Mo
             await is_gone(engine, b"table")
         assert next(failures, None) is None
 
-    asyncio.run(run())
+    virtual_time.run(run())

@@ -14,6 +14,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import wait_until
 
+pytestmark = pytest.mark.long
 certificate = fixtures.certificate
 TTL_S = 2.0
 late_s_max = 1.0
@@ -36,8 +37,7 @@ def table(node: Daemon, request: pytest.FixtureRequest) -> Iterator[Table]:
 def time_until_gone(table: Table, key: str) -> float:
     """Return how long a key is there, of the time that is surely its own."""
     begun_s = time.monotonic()
-    while table.get(key) is not None:
-        time.sleep(0.01)
+    wait_until(lambda: table.get(key) is None)
     return time.monotonic() - begun_s
 
 
@@ -58,6 +58,7 @@ def test_a_pair_goes_in_time(table: Table) -> None:
     assert [pair.key for pair in table.scan()] == [b"b"]
 
 
+@pytest.mark.smoke
 def test_watchers_are_told_that_it_has_expired(table: Table) -> None:
     with table.watch(since=table.put("a", "1", ttl_s=0.1).revision) as watch:
         change = next(iter(watch))

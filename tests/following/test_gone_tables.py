@@ -14,6 +14,8 @@ from testing.waiting import wait_until_async
 from tests.following.clusters import Site
 from tests.replica.nodes import engine_in
 
+pytestmark = pytest.mark.long
+
 
 def test_a_table_goes_after_its_time_if_the_leader_has_others(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -1,28 +1,26 @@
 """The status has a line for each node below, and no follower decides how many."""
 
-import time
-
 import pytest
 
 from regatta import limits
 from regatta.following.reports import Line
 from regatta.following.reports import Reports
 from regatta.pb.following_pb2 import ReportRequest
+from testing import virtual_time
 
 
 def report(node: int, *below: Line) -> ReportRequest:
     return ReportRequest(node=node, own=Line(cluster="region", client="a lie"), below=below)
 
 
-def test_a_node_that_reports_no_more_is_shown_alone_and_then_forgotten(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    reports, begun_s = Reports(), time.monotonic()
+@pytest.mark.usefixtures("frozen_time")
+def test_a_node_that_reports_no_more_is_shown_alone_and_then_forgotten() -> None:
+    reports = Reports()
     reports.add("address", report(1, Line(client="edge", depth=1)))
     assert [(one.client, one.depth) for one in reports.lines()] == [("address", 1), ("edge", 2)]
-    monkeypatch.setattr(time, "monotonic", lambda: begun_s + 100)
+    virtual_time.advance(100)
     assert [one.silent_ms > 50_000 for one in reports.lines()] == [True]
-    monkeypatch.setattr(time, "monotonic", lambda: begun_s + 2 * limits.follower_report_kept_s)
+    virtual_time.advance(2 * limits.follower_report_kept_s)
     assert reports.lines() == []
 
 

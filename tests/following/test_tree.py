@@ -54,6 +54,7 @@ def name(tree: Tree, request: pytest.FixtureRequest) -> str:
     return request.node.name
 
 
+@pytest.mark.long
 def test_all_have_the_same_pairs_revisions_and_deadlines(tree: Tree, name: str) -> None:
     draw = random.Random(1)
     for _ in range(10):
@@ -64,6 +65,7 @@ def test_all_have_the_same_pairs_revisions_and_deadlines(tree: Tree, name: str) 
     assert tree.core.hash(name) == tree.edge.hash(name)
 
 
+@pytest.mark.smoke
 def test_who_writes_at_a_follower_reads_what_it_wrote(tree: Tree, name: str) -> None:
     draw = random.Random(2)
     for _ in range(60):
@@ -182,6 +184,7 @@ def test_a_backup_of_the_core_is_not_continued_at_a_follower(tree: Tree, name: s
         wait_until_equal(tree.core, tree.edge, name)
 
 
+@pytest.mark.long
 def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
     revision = tree.edge.table(name).put("key", "1").revision
     wait_until(

@@ -24,6 +24,7 @@ from tests.following.clusters import content
 from tests.following.clusters import wait_for_state
 from tests.following.clusters import wait_until_equal
 
+pytestmark = pytest.mark.long
 CLUSTER, INCARNATION = bytes(range(12)) + bytes(4), b"i" * 16
 
 

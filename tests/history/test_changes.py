@@ -24,6 +24,7 @@ from regatta.store import StateMachine
 from regatta.store._env import Environment
 from regatta.store._migration import update_catalogue
 from regatta.wire import checksum as crc32c
+from testing.selection import examples
 from testing.waiting import wait_until
 from tests.store.commands import END
 from tests.store.commands import delete_op
@@ -207,7 +208,7 @@ txn_that_remakes = txn_of([], [put_op(b"a", b"1"), delete_op(b"a", b""), put_op(
 
 
 @pytest.mark.long
-@settings(deadline=None, max_examples=200)
+@settings(deadline=None, max_examples=examples(200))
 @given(
     history=st.lists(sequences, max_size=10),
     after=st.integers(0, 5),

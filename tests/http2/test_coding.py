@@ -21,6 +21,7 @@ from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
 from tests.http2.packing import pack
 
 MIB = 1 << 20
@@ -93,7 +94,7 @@ messages = st.one_of(
 )
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(st.sampled_from(CODINGS), st.sampled_from(PATHS), messages)
 def test_a_message_in_any_encoding_is_what_it_was_before(
     echo: ModuleType, coding: str, path: bytes, message: bytes

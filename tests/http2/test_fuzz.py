@@ -14,9 +14,12 @@ from testing.h2peer import frame
 from testing.h2peer import http_headers
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
 
 ECHO = request_headers(b"/test/Echo")
-relaxed = settings(max_examples=150, suppress_health_check=[HealthCheck.function_scoped_fixture])
+relaxed = settings(
+    max_examples=examples(150), suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
 
 small = st.binary(max_size=40)
 orders = [b"!decline", b"!error", b"!lateranswer", b"!later!decline", b"!later!error"]

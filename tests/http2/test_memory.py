@@ -6,6 +6,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from testing.selection import examples
+
 sizes = st.one_of(
     st.integers(0, 600),
     st.sampled_from([0, 1, 31, 32, 33, 511, 512, 513, 5000, 100_000]),
@@ -16,7 +18,7 @@ steps = st.lists(
 )
 
 
-@settings(max_examples=300, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=examples(300), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(steps=steps)
 def test_blocks_keep_their_contents(echo: ModuleType, steps: list[tuple[str, int, int]]) -> None:
     blocks, numbers = echo.Blocks(), list[int]()

@@ -62,7 +62,7 @@ def numbered(begin: int, end: int) -> list[tuple[bytes, bytes]]:
 
 
 def run(scene: Callable[[], object]) -> None:
-    asyncio.run(asyncio.wait_for(scene(), 90))  # type: ignore[arg-type]
+    asyncio.run(scene())  # type: ignore[arg-type]
 
 
 def foreign_batch(previous: int, following: int) -> bytes:

@@ -353,6 +353,7 @@ def test_what_is_no_record_of_bytes_moves_no_cursor(bad, complaint):
     assert cursor.position == 0
 
 
+@pytest.mark.long
 def test_a_list_that_another_thread_empties_does_no_harm():
     # Values so large that the copying, which is done without the GIL, takes milliseconds.
     stop = threading.Event()

@@ -26,6 +26,7 @@ from regatta.kafka.client import wait_for_topics
 from regatta.kafka.properties import REMEDIES
 from regatta.kafka.properties import TlsFiles
 from testing.broker import Broker
+from testing.waiting import wait_until_async
 from tests.kafka.consuming import NOBODY
 from tests.kafka.consuming import dotted
 from tests.kafka.consuming import properties
@@ -250,18 +251,16 @@ def test_waiting_ends_when_every_topic_has_a_partition(cluster: MockCluster) -> 
     async def scene() -> None:
         found = wait_for_topics(properties(cluster.address), ["a", "b"], told.append)
         waiting = asyncio.create_task(found)
-        while len(told) < 3:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: len(told) >= 3)
         assert set(told) == {"waiting for a partition of a, b"}
         assert topics_of(cluster) == set()  # asking creates nothing
         cluster.produce("b", [(b"key", b"value")])
-        while told[-1] != "waiting for a partition of a":
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: told[-1] == "waiting for a partition of a")
         assert not waiting.done()
         cluster.produce("a", [(b"key", b"value")])
         await waiting
 
-    asyncio.run(asyncio.wait_for(scene(), 20))
+    asyncio.run(scene())
 
 
 def test_a_search_outlives_a_client_without_brokers(
@@ -289,11 +288,10 @@ def test_waiting_says_why_no_broker_answers() -> None:
 
     async def scene() -> None:
         waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], told.append))
-        while len(told) < 2:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: len(told) >= 2)
         waiting.cancel()
 
-    asyncio.run(asyncio.wait_for(scene(), 20))
+    asyncio.run(scene())
     assert told[0] == "waiting for a partition of a"
     assert told[1].startswith("waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to ")
     assert "Connection refused" in told[1]
@@ -316,4 +314,4 @@ def test_waiting_ends_at_once_when_it_is_cancelled(monkeypatch: pytest.MonkeyPat
 def test_waiting_ends_with_a_topic_of_a_real_broker(broker: Broker, topic: str) -> None:
     broker.create_topic(topic)
     waiting = wait_for_topics(properties(broker.address), [topic], lambda text: None)
-    asyncio.run(asyncio.wait_for(waiting, 20))
+    asyncio.run(waiting)

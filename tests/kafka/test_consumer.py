@@ -63,6 +63,7 @@ def test_a_topic_becomes_a_table(tmp_path: Path, cluster: MockCluster) -> None:
     run(scene)
 
 
+@pytest.mark.long
 def test_operators_are_told_while_no_broker_can_be_reached(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -83,6 +84,7 @@ def test_operators_are_told_while_no_broker_can_be_reached(
     run(scene)
 
 
+@pytest.mark.long
 def test_reading_goes_on_from_the_stored_position_whatever_the_group_has_committed(
     tmp_path: Path, cluster: MockCluster
 ) -> None:
@@ -101,6 +103,7 @@ def test_reading_goes_on_from_the_stored_position_whatever_the_group_has_committ
     run(lambda: consume_to(200, "second"))
 
 
+@pytest.mark.long
 def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: MockCluster) -> None:
     cluster.produce(TOPIC, numbered(0, 10))
 
@@ -117,6 +120,7 @@ def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: Mock
     run(scene)
 
 
+@pytest.mark.long
 def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCluster) -> None:
     cluster.produce(TOPIC, numbered(0, 2500))
 
@@ -132,6 +136,7 @@ def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCl
     run(scene)
 
 
+@pytest.mark.long
 def test_writes_that_are_refused_are_tried_until_they_work(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -76,7 +76,7 @@ class Node:
         self._properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
 
     def run_until(self, is_done: Callable[[Engine], bool]) -> None:
-        asyncio.run(asyncio.wait_for(self._run_until(is_done), 90))
+        asyncio.run(self._run_until(is_done))
 
     async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
         async with engine_in(self._directory) as engine:

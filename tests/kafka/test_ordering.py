@@ -104,6 +104,7 @@ def test_import_reset_and_catch_up_keep_the_newest_values(
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("wrong_count", "warning_count"), [(1, 0), (100, 1)])
 def test_an_import_passes_a_wrong_clock_or_warns_once(
     tmp_path: Path,
@@ -130,6 +131,7 @@ def test_an_import_passes_a_wrong_clock_or_warns_once(
     assert caplog.text.count("timestamps are out of order") == warning_count
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_lost", [False, True])
 def test_a_refill_keeps_the_newest_values(tmp_path: Path, *, has_lost: bool) -> None:
     cluster = MockCluster()
@@ -146,6 +148,7 @@ def test_a_refill_keeps_the_newest_values(tmp_path: Path, *, has_lost: bool) -> 
     run(scene)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("time_ms", [-1, 1_000])
 def test_a_refill_keeps_what_only_the_table_knows(tmp_path: Path, time_ms: int) -> None:
     cluster = MockCluster()

@@ -30,6 +30,8 @@ from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def cluster() -> MockCluster:
@@ -87,7 +89,6 @@ def test_a_table_is_filled_anew_while_records_come(
     run(scene)
 
 
-@pytest.mark.long
 def test_a_table_is_filled_anew_that_two_nodes_fill(tmp_path: Path, cluster: MockCluster) -> None:
     for partition in range(partition_count):
         cluster.produce(TOPIC, list(pairs_of(partition).items()), partition)

@@ -86,4 +86,4 @@ def test_a_batch_of_a_lost_partition_is_refused(
             await nodes.close()
         assert not nodes.failures
 
-    asyncio.run(asyncio.wait_for(scene(), 90))
+    asyncio.run(scene())

@@ -40,6 +40,7 @@ from tests.replica.nodes import pairs
 HOUR_MS = 3_600_000
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_refilled", [False, True])
 def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool) -> None:
     cluster, now_ms = MockCluster(), int(time.time() * 1000)

@@ -15,6 +15,7 @@ from regatta.kv._access import end_of
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import TxnRequest
+from testing.selection import examples
 
 READ, WRITE, ADMIN = RIGHTS.values()
 ALPHABET = b"\x00a\xff"
@@ -55,7 +56,7 @@ def is_allowed(
     return all(any(one.startswith(start) for start in starts) for one in selected(key, end))
 
 
-@settings(max_examples=1000)
+@settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=5), st.sampled_from([READ, WRITE, ADMIN]), tables, keys, ends)
 def test_a_range_is_allowed_if_all_its_keys_are(
     given_: list[Grant], right: int, table: bytes, key: bytes, end: bytes
@@ -106,7 +107,7 @@ def needed(txn: TxnRequest) -> Iterable[tuple[int, bytes, bytes]]:
                     yield READ, deletion.key, deletion.range_end
 
 
-@settings(max_examples=1000)
+@settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=4), txns)
 def test_a_transaction_is_allowed_if_all_its_parts_are(
     given_: list[Grant], txn: TxnRequest
@@ -120,7 +121,7 @@ def test_a_transaction_is_allowed_if_all_its_parts_are(
     assert rights.allows_txn(txn.table, txn.SerializeToString()) == expected
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(st.lists(grants, max_size=4), txns)
 def test_only_counts_of_unreadable_ranges_are_cleared(given_: list[Grant], txn: TxnRequest) -> None:
     found = Rights("somebody", given_).without_unreadable_counts(txn.table, txn.SerializeToString())

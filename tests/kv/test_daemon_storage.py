@@ -15,6 +15,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from tests.store.storage import damage
 
+pytestmark = pytest.mark.long
 # The scrub would find it in its own time, and then refuse the whole table.
 UNSCRUBBED = "--scrub.max-bytes-per-second=0"
 

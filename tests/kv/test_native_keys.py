@@ -15,6 +15,7 @@ from regatta.store import BatchReader
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
 from tests.kv import native_node
 from tests.kv.native_node import Node
 from tests.kv.native_node import keys
@@ -40,7 +41,7 @@ def reads(table: bytes, *ranges: dict, **more: object) -> TxnRequest:
 options = st.sampled_from([{}, {}, {"keys_only": True}, {"count_only": True}, {"limit": 1}])
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=examples(40), deadline=None)
 @given(tables, st.lists(st.tuples(keys, options), min_size=1, max_size=20), st.booleans())
 def test_answers_are_those_of_the_handler(node: Node, batches: list, asked: list, is_serializable):
     ranges = [{"key": key, **more} for key, more in asked]

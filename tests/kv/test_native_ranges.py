@@ -13,6 +13,7 @@ from testing.h2peer import Answer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
 from tests.kv import native_node
 from tests.kv.native_node import RANGE
 from tests.kv.native_node import Node
@@ -48,7 +49,7 @@ requests = st.builds(
 )
 
 
-@settings(max_examples=120)
+@settings(max_examples=examples(120))
 @given(tables, st.lists(requests, min_size=5, max_size=25), st.booleans())
 def test_native_answers_are_those_of_the_handlers(
     node: Node, batches: list[dict[bytes, bytes]], asked: list[RangeRequest], known: bool
@@ -74,7 +75,7 @@ def test_native_answers_are_those_of_the_handlers(
         assert answer.messages == expected
 
 
-@settings(max_examples=20)
+@settings(max_examples=examples(20))
 @given(requests)
 def test_what_is_wrong_with_a_request_is_left_to_the_router(
     node: Node, request: RangeRequest

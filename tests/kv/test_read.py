@@ -21,6 +21,7 @@ from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
 from tests.store.storage import GROUP
 from tests.store.storage import Applier
 from tests.store.storage import put
@@ -105,7 +106,7 @@ def served(request: RangeRequest) -> bool:
     )
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(requests, st.lists(extras, max_size=3), st.integers(0, 20))
 def test_a_request_is_read_as_protobuf_reads_it(
     applier: Applier, request: RangeRequest, more: list[bytes], cut: int

@@ -5,16 +5,9 @@ import pytest
 from regatta import limits
 from regatta.errors import ResourceExhausted
 from regatta.kv.table_limit import TableLimit
+from testing import virtual_time
 
-
-class Clock:
-    """A clock that stands until it is moved."""
-
-    def __init__(self) -> None:
-        self.now_s = 1000.0
-
-    def __call__(self) -> float:
-        return self.now_s
+pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
 def taken(table_limit: TableLimit, tries: int, table_count: int = 0) -> int:
@@ -51,22 +44,21 @@ def test_no_table_may_be_made_where_the_flag_is_0() -> None:
 
 
 def test_a_burst_is_saved_up_and_then_the_rate_holds() -> None:
-    clock = Clock()
     burst = int(5 * limits.tables_made_burst_s)
-    table_limit = TableLimit(tables_max=10**6, per_second_max=5, clock=clock)
+    table_limit = TableLimit(tables_max=10**6, per_second_max=5)
     assert taken(table_limit, 1000) == burst
     with pytest.raises(ResourceExhausted, match=r"--tables\.max-made-per-second is 5; try again"):
         table_limit.take(0)
     for _ in range(3):
-        clock.now_s += 1
+        virtual_time.advance(1)
         assert taken(table_limit, 1000) == 5
-    clock.now_s += 0.25
+    virtual_time.advance(0.25)
     assert taken(table_limit, 1000) == 1
-    clock.now_s += 1e6  # no more is saved up than a burst
+    virtual_time.advance(1e6)  # no more is saved up than a burst
     assert taken(table_limit, 1000) == burst
 
 
 def test_what_is_refused_for_the_number_takes_nothing_from_the_rate() -> None:
-    table_limit = TableLimit(tables_max=1, per_second_max=5, clock=Clock())
+    table_limit = TableLimit(tables_max=1, per_second_max=5)
     assert taken(table_limit, 1000, table_count=1) == 0
     assert taken(table_limit, 1000) == int(5 * limits.tables_made_burst_s)

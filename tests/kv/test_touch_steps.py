@@ -12,6 +12,7 @@ from regatta.api.kv import KV
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import TouchRequest
 from regatta.store._due import due_keys
+from testing.waiting import TIMEOUT_S
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 
@@ -30,7 +31,7 @@ def test_a_long_range_is_renewed_in_steps(tmp_path: Path, monkeypatch: pytest.Mo
                 key = b"%02d" % number
                 await kv.put(PutRequest(table=TABLE, key=key, ttl_ms=60_000), context)
             request = TouchRequest(table=TABLE, key=b"\0", range_end=b"\0", ttl_ms=TTL_MS)
-            async with asyncio.timeout(20):
+            async with asyncio.timeout(TIMEOUT_S):
                 assert (await kv.touch(request, context)).touched == PAIRS
             with engine.snapshot() as snapshot:
                 found = snapshot.find(TABLE)

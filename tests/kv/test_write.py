@@ -38,6 +38,9 @@ from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import examples
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.fuzz.writes import is_for_the_router
 from tests.replica import nodes
 
@@ -83,8 +86,7 @@ class Node:
         self.runner.run(self._finish())
 
     async def _finish(self) -> None:
-        while self.engine.status.pending[0]:
-            await asyncio.sleep(0.001)
+        await wait_until_async(lambda: not self.engine.status.pending[0])
 
     async def handle(self, request: Request, table: bytes) -> tuple[bytes, bytes]:
         """Return the handler's Command and its answer."""
@@ -215,7 +217,7 @@ def with_shard(answer: bytes, shard: int, kind: type[Response]) -> bytes:
     return changed.SerializeToString()
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(request=st.one_of(puts, puts, deletes, txns, txns))
 def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Request) -> None:
     with peer(node.handler) as made:
@@ -248,7 +250,7 @@ def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Req
     assert only_writes(request)
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(tail=st.one_of(st.binary(max_size=40), requests_encoded), deletes=st.booleans())
 def test_bytes_behind_a_request_are_read_as_protobuf_reads_them(
     node: Node, tail: bytes, deletes: bool
@@ -269,7 +271,7 @@ def test_bytes_behind_a_request_are_read_as_protobuf_reads_them(
     assert command == with_table(expected, NATIVE)
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(
     request=txns,
     tail=st.one_of(
@@ -509,8 +511,7 @@ def test_a_deadline_is_kept_and_the_write_goes_on(node: Node) -> None:
 
 
 async def until_none_expires(node: Node) -> None:
-    while node.driver._deadline_timer is not None:
-        await asyncio.sleep(0.01)
+    await wait_until_async(lambda: node.driver._deadline_timer is None)
 
 
 def test_the_loop_looks_at_deadlines_only_while_writes_wait(node: Node) -> None:
@@ -519,7 +520,7 @@ def test_the_loop_looks_at_deadlines_only_while_writes_wait(node: Node) -> None:
         time.sleep(0.11)
         # The turn comes first, but its result is a sync away, and the timer is due already.
         assert node.driver._deadline_timer is not None
-        node.runner.run(asyncio.wait_for(until_none_expires(node), 30))
+        node.runner.run(asyncio.wait_for(until_none_expires(node), TIMEOUT_S))
 
 
 @pytest.mark.parametrize("way", ["reset", "closed"])

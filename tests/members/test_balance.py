@@ -6,8 +6,12 @@ from typing import Any
 
 import pytest
 
+from regatta import clock
 from regatta.members import balance
 from regatta.members.balance import Balance
+from testing import virtual_time
+
+pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
 class Cluster:
@@ -52,18 +56,16 @@ def replica(number: int, leader: int) -> Any:
 
 
 class Nodes:
-    """Three nodes that see to the leaders of a cluster, and their clock."""
+    """Three nodes that see to the leaders of a cluster."""
 
-    def __init__(self, cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.now_s = 0.0
-        monkeypatch.setattr(balance.time, "monotonic", lambda: self.now_s)
+    def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.balances = {node: Balance(cluster, node) for node in (1, 2, 3)}  # type: ignore[arg-type]
 
     def pass_time(self, seconds: float) -> None:
-        end_s = self.now_s + seconds
-        while self.now_s < end_s:
-            self.now_s += 1.0
+        end_s = clock.monotonic() + seconds
+        while clock.monotonic() < end_s:
+            virtual_time.advance(1.0)
             for node, one in self.balances.items():
                 self.cluster.own = node
                 for table in self.cluster.handler.replicas:
@@ -72,11 +74,9 @@ class Nodes:
 
 
 @pytest.mark.parametrize(("count", "spread_max"), [(3, 2), (30, 4), (1000, 60)])
-def test_leaders_spread_and_then_stay(
-    monkeypatch: pytest.MonkeyPatch, count: int, spread_max: int
-) -> None:
+def test_leaders_spread_and_then_stay(count: int, spread_max: int) -> None:
     cluster = Cluster([1] * count)
-    nodes = Nodes(cluster, monkeypatch)
+    nodes = Nodes(cluster)
     nodes.pass_time(balance.steady_s)
     assert cluster.moves == 0  # the others have just come
     nodes.pass_time(120)
@@ -88,11 +88,9 @@ def test_leaders_spread_and_then_stay(
     assert cluster.moves == moves
 
 
-def test_a_node_gets_only_what_it_can_lead(
-    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
-) -> None:
+def test_a_node_gets_only_what_it_can_lead(caplog: pytest.LogCaptureFixture) -> None:
     cluster = Cluster([1] * 30)
-    nodes = Nodes(cluster, monkeypatch)
+    nodes = Nodes(cluster)
     cluster.obstacles[3] = "its disk is full"
     nodes.pass_time(120)
     counts = cluster.counts()

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from regatta.members import Reconciler
 from regatta.members import changes
+from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
@@ -42,7 +43,7 @@ def test_groups_let_go_of_a_node_once_its_service_has_ended(tmp_path: Path) -> N
         assert set(table.core.conf_state.voters) == {1, 2}
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_a_node_that_stays_after_all_has_to_start_anew(tmp_path: Path) -> None:
@@ -54,4 +55,4 @@ def test_a_node_that_stays_after_all_has_to_start_anew(tmp_path: Path) -> None:
         assert nodes.failures == ["it was about to leave the cluster, and stays: start it again"]
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())

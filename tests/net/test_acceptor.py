@@ -17,6 +17,8 @@ import uvloop
 from regatta import limits
 from regatta.net import Bounds
 from regatta.net import tls_context
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.net.nodes import node
 
 REQUEST = b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello"
@@ -27,7 +29,7 @@ Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 async def closed(reader: asyncio.StreamReader) -> bytes:
@@ -120,15 +122,13 @@ def test_a_handshake_that_is_displaced_leaves_nothing(
         async with node(tls_context(*certificate)) as n:
             slots = n.listener.slots
             waiting = [await asyncio.open_connection("127.0.0.1", n.port) for _ in range(9)]
-            while slots.displaced_count < 5:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: slots.displaced_count >= 5)
             assert slots.handshake_count == slots.count == 4
             for reader, _ in waiting[:5]:
                 assert await closed(reader) == b""
             for _, writer in waiting:
                 writer.close()
-            while slots.count:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: not slots.count)
 
     run(scenario)
     gc.collect()  # a task whose fault nobody has seen tells of it then
@@ -223,10 +223,8 @@ def test_an_unread_answer_times_out(certificate: tuple[Path, Path], encrypted: b
             head = REQUEST.partition(b"Content-Length")[0]
             head += b"Content-Length: %d\r\n\r\n" % len(body)
             await asyncio.to_thread(client.sendall, head + body)
-            while n.listener.connection_count == 0:
-                await asyncio.sleep(0.01)
-            while n.listener.connection_count:
-                await asyncio.sleep(0.05)
+            await wait_until_async(lambda: n.listener.connection_count != 0)
+            await wait_until_async(lambda: not n.listener.connection_count)
             client.close()
 
     run(scenario)

@@ -31,6 +31,7 @@ from regatta.node.authority import issue
 from testing.authority import Authority
 from testing.authority import client_context
 from testing.authority import credentials
+from testing.waiting import TIMEOUT_S
 from tests.net.nodes import echo
 
 REQUEST = b"GET / HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"
@@ -95,7 +96,7 @@ async def port(
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 60))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def write(directory: Path, issued: Issued) -> Path:

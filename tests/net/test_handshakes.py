@@ -11,6 +11,7 @@ import pytest
 import uvloop
 
 from regatta.net.handshakes import HandshakeQueue
+from testing.waiting import TIMEOUT_S
 
 Pair = tuple[socket.socket, socket.socket]
 
@@ -26,7 +27,7 @@ def pairs() -> Any:
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 10))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_one_handshake_begins_in_an_iteration(pairs: list[Pair]) -> None:

@@ -14,6 +14,8 @@ from regatta.http2 import set_memory_max
 from regatta.limits import MIB
 from regatta.net.http1 import Http1Protocol
 from regatta.net.http1 import read_bytes
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.net.nodes import node
 
 HEAD = b"POST / HTTP/1.1\r\nHost: localhost\r\n"
@@ -24,8 +26,7 @@ def received() -> int:
 
 
 async def until_received(least: int, most: int) -> None:
-    while not least <= received() <= most:
-        await asyncio.sleep(0.001)
+    await wait_until_async(lambda: least <= received() <= most)
 
 
 def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
@@ -42,8 +43,7 @@ def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
             try:
                 for _, writer in peers[2:]:
                     writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (2 * MIB) + bytes(MIB))
-                while n.listener.connection_count > 4:
-                    await asyncio.sleep(0.001)
+                await wait_until_async(lambda: n.listener.connection_count <= 4)
                 assert received() <= 5 * MIB
             finally:
                 set_memory_max(whole)
@@ -51,7 +51,7 @@ def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
                 writer.close()
             await until_received(before, before)
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_a_body_in_tiny_chunks_does_not_block_the_event_loop() -> None:
@@ -70,7 +70,7 @@ def test_a_body_in_tiny_chunks_does_not_block_the_event_loop() -> None:
             assert iterations >= 20
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_nothing_is_parsed_after_a_malformed_request() -> None:
@@ -83,7 +83,7 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
             assert answer.count(b"HTTP/") == 1
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_expect_is_answered_before_the_body(expected: bytes, told: bytes) -> Non
                 assert (await reader.readuntil(b"h1:body")).startswith(b"HTTP/1.1 200 OK\r\n")
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_aiohttp_has_all_private_members_that_are_used() -> None:

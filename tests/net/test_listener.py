@@ -18,6 +18,8 @@ from regatta.net import listen
 from regatta.net import listener as listener_module
 from regatta.net import tls_context
 from regatta.node.ports import connection_age
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.net.nodes import echo
 from tests.net.nodes import node
 from tests.net.nodes import rest
@@ -99,8 +101,7 @@ def test_stop_lets_a_call_in_flight_finish() -> None:
             port = n.port
             async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
                 pending = asyncio.ensure_future(channel.unary_unary("/t/Slow")(b"x"))
-                while not calls:
-                    await asyncio.sleep(0.01)
+                await wait_until_async(lambda: calls)
                 stopping = asyncio.ensure_future(n.listener.stop(10))
                 await asyncio.sleep(0.1)
                 assert not stopping.done()
@@ -109,7 +110,7 @@ def test_stop_lets_a_call_in_flight_finish() -> None:
                 calls[0].send_message(b"y")
                 calls[0].finish()
                 assert await pending == b"y"
-                await asyncio.wait_for(stopping, 5)
+                await asyncio.wait_for(stopping, TIMEOUT_S)
 
     uvloop.run(scenario())
 
@@ -123,8 +124,7 @@ def test_stop_cuts_off_what_is_not_done_in_time() -> None:
             grpc.aio.insecure_channel(f"127.0.0.1:{n.port}") as channel,
         ):
             pending = asyncio.ensure_future(channel.unary_unary("/t/Slow")(b"x"))
-            while not calls:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: calls)
             start = time.monotonic()
             await n.listener.stop(0.3)
             assert 0.25 < time.monotonic() - start < 5
@@ -160,8 +160,7 @@ def test_stop_soon_closes_idle_http1_and_undecided_connections() -> None:
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             assert await kept.readuntil(b"h1:")
             silent, _ = await asyncio.open_connection("127.0.0.1", n.port)
-            while n.listener.connection_count < 2:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: n.listener.connection_count >= 2)
             start = time.monotonic()
             await n.listener.stop(10)
             assert time.monotonic() - start < 2
@@ -190,7 +189,7 @@ def test_stop_lets_a_busy_http1_connection_finish() -> None:
         assert not stopping.done()
         go_on.set()
         assert (await reader.read()).endswith(b"\r\n\r\ndone")
-        await asyncio.wait_for(stopping, 5)
+        await asyncio.wait_for(stopping, TIMEOUT_S)
         writer.close()
 
     uvloop.run(scenario())
@@ -241,14 +240,13 @@ def test_peer_that_never_answers_the_ping_does_not_hold_up_the_stop() -> None:
         async with node() as n:
             unresponsive = UnresponsiveClient(n.port)
             unresponsive.send()
-            while n.listener.connection_count < 1:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: n.listener.connection_count >= 1)
             start = time.monotonic()
             await n.listener.stop(30)
             assert time.monotonic() - start < 5
             unresponsive.socket.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
@@ -259,19 +257,18 @@ def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
             unresponsive = UnresponsiveClient(n.port)
             unresponsive.ask()
             unresponsive.send()
-            while not calls:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: calls)
             stopping = asyncio.ensure_future(n.listener.stop(30))
             await asyncio.sleep(1.5)
             assert not stopping.done()
             calls[0].send_message(b"the answer")
             calls[0].finish()
-            await asyncio.wait_for(stopping, 5)
+            await asyncio.wait_for(stopping, TIMEOUT_S)
             assert not calls[0].cancelled
             assert b"the answer" in b"".join(iter(lambda: unresponsive.socket.recv(1 << 16), b""))
             unresponsive.socket.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_stop_lets_a_stream_in_flight_finish() -> None:
@@ -283,8 +280,7 @@ def test_stop_lets_a_stream_in_flight_finish() -> None:
             grpc.aio.insecure_channel(f"127.0.0.1:{n.port}") as channel,
         ):
             stream = channel.unary_stream("/t/Stream")(b"x")
-            while not calls:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: calls)
             calls[0].send_message(b"0")
             assert await stream.read() == b"0"
             stopping = asyncio.ensure_future(n.listener.stop(20))
@@ -295,9 +291,9 @@ def test_stop_lets_a_stream_in_flight_finish() -> None:
             assert not stopping.done()
             calls[0].finish()
             assert await stream.read() == grpc.aio.EOF
-            await asyncio.wait_for(stopping, 5)
+            await asyncio.wait_for(stopping, TIMEOUT_S)
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_old_connection_is_drained_and_its_calls_finish() -> None:
@@ -313,18 +309,16 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
             # Until a call comes on a connection of its own, while the first one goes on.
             while listener.connection_count < 2:
                 answers.append(channel.unary_unary(f"/t/{len(answers)}")(b"x"))
-                while len(calls) < len(answers):
-                    await asyncio.sleep(0.01)
+                await wait_until_async(lambda: len(calls) >= len(answers))
                 await asyncio.sleep(0.5)
             for call in calls:
                 call.send_message(call.path)
                 call.finish()
             assert await asyncio.gather(*answers) == [b"/t/%d" % n for n in range(len(answers))]
-            while listener.connection_count:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: not listener.connection_count)
         await listener.stop(1)
 
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_old_http1_connection_is_closed_after_its_answer() -> None:
@@ -350,9 +344,9 @@ def test_old_http1_connection_is_closed_after_its_answer() -> None:
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         assert (await idle.read()).endswith(b"\r\n\r\ndone")
         writer.close()
-        await asyncio.wait_for(listener.stop(10), 5)
+        await asyncio.wait_for(listener.stop(10), TIMEOUT_S)
 
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_ages_differ_by_up_to_a_tenth() -> None:
@@ -380,7 +374,7 @@ def test_peer_that_sends_nothing_is_disconnected(
             assert 0.4 < time.monotonic() - start < 5
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 def test_peer_that_reads_no_more_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -393,9 +387,8 @@ def test_peer_that_reads_no_more_is_disconnected(monkeypatch: pytest.MonkeyPatch
             writer.write(request + bytes(8_000_000))
             await writer.drain()
             start = time.monotonic()
-            while n.listener.connection_count:
-                await asyncio.sleep(0.1)
+            await wait_until_async(lambda: not n.listener.connection_count)
             assert time.monotonic() - start > 1.5
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))

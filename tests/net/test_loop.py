@@ -12,13 +12,15 @@ import uvloop
 
 from regatta.net import Loop
 from regatta.net import loop as loops
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 
 
 def run(scenario: Callable[[Loop], Awaitable[None]]) -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
         assert isinstance(loop, Loop)
-        await asyncio.wait_for(scenario(loop), 20)
+        await asyncio.wait_for(scenario(loop), TIMEOUT_S)
 
     uvloop.run(main(), loop_factory=Loop)
 
@@ -73,8 +75,7 @@ def test_many_timers_do_not_block_the_event_loop() -> None:
         while ran == 0:
             await asyncio.sleep(0)
         assert ran == loops.run_together_max
-        while ran < 10 * loops.run_together_max:
-            await asyncio.sleep(0.001)
+        await wait_until_async(lambda: ran >= 10 * loops.run_together_max)
 
     run(scenario)
 

@@ -15,6 +15,7 @@ from regatta.net import Hosts
 from regatta.net.origin import Guard
 from regatta.net.origin import is_same_host
 from regatta.printable import printable
+from testing.waiting import TIMEOUT_S
 from tests.net.nodes import node
 
 EVIL = "https://evil.example"
@@ -24,7 +25,7 @@ LOOPBACK = Guard(NAMES)
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from regatta.http2 import Call
 from regatta.limits import MIB
 from regatta.net import tls_context
 from testing.program import output_of
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.needs import needs_curl
 from tests.net.nodes import Node
@@ -29,7 +30,7 @@ settings = b"\0\0\0\4\0\0\0\0\0"
 
 
 def run(scenario: Scenario) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 async def curl(*arguments: str) -> bytes:

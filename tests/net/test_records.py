@@ -67,6 +67,7 @@ def test_tiny_records_do_not_block_the_event_loop(certificate: tuple[Path, Path]
     assert longest < 500
 
 
+@pytest.mark.long
 def test_a_peer_that_only_updates_keys_is_disconnected(certificate: tuple[Path, Path]) -> None:
     name = ctypes.util.find_library("ssl")
     if name is None:

@@ -21,6 +21,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from regatta.net import tls
 from regatta.net import tls_context
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.net.nodes import node
 
 Scenario = Callable[[], Coroutine[Any, Any, None]]
@@ -28,7 +30,7 @@ ECHO = "/test.Echo/Echo"
 
 
 def run(scenario: Scenario) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 60))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 # What clients want to see of an authority, Python's since 3.13.
@@ -206,8 +208,9 @@ def test_no_call_fails_while_the_certificate_is_replaced_twenty_times(
             for number in range(2, 22):
                 await asyncio.to_thread(manner, files, number)
                 before = dict(counts)
-                while any(counts[kind] == before[kind] for kind in before):
-                    await asyncio.sleep(0.001)
+                await wait_until_async(
+                    lambda before=before: not any(counts[kind] == before[kind] for kind in before)
+                )
                 seen.append(await Client(authority).number(n.port))
             done.set()
             await asyncio.gather(*load)

@@ -21,13 +21,14 @@ from regatta.net import listen
 from regatta.net import tls_context
 from regatta.net.unix_socket import bind_unix
 from testing.program import output_of
+from testing.waiting import TIMEOUT_S
 from tests.needs import needs_curl
 from tests.net.nodes import echo
 from tests.net.nodes import rest
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 30))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 @asynccontextmanager
@@ -48,6 +49,7 @@ def refusal(path: Path) -> str:
     return str(caught.value)
 
 
+@pytest.mark.long
 @needs_curl
 @pytest.mark.parametrize("encrypted", [False, True])
 @pytest.mark.parametrize("version", ["--http1.1", "--http2", "--http2-prior-knowledge"])

@@ -14,6 +14,8 @@ import uvloop
 from regatta.net import tls_context
 from regatta.net import wrong_protocol
 from regatta.net.wrong_protocol import lines_max
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.net.nodes import node
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -22,7 +24,7 @@ POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n" 
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), 20))
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
 @pytest.mark.parametrize("request_bytes", [GET, POST, PREFACE])
@@ -42,8 +44,7 @@ def test_http_without_tls_is_told_to_use_it(
                 b"This port speaks HTTPS: the address has to begin with https://\n"
             )
             writer.close()
-            while n.listener.slots.count:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: not n.listener.slots.count)
             assert f"127.0.0.1:{own_port} speaks HTTP without TLS" in caplog.text
 
     run(scenario)
@@ -84,8 +85,7 @@ def test_a_client_that_does_not_trust_the_certificate_is_logged(
     async def scenario() -> None:
         async with node(tls_context(*certificate)) as n:
             await asyncio.to_thread(refuse_certificate, n.port)
-            while n.listener.slots.count:
-                await asyncio.sleep(0.01)
+            await wait_until_async(lambda: not n.listener.slots.count)
 
     run(scenario)
     assert "no TLS with 127.0.0.1:" in caplog.text

@@ -25,6 +25,7 @@ from regatta.raft import Message
 from regatta.raft import MessageType
 from regatta.raft import encode_message
 from testing.daemon import free_port
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 
 CLUSTER, GROUP = 7, 10001
@@ -221,7 +222,7 @@ def test_an_answer_is_given_up_when_nobody_waits_for_it(tmp_path: Path) -> None:
             asking = asyncio.create_task(one.transport.ask(2, b"abc"))
             await begun.wait()
             asking.cancel()
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(TIMEOUT_S):
                 await given_up.wait()
 
     run(scenario())
@@ -237,7 +238,7 @@ def test_who_asks_is_told_at_once_that_there_is_no_answer(
                 raise RuntimeError("a fault of ours")
 
             two.answer = answer
-            async with asyncio.timeout(10):
+            async with asyncio.timeout(TIMEOUT_S):
                 with pytest.raises(ConnectionResetError):
                     await one.transport.ask(2, b"abc")
         assert "a question of node 1 has no answer" in caplog.text

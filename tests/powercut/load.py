@@ -21,6 +21,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.cluster.requests import send
 from tests.powercut.clients import Client
 from tests.powercut.clients import EmptyTable
@@ -121,8 +122,13 @@ class Load:
             for number in range(len(self._clients))
         ]
         try:
-            while self._written < self._write_count and not any(task.done() for task in tasks):
-                await asyncio.sleep(0.001)
+            await wait_until_async(
+                lambda: (
+                    not (
+                        self._written < self._write_count and not any(task.done() for task in tasks)
+                    )
+                )
+            )
             self._killed = True
             self._daemon.kill_9()
             await asyncio.gather(*tasks)

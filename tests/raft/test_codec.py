@@ -32,6 +32,7 @@ from regatta.raft import encode_entry
 from regatta.raft import encode_hard_state
 from regatta.raft import encode_message
 from regatta.raft import encode_snapshot
+from testing.selection import examples
 from tests.raft import reference
 from tests.wire.encodings import bytes_field
 from tests.wire.encodings import cuts
@@ -114,7 +115,7 @@ def assert_read_as_protobuf_reads_it(kind: type[PbMessage], encoded: bytes) -> N
 # Both ways.
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(entries)
 def test_entries_come_back_and_are_written_as_protobuf_writes_them(entry: Entry) -> None:
     encoded = encode_entry(entry)
@@ -152,7 +153,7 @@ def test_changes_come_back_and_are_written_as_protobuf_writes_them(change: ConfC
     assert encoded == reference.pb_conf_change(change).SerializeToString()
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(all_messages)
 def test_messages_come_back_and_are_written_as_protobuf_writes_them(message: Message) -> None:
     encoded = encode_message(message)
@@ -182,7 +183,7 @@ def test_large_data_come_back() -> None:
 # Bytes that no encoder of ours writes: what protobuf reads, we read; what it refuses, we refuse.
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(all_messages, unknown, unknown, cuts)
 @pytest.mark.long
 def test_damaged_messages(message: Message, before: bytes, after: bytes, cut: int) -> None:
@@ -191,7 +192,7 @@ def test_damaged_messages(message: Message, before: bytes, after: bytes, cut: in
     assert_read_as_protobuf_reads_it(pb.Message, encoded)
 
 
-@settings(max_examples=30)
+@settings(max_examples=examples(30))
 @given(all_messages, conf_changes)
 def test_messages_cut_short_at_every_byte(message: Message, change: ConfChange) -> None:
     encoded = encode_message(message)
@@ -224,12 +225,13 @@ ODD: list[tuple[type[PbMessage], st.SearchStrategy[bytes]]] = [
 ]
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize(("kind", "odd"), ODD, ids=lambda value: getattr(value, "__name__", ""))
 @pytest.mark.long
 def test_odd_messages_are_read_as_protobuf_reads_them(
     kind: type[PbMessage], odd: st.SearchStrategy[bytes]
 ) -> None:
-    @settings(max_examples=200)
+    @settings(max_examples=examples(200))
     @given(odd)
     def hold(encoded: bytes) -> None:
         assert_read_as_protobuf_reads_it(kind, encoded)
@@ -237,9 +239,10 @@ def test_odd_messages_are_read_as_protobuf_reads_them(
     hold()
 
 
+@pytest.mark.hypothesis
 @pytest.mark.parametrize("kind", DECODERS, ids=lambda kind: kind.__name__)
 def test_any_bytes_are_read_or_refused_as_protobuf_does(kind: type[PbMessage]) -> None:
-    @settings(max_examples=300)
+    @settings(max_examples=examples(300))
     @given(st.binary(max_size=40))
     def hold(encoded: bytes) -> None:
         assert_read_as_protobuf_reads_it(kind, encoded)

@@ -20,6 +20,7 @@ from regatta.raft import MessageType
 from regatta.raft import Snapshot
 from regatta.raft import SnapshotTemporarilyUnavailable
 from regatta.raft import StableLog
+from testing.selection import examples
 
 ALONE = ConfState(voters=(1,))
 NO_BOUND = 2**64 - 1
@@ -382,7 +383,7 @@ class Writes:
         return append(new, self.term, self.commit)
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(
     st.lists(
         st.tuples(st.integers(0, 4), st.integers(0, 5), st.integers(0, 3), st.integers(0, 1)),

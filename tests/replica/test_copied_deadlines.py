@@ -1,6 +1,5 @@
 """Deadlines go with their pairs: into copies that are taken meanwhile, and through restarts."""
 
-import asyncio
 from pathlib import Path
 from random import Random
 
@@ -9,6 +8,7 @@ import pytest
 from regatta import limits
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.store._due import first_deadlines
+from testing import virtual_time
 from tests.replica.deadlines import content_of
 from tests.replica.deadlines import write_at_random
 from tests.replica.nodes import TABLE
@@ -47,7 +47,7 @@ def test_a_copy_has_the_deadlines_of_the_others(
         assert content_of(nodes.engines[2]) == content_of(nodes.engines[1])
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_deadlines_outlast_a_restart_and_go_with_a_reset(tmp_path: Path) -> None:
@@ -66,4 +66,4 @@ def test_deadlines_outlast_a_restart_and_go_with_a_reset(tmp_path: Path) -> None
             with engine.snapshot() as snapshot:
                 assert first_deadlines(snapshot) == {}
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())

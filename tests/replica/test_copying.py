@@ -8,6 +8,8 @@ import pytest
 from regatta import limits
 from regatta.engine import Engine
 from regatta.pb.peer_pb2 import PieceAnswer
+from testing import virtual_time
+from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
@@ -48,7 +50,7 @@ def test_a_copy_goes_on_after_entries_were_held_for_too_long(
         assert pairs(nodes.engines[2]) == pairs(nodes.engines[1])
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_pieces_that_do_not_fit_are_asked_for_ever_more_seldom(tmp_path: Path) -> None:
@@ -69,7 +71,7 @@ def test_pieces_that_do_not_fit_are_asked_for_ever_more_seldom(tmp_path: Path) -
         await nodes.engines[2].peers.copy_tables()
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_all_nodes_know_how_far_a_copy_is(tmp_path: Path) -> None:
@@ -89,19 +91,17 @@ def test_all_nodes_know_how_far_a_copy_is(tmp_path: Path) -> None:
 
         nodes.on_question = answer
         copying = asyncio.create_task(nodes.engines[2].peers.copy_tables())
-        while not nodes.engines[1].status.copied_bytes(2)[0]:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2)[0])
         copied, size = nodes.engines[1].status.copied_bytes(2)
         assert (copied, size) == nodes.engines[2].status.copied_bytes(2)
         assert 0.2 < copied / size < 0.5
         assert size > count * len(value)
         is_told.set()
         await copying
-        while nodes.engines[1].status.copied_bytes(2) != (0, 0):
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2) == (0, 0))
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_tables_that_nobody_gives_are_in_no_others_way(tmp_path: Path) -> None:
@@ -124,11 +124,10 @@ def test_tables_that_nobody_gives_are_in_no_others_way(tmp_path: Path) -> None:
         copying = [
             asyncio.create_task(nodes.engines[2].peers.copy_tables(only=name)) for name in names
         ]
-        while len(nodes.asked) < 2 * len(names):
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: len(nodes.asked) >= 2 * len(names))
         await nodes.engines[2].peers.copy_tables(only=TABLE)
         nodes.on_question = None
         await asyncio.gather(*copying)
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 20))
+    virtual_time.run(run())

@@ -35,6 +35,8 @@ from regatta.store import RaftLog
 from regatta.store import StateMachine
 from regatta.store._raftlog import GroupState
 from regatta.store.opening import open_stores
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
@@ -135,7 +137,7 @@ def test_a_node_that_wrote_nothing_closes(tmp_path: Path) -> None:
             pass
 
     for _ in range(2):
-        asyncio.run(asyncio.wait_for(run(), 10))
+        asyncio.run(run())
 
 
 def test_close_finishes_what_was_proposed(tmp_path: Path) -> None:
@@ -215,10 +217,9 @@ def test_older_data_is_brought_up_to_the_log(tmp_path: Path) -> None:
         async with engine_in(tmp_path) as engine:
             assert pairs(engine) == numbered(7, 9)
             assert pairs(engine, b"a later table") == {}
-            while engine.data.entry_count > 2:
-                await asyncio.sleep(0.001)
+            await wait_until_async(lambda: engine.data.entry_count <= 2)
 
-    asyncio.run(asyncio.wait_for(replay(), 30))
+    asyncio.run(replay())
     assert content(*dump(tmp_path / "data")) == newest
 
 
@@ -277,7 +278,7 @@ def test_the_log_is_compacted_and_the_node_goes_on(tmp_path: Path) -> None:
         async with engine_in(tmp_path, log_bounds=few) as engine:
             await write(engine, *[put(*pair) for pair in numbered(start, stop).items()])
             log = engine._driver.storage.log
-            compacted = await asyncio.wait_for(until_compacted(engine, stop - kept), 30)
+            compacted = await asyncio.wait_for(until_compacted(engine, stop - kept), TIMEOUT_S)
             last = log.last_index(GROUP)
             # The newest entry may have been applied after the others, and stays as well.
             assert last - compacted in (kept, kept + 1)
@@ -302,7 +303,7 @@ def test_the_newest_entries_stay_by_their_bytes(tmp_path: Path) -> None:
             for number in range(100):
                 await write(engine, put(b"%d" % number, bytes(entry_bytes)))
             # One sixteenth more may stay, and the node's own first entry is nearly nothing.
-            compacted = await asyncio.wait_for(until_compacted(engine, 101 - kept - 2), 30)
+            compacted = await asyncio.wait_for(until_compacted(engine, 101 - kept - 2), TIMEOUT_S)
             assert compacted <= 101 - kept
             assert len(pairs(engine)) == 100
 
@@ -319,13 +320,13 @@ def test_the_log_is_compacted_only_once_a_checkpoint_has_what_it_did(
         async with engine_in(tmp_path, log_bounds=LogBounds(0, 0, 20, 0)) as engine:
             await write(engine, put(b"first"))
             storage = engine._driver.storage
-            while not storage.checkpointer.durable:  # the first one waits for nothing
-                await asyncio.sleep(0.005)
+            # The first one waits for nothing.
+            await wait_until_async(lambda: storage.checkpointer.durable)
             await write(engine, *[put(*pair) for pair in numbered(0, 100).items()])
             await asyncio.sleep(0.2)
             assert storage.log.states()[GROUP].compacted_index == 0
             storage.checkpointer.ask(at_once=True)
-            await asyncio.wait_for(until_compacted(engine, 100), 30)
+            await asyncio.wait_for(until_compacted(engine, 100), TIMEOUT_S)
 
     asyncio.run(run())
 
@@ -341,8 +342,8 @@ def test_no_sweep_of_the_logs_begins_while_the_last_one_waits(
         async with engine_in(tmp_path) as engine:
             driver = engine._driver
             await write(engine, put(b"first"))
-            while not driver.storage.checkpointer.durable:  # the first one waits for nothing
-                await asyncio.sleep(0.005)
+            # The first one waits for nothing.
+            await wait_until_async(lambda: driver.storage.checkpointer.durable)
             await write(engine, put(b"second"))
             driver.admission.room.log.short = True
             waiting = driver.handler.compactor._compacting
@@ -394,7 +395,7 @@ def test_data_older_than_the_compacted_log_is_refused(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path, log_bounds=few) as engine:
             await write(engine, *[put(*pair) for pair in numbered(0, 10_000).items()])
-            await asyncio.wait_for(until_compacted(engine, 5000), 30)
+            await asyncio.wait_for(until_compacted(engine, 5000), TIMEOUT_S)
 
     asyncio.run(run())
     shutil.rmtree(tmp_path / "data")
@@ -410,7 +411,7 @@ def test_a_log_that_is_compacted_to_its_end_goes_on(tmp_path: Path) -> None:
             indexes = await write(
                 engine, *[put(*pair) for pair in numbered(start, start + 10).items()]
             )
-            await asyncio.wait_for(until_compacted(engine, indexes[-1]), 30)
+            await asyncio.wait_for(until_compacted(engine, indexes[-1]), TIMEOUT_S)
             return indexes
 
     assert asyncio.run(run(0)) == list(range(2, 12))
@@ -424,7 +425,7 @@ def test_a_log_without_any_entries_left_opens_again_and_goes_on(tmp_path: Path) 
             handler = engine._driver.handler
             for replica in handler.replicas:
                 handler.compactor.compact(replica, replica.applied)
-            await asyncio.wait_for(until_compacted(engine, 101), 30)
+            await asyncio.wait_for(until_compacted(engine, 101), TIMEOUT_S)
 
     asyncio.run(run())
     data, _ = dump(tmp_path / "log")
@@ -493,8 +494,8 @@ def test_the_commit_index_goes_along_with_the_next_write(tmp_path: Path) -> None
         async with engine_in(tmp_path) as engine:
             indexes = [(await write(engine, put(b"key")))[0] for _ in range(3)]
             log = engine._driver.storage.log
-            while log.done < log.queued:  # the log's environment is behind its journal
-                await asyncio.sleep(0.005)
+            # The log's environment is behind its journal.
+            await wait_until_async(lambda: log.done >= log.queued)
             state = log.states()[GROUP]
             assert (state.term, state.vote, state.commit) == (1, 1, indexes[1])
 

@@ -14,6 +14,7 @@ from regatta.store import META_GROUP
 from regatta.store import TableState
 from regatta.store._outcomes import read_outcome
 from regatta.store.opening import open_stores
+from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import pairs
@@ -35,9 +36,7 @@ def state_of(engine: Engine, table: bytes = TABLE) -> TableState:
 
 
 async def until_log_is_gone(engine: Engine, group: int) -> None:
-    async with asyncio.timeout(30):
-        while group in engine._driver.storage.log.states():
-            await asyncio.sleep(0.01)
+    await wait_until_async(lambda: group not in engine._driver.storage.log.states())
 
 
 def test_a_new_table_goes_on_behind_the_last_index_of_a_deleted_one(tmp_path: Path) -> None:
@@ -113,9 +112,9 @@ def test_all_that_a_deleted_table_had_is_removed(tmp_path: Path) -> None:
             data = engine._driver.storage.machine.environment
             assert read_outcome(data, group.id, 3)
             await engine.tables.delete(TABLE)
-            async with asyncio.timeout(30):
-                while data.entry_count or read_outcome(data, group.id, 3):
-                    await asyncio.sleep(0.01)
+            await wait_until_async(
+                lambda: not (data.entry_count or read_outcome(data, group.id, 3))
+            )
 
     asyncio.run(run())
 

@@ -14,6 +14,7 @@ from regatta.raft import MessageType
 from regatta.raft import ProgressState
 from regatta.replica.conditions import Conditions
 from regatta.replica.leadership_transfer import LeadershipTransfer
+from testing import virtual_time
 from testing.waiting import wait_until_async
 from tests.replica.neighbours import Neighbours
 from tests.replica.nodes import TABLE
@@ -151,7 +152,7 @@ def test_a_leader_that_hears_nobody_has_others_elected(tmp_path: Path, write_cou
         await asyncio.gather(*lost, return_exceptions=True)
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 30))
+    virtual_time.run(run())
 
 
 def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
@@ -175,7 +176,7 @@ def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
         )
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 30))
+    virtual_time.run(run())
 
 
 def set_full(engine: Engine, *, is_full: bool) -> None:

@@ -17,6 +17,7 @@ from regatta.replica import ready as ready_module
 from regatta.replica.compaction import Compactor
 from regatta.replica.replica import Replica
 from regatta.store.disk_reserve import DiskReserve
+from testing.waiting import wait_until_async
 from tests.replica.interpreted import interpret
 from tests.replica.nodes import apply_batch
 from tests.replica.nodes import engine_in
@@ -176,8 +177,7 @@ def test_expiry_looks_at_groups_that_keep_writes_alone(
         monkeypatch.setattr(ready_module, "check_deadlines", check_deadlines)
         driver = engine._driver
         driver.schedule_with_deadlines(groups[7])
-        while driver._deadline_timer is not None:
-            await asyncio.sleep(0.01)
+        await wait_until_async(lambda: driver._deadline_timer is None)
         # Twice, as it still kept one at first; and each time what is not in the log and what is.
         assert len(looked_at) == 4
         assert driver._with_deadlines == {}
@@ -200,8 +200,9 @@ def test_logs_are_compacted_for_room_in_parts(
         for _ in range(5):  # many who are refused make one sweep
             with pytest.raises(ResourceExhausted):
                 propose(engine, groups[0], put(b"more"))
-        while any(group.log.compacted_index < group.applied for group in groups):
-            await asyncio.sleep(0.01)
+        await wait_until_async(
+            lambda: not any(group.log.compacted_index < group.applied for group in groups)
+        )
         monkeypatch.undo()
         assert max(sweeps.lengths) <= limits.slice_groups_max
         assert sum(sweeps.lengths) == len(driver.handler.replicas)

@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import time
 from collections import Counter
 from functools import partial
 from pathlib import Path
@@ -10,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from regatta import clock
 from regatta import limits
 from regatta.engine import Engine
 from regatta.engine import Replica
@@ -24,6 +24,8 @@ from regatta.raft import Message
 from regatta.replica import admission
 from regatta.replica import opening
 from regatta.replica.ticks import NODES as NODES_GROUP
+from testing import virtual_time
+from testing.waiting import wait_until_async
 from tests.replica.fragile_core import FragileCore
 from tests.replica.neighbours import TICK_S
 from tests.replica.neighbours import Neighbours
@@ -49,14 +51,14 @@ def test_the_disk_is_not_blamed_for_a_process_that_stood_still(
         with monkeypatch.context() as patch:
             patch.setattr(nodes.engines[1]._driver.storage, "log", writing)
             await asyncio.sleep(0)
-            time.sleep(3 * SILENCE_S)
+            virtual_time.advance(3 * SILENCE_S)
             await asyncio.sleep(SILENCE_S / 5)
             assert not nodes.failures
             await asyncio.sleep(3 * SILENCE_S)
             assert "the disk of the log has not answered" in nodes.failures[0]
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
@@ -75,14 +77,14 @@ def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
             with monkeypatch.context() as full:
                 full.setattr(admission, "full_bytes", 1 << 62)
                 await asyncio.sleep(3 * SILENCE_S)
-                driver._check_log(room_s := time.monotonic())
+                driver._check_log(room_s := clock.monotonic())
             driver._check_log(room_s + 0.9 * SILENCE_S)
             assert not nodes.failures
             driver._check_log(room_s + 1.1 * SILENCE_S)
             assert "the disk of the log has not answered" in nodes.failures[0]
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 def test_a_node_that_says_a_strange_address_does_no_harm(tmp_path: Path) -> None:
@@ -110,12 +112,13 @@ def test_a_node_that_says_a_strange_address_does_no_harm(tmp_path: Path) -> None
         def names(reconciler: Reconciler) -> list[str]:
             return [member.name for member in reconciler.record.members.members]
 
-        while not all("strange" in names(reconciler) for reconciler in reconcilers):
-            await asyncio.sleep(0.01)
+        await wait_until_async(
+            lambda: all("strange" in names(reconciler) for reconciler in reconcilers)
+        )
         await write(nodes.engines[1], put(b"key"), table=b"new")
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 10))
+    virtual_time.run(run())
 
 
 class Listening(Neighbours):
@@ -149,12 +152,11 @@ def test_time_goes_on_for_all_groups_when_one_has_a_damaged_log(
         await write(engine, put(b"key"), table=b"other")
         await engine.hand_over()
         said = nodes.words[1]
-        while nodes.words[1] < said + 10:
-            await asyncio.sleep(TICK_S)
+        await wait_until_async(lambda: nodes.words[1] >= said + 10)
         assert "has no entry 3" in table.failure
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 20))
+    virtual_time.run(run())
 
 
 def test_a_table_whose_members_could_not_be_changed_is_not_forgotten(
@@ -171,15 +173,13 @@ def test_a_table_whose_members_could_not_be_changed_is_not_forgotten(
         for one in nodes.engines.values():
             core = (await one.tables.for_write(TABLE)).core
             FragileCore.failures[id(core)] = "propose_conf_change", RuntimeError("a fault of ours")
-        while not engine.peers.reconciler.record.index:
-            await asyncio.sleep(TICK_S)
+        await wait_until_async(lambda: engine.peers.reconciler.record.index)
         await engine.peers.reconciler.change(partial(changes.remove, node=3))
-        while len(engine.peers.reconciler.members) > 2:
-            await asyncio.sleep(TICK_S)
+        await wait_until_async(lambda: len(engine.peers.reconciler.members) <= 2)
         assert (await engine.tables.for_write(TABLE)).core.conf_state.voters == (1, 2)
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 20))
+    virtual_time.run(run())
 
 
 async def make_and_delete(engine: Engine, name: bytes) -> None:
@@ -199,11 +199,10 @@ def test_deleted_tables_leave_nothing_in_memory(tmp_path: Path) -> None:
         for turn in range(5):
             names = [b"%d-%d" % (turn, number) for number in range(20)]
             await asyncio.gather(*[make_and_delete(nodes.engines[1], name) for name in names])
-        while deleted_replicas():
-            await asyncio.sleep(0.2)
+        await wait_until_async(lambda: not deleted_replicas())
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())
 
 
 class Distant(Neighbours):
@@ -231,4 +230,4 @@ def test_nodes_that_are_far_away_read_what_is_newest_of_a_table_that_sleeps(
         assert not any(one.reads.repeated_count for one in replicas if one.reads is not None)
         await nodes.close()
 
-    asyncio.run(asyncio.wait_for(run(), 60))
+    virtual_time.run(run())

@@ -29,6 +29,9 @@ from regatta.raft import StepError
 from regatta.replica import opening
 from regatta.store import ReadSnapshot
 from regatta.store._env import Environment
+from testing import virtual_time
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.replica.fragile_core import FragileCore
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
@@ -67,20 +70,22 @@ def test_an_error_of_one_group_stays_its_own(
             good = await engine.tables.for_write(OTHER)
             FragileCore.failures[id(bad.core)] = method, error
             failing = propose(engine, bad, put(b"key"))
-            assert (await asyncio.wait_for(propose(engine, good, put(b"key")), 5)).index == 3
+            assert (
+                await asyncio.wait_for(propose(engine, good, put(b"key")), TIMEOUT_S)
+            ).index == 3
             assert engine.status.failure == ""
             if told is not None:
                 with pytest.raises(told):
-                    await asyncio.wait_for(failing, 5)
+                    await asyncio.wait_for(failing, TIMEOUT_S)
             if told is Internal:
                 with pytest.raises(Internal, match="nothing was written"):
-                    await asyncio.wait_for(propose(engine, bad, put(b"later")), 5)
+                    await asyncio.wait_for(propose(engine, bad, put(b"later")), TIMEOUT_S)
             else:
-                await asyncio.wait_for(propose(engine, bad, put(b"later")), 5)
+                await asyncio.wait_for(propose(engine, bad, put(b"later")), TIMEOUT_S)
             assert (bad.backlog.count, engine.status.pending[0]) == (0, 0)
             assert b"before" in pairs(engine)
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_copy_is_given_up_with_its_table(tmp_path: Path) -> None:
@@ -92,9 +97,9 @@ def test_a_copy_is_given_up_with_its_table(tmp_path: Path) -> None:
             taking = asyncio.create_task(CopyWriter(engine._driver).install(table, copied))
             await asyncio.sleep(0)
             await engine.tables.delete(TABLE)
-            await asyncio.wait_for(taking, 5)
+            await asyncio.wait_for(taking, TIMEOUT_S)
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 async def lose_the_majority(engine: Engine) -> None:
@@ -102,8 +107,7 @@ async def lose_the_majority(engine: Engine) -> None:
     group = await engine.tables.for_write(TABLE)
     group.core.propose_conf_change(ConfChange(((ChangeKind.ADD_NODE, 2),)))
     engine._driver.schedule(group)
-    while group.is_alone:
-        await asyncio.sleep(0.001)
+    await wait_until_async(lambda: not group.is_alone)
 
 
 def test_stop_and_start_do_not_wait_for_a_leader(
@@ -124,13 +128,13 @@ def test_stop_and_start_do_not_wait_for_a_leader(
     async def again() -> None:
         async with engine_in(tmp_path) as engine:
             assert pairs(engine) == {b"key": b"value"}
-            await asyncio.wait_for(write(engine, put(b"more"), table=OTHER), 5)
+            await asyncio.wait_for(write(engine, put(b"more"), table=OTHER), TIMEOUT_S)
             waiting = propose(engine, await engine.tables.for_write(TABLE), put(b"more"))
         with pytest.raises(Unavailable, match="nothing was written"):
             waiting.result()
 
     for work in (run, again):
-        asyncio.run(asyncio.wait_for(work(), 20))
+        virtual_time.run(work())
 
 
 def test_a_linearizable_read_asks_the_other_voters(
@@ -143,16 +147,16 @@ def test_a_linearizable_read_asks_the_other_voters(
             await write(engine, put(b"key"))
             kv, context = KV(engine), Context([], "", None)
             request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
-            answer = await asyncio.wait_for(kv.range(request, context), 5)
+            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
             assert RangeResponse.FromString(answer).count == 1
             await lose_the_majority(engine)
             with pytest.raises(TimeoutError):
                 await asyncio.wait_for(kv.range(request, context), 0.2)
             request.linearizable = False
-            answer = await asyncio.wait_for(kv.range(request, context), 5)
+            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
             assert RangeResponse.FromString(answer).count == 1
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_table_is_open_once_the_catalogue_has_it(tmp_path: Path) -> None:
@@ -165,7 +169,7 @@ def test_a_table_is_open_once_the_catalogue_has_it(tmp_path: Path) -> None:
             assert engine.tables.has(TABLE)
             assert await write(engine, put(b"key")) == [2]
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_table_is_opened_later_if_the_catalogue_cannot_be_read_now(
@@ -183,9 +187,8 @@ def test_a_table_is_opened_later_if_the_catalogue_cannot_be_read_now(
             monkeypatch.setattr(tables, "ReadSnapshot", snapshot)
             with pytest.raises(ResourceExhausted):
                 await engine.tables.for_write(TABLE)
-            while not engine.tables.has(TABLE):
-                await asyncio.sleep(0.001)
+            await wait_until_async(lambda: engine.tables.has(TABLE))
             assert await write(engine, put(b"key"), table=OTHER) == [2]
             assert await write(engine, put(b"key")) == [2]
 
-    asyncio.run(asyncio.wait_for(run(), 10))
+    virtual_time.run(run())

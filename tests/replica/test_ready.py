@@ -1,7 +1,6 @@
 """What may leave when, and who is told what, over a real log and with peers that are made up."""
 
 import asyncio
-import time
 from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -29,6 +28,7 @@ from regatta.replica.replica import rounds_max
 from regatta.store import TableState
 from regatta.store.opening import open_stores
 from regatta.store.threads import StorageThreads
+from testing.waiting import wait_until
 
 GROUP = 1000  # the catalogue's: there without a table
 MEMBERS = encode_conf_state(ConfState(voters=(1, 2, 3)))
@@ -102,12 +102,15 @@ class Member:
 
     def finish(self) -> None:
         """Let the storage threads do all they were given."""
-        deadline_s = time.monotonic() + 10
-        while self.handler.is_busy or self.handler.is_scheduled:
-            assert time.monotonic() < deadline_s
+
+        def is_finished() -> bool:
+            if not (self.handler.is_busy or self.handler.is_scheduled):
+                return True
             self.handler.take_finished()
             self.handler.run()
-            time.sleep(0.001)
+            return False
+
+        wait_until(is_finished)
 
     def lead(self) -> None:
         """Be elected by node 2, in term 1."""

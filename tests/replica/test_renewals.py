@@ -13,38 +13,38 @@ from regatta.pb.regatta_pb2 import TouchRequest
 from regatta.replica import renewals
 from regatta.replica.renewals import RenewalBatcher
 from regatta.replica.renewals import stream_count_min
+from testing import virtual_time
 from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import write
 
 
 class Table:
-    """A replica, and a batcher that has a clock of the test."""
+    """A replica and its batcher."""
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.now_s = 100.0
+    def __init__(self) -> None:
         self.proposed: list[int] = []
         self.scheduled: list[Table] = []
         self.batcher = RenewalBatcher(self.scheduled.append)
-        monkeypatch.setattr(renewals, "monotonic", lambda: self.now_s)
 
     def renew(self, count: int, gap_s: float) -> list[int]:
         """Return the numbers of those that are held."""
         held = []
         for number in range(count):
-            self.now_s += gap_s
+            virtual_time.advance(gap_s)
             if self.batcher.hold(self, number):
                 held.append(number)
         return held
 
 
 @pytest.fixture
-def table(monkeypatch: pytest.MonkeyPatch) -> Table:
-    return Table(monkeypatch)
+def table(frozen_time: None) -> Table:
+    return Table()
 
 
 def test_a_few_renewals_do_not_wait(table: Table) -> None:
@@ -56,22 +56,22 @@ def test_many_are_proposed_together_in_their_order(table: Table) -> None:
     async def run() -> None:
         held = table.renew(100, 0.0005)
         assert (len(held), table.proposed) == (101 - stream_count_min, [])
-        await asyncio.sleep(2 * limits.renewal_hold_s_max)
+        await wait_until_async(lambda: table.proposed)
         assert (table.proposed, table.scheduled) == (held, [table])
         assert table.renew(1, 0.0005)
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_clients_that_wait_for_their_answers_are_rarely_held(table: Table) -> None:
     async def run() -> None:
         assert len(table.renew(stream_count_min, 0.0005)) == 1
-        table.now_s += limits.renewal_hold_s_max
+        virtual_time.advance(limits.renewal_hold_s_max)
         table.batcher.release()
         assert table.renew(int(renewals.pause_s / 0.0005) - 1, 0.0005) == []
         assert table.renew(2, 0.0005)
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def touch(made: Peer, ttl_ms: int, *headers: tuple[bytes, bytes]) -> None:
@@ -85,7 +85,6 @@ def touch(made: Peer, ttl_ms: int, *headers: tuple[bytes, bytes]) -> None:
 def test_a_node_answers_those_that_it_has_held(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_deleted: bool
 ) -> None:
-    monkeypatch.setattr(renewals, "monotonic", lambda: 100.0)
     monkeypatch.setattr(limits, "renewal_hold_s_max", 3600 if is_deleted else 0.05)
 
     async def run() -> None:
@@ -102,10 +101,9 @@ def test_a_node_answers_those_that_it_has_held(
                 assert len(proposed) == 5 * stream_count_min - 1
                 if is_deleted:
                     await engine.tables.delete(TABLE)
-                while engine.status.pending[0]:
-                    await asyncio.sleep(0.01)
+                await wait_until_async(lambda: not engine.status.pending[0])
                 made.exchange()
                 held = list(made.answers.values())[5 * stream_count_min :]
                 assert {one.status for one in held} == {Code.UNAVAILABLE if is_deleted else Code.OK}
 
-    asyncio.run(run())
+    virtual_time.run(run())

@@ -10,6 +10,7 @@ import pytest
 
 from regatta.raft import Entry
 from regatta.raft import HardState
+from testing.selection import mostly_long
 from tests.simulation.disk import LogDisk
 from tests.simulation.invariants import Violation
 from tests.simulation.simulation import Failure
@@ -23,7 +24,9 @@ FINGERPRINT = (
 )
 
 
-@pytest.mark.parametrize("first", [*range(1_000_000, 1_000_040, 10), -1_000_020, -1_000_010])
+@pytest.mark.parametrize(
+    "first", [*mostly_long(range(1_000_000, 1_000_040, 10)), *mostly_long((-1_000_020, -1_000_010))]
+)
 def test_nothing_that_must_hold_is_violated(first):
     for seed in range(first, first + 10):
         totals = Simulation(seed).run(2_000)
@@ -31,6 +34,7 @@ def test_nothing_that_must_hold_is_violated(first):
         assert totals.elections > 0
 
 
+@pytest.mark.long
 def test_all_kinds_of_faults_and_changes_come_up():
     totals = Simulation(0).totals
     for seed in range(2_000_000, 2_000_040):
@@ -42,6 +46,7 @@ def test_all_kinds_of_faults_and_changes_come_up():
     assert totals.reads > 500
 
 
+@pytest.mark.long
 def test_a_seed_replays_identically_in_another_process():
     """Whatever order sets have there: the hashes of strings differ."""
     prints = set()

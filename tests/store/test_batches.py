@@ -48,6 +48,7 @@ def test_a_batch_that_is_too_large_is_done_in_parts(writer: Any) -> None:
     assert of_group(finish(writer), 1) == [(index, False) for index in range(1, 1001)]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("code", [TXN_FULL, CURSOR_FULL, BAD_VALSIZE])
 def test_an_item_that_never_fits_is_refused_and_the_rest_goes_on(
     writer: Any, code: int, tmp_path: Path

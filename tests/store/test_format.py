@@ -28,6 +28,7 @@ def types_in(command: Command) -> Iterator[int]:
         yield from types_in(inner)
 
 
+@pytest.mark.long
 def test_stored_bytes_are_those_of_the_format_number() -> None:
     assert golden.PATH.exists(), ADVICE
     assert golden.description() == lines(""), ADVICE

@@ -19,6 +19,7 @@ from regatta.raft import Entry
 from regatta.store import RaftLog
 from regatta.store import journal
 from regatta.store._journal import Journal
+from testing.selection import examples
 from testing.waiting import wait_until
 from tests.fuzz import journal_batches
 from tests.store.storage import running
@@ -83,7 +84,7 @@ batches = st.lists(
 )
 
 
-@settings(max_examples=25, deadline=None)
+@settings(max_examples=examples(25), deadline=None)
 @given(runs=st.lists(batches, min_size=1, max_size=4))
 def test_what_was_synced_comes_back_after_each_crash(
     runs: list[list[list[tuple[int, int]]]],

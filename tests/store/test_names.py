@@ -135,6 +135,7 @@ def test_names_are_hashed_by_siphash(native: ModuleType, key: bytes, text: bytes
     assert native.siphash(key, text) == sip(key, text, 1, 3)
 
 
+@pytest.mark.long
 def test_each_reader_has_a_key_of_its_own_and_no_choice_of_names_makes_it_slow(
     tables: Tables, native: ModuleType
 ) -> None:

@@ -11,6 +11,7 @@ from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.store import StateMachine
 from regatta.store._check import check_pages
+from testing.selection import mostly_long
 from tests.store.storage import Applier
 from tests.store.storage import delete
 from tests.store.storage import put
@@ -45,7 +46,7 @@ def within(key: bytes, start: bytes, end: bytes) -> bool:
     return start <= key and (end == b"\0" or key < end)
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", mostly_long(range(8)))
 def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int) -> None:
     chance = random.Random(seed)
     model: Model = {}

@@ -26,6 +26,7 @@ from regatta.store import Position
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.wire import checksum
+from testing.selection import examples
 from tests.store.positions import positions
 from tests.store.positions import sequence
 from tests.store.positions import source
@@ -498,4 +499,4 @@ class RuleAndModel(RuleBasedStateMachine):
 
 
 TestRuleAndModel = pytest.mark.long(RuleAndModel.TestCase)
-TestRuleAndModel.settings = settings(max_examples=60, stateful_step_count=25)
+TestRuleAndModel.settings = settings(max_examples=examples(60), stateful_step_count=25)

@@ -25,6 +25,7 @@ from regatta.store import GroupState
 from regatta.store import RaftLog
 from regatta.store._env import Environment
 from regatta.wire import checksum
+from testing.selection import examples
 from tests.store.storage import damage
 from tests.store.storage import dump
 from tests.store.storage import in_thread
@@ -98,7 +99,7 @@ def test_reading_stops_at_the_bound(path: Path) -> None:
         assert [entry.index for entry in log.read(5, 4, 6, 1 << 30)] == [4, 5]
 
 
-@settings(max_examples=25)
+@settings(max_examples=examples(25))
 @given(st.dictionaries(st.sampled_from([1, 2, 255, 256, 2**63]), st.integers(1, 30)))
 def test_groups_do_not_see_each_other(counts: dict[int, int]) -> None:
     with TemporaryDirectory() as folder, running(RaftLog, Path(folder)) as log:

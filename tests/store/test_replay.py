@@ -19,6 +19,7 @@ from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.store._copy import copies
 from regatta.store._outcomes import read_outcome
+from testing.selection import examples
 from tests.store.commands import END
 from tests.store.commands import keys
 from tests.store.commands import put_op
@@ -95,7 +96,7 @@ def add(target: StateMachine, content: bytes) -> None:
     assert not code, text
 
 
-@settings(deadline=None, max_examples=150)
+@settings(deadline=None, max_examples=examples(150))
 @given(
     history=st.lists(sequences, max_size=10),
     copied_at=st.integers(0, 10),

@@ -18,6 +18,7 @@ from regatta.store import StateMachine
 from regatta.store._backup import records_of
 from regatta.store._outcomes import read_outcome
 from regatta.wire._records import take_records
+from testing.selection import examples
 from tests.store.commands import sequences
 from tests.store.positions import positions
 from tests.store.positions import sequence
@@ -190,7 +191,7 @@ def carried_out(records: bytes) -> dict[bytes, bytes]:
     return found
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(
     history=st.lists(sequences, max_size=8),
     copied_at=st.integers(0, 8),

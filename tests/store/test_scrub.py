@@ -160,6 +160,7 @@ def test_without_the_roots_a_round_ends(machine: StateMachine) -> None:
     assert (finding.page, finding.tables) == (main, (0, LAST))
 
 
+@pytest.mark.long
 def test_every_flipped_bit_of_a_page_is_found_while_the_data_is_open(machine: StateMachine) -> None:
     Filler(machine).write(5_000)
     file = Path(machine.environment.path) / "data.mdb"

@@ -28,6 +28,8 @@ from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
 from regatta.store._check import check_pages
 from regatta.wire import checksum
+from testing.selection import examples
+from testing.selection import mostly_long
 from testing.waiting import wait_until
 from tests.store.storage import GROUP
 from tests.store.storage import META_GROUP
@@ -426,7 +428,7 @@ def model_apply(model: dict[bytes, bytes], command: Command) -> None:
                 remove(body.key, body.range_end)
 
 
-@settings(max_examples=60)
+@settings(max_examples=examples(60))
 @given(st.lists(st.lists(commands, min_size=1, max_size=6), min_size=1, max_size=4))
 def test_the_table_and_its_counts_are_those_of_a_model(turns: list[list[Command]]) -> None:
     model: dict[bytes, bytes] = {}
@@ -440,7 +442,7 @@ def test_the_table_and_its_counts_are_those_of_a_model(turns: list[list[Command]
             assert_counts_are_true(applier)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", mostly_long(range(3)))
 def test_batches_of_every_order_and_size_are_those_of_a_model(applier: Applier, seed: int) -> None:
     # Pages split and overflow under the cursor that a batch goes through the table with.
     chance = random.Random(seed)

@@ -13,6 +13,7 @@ from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.mvcc_pb2 import ResponseOp
 from regatta.pb.mvcc_pb2 import Txn
+from testing.selection import examples
 from tests.wire.encodings import cuts
 from tests.wire.encodings import damaged
 from tests.wire.encodings import flags
@@ -51,7 +52,7 @@ commands = st.builds(
 )
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(commands, unknown, unknown, cuts)
 def test_commands(
     codec: ModuleType, command: Command, before: bytes, after: bytes, cut: int
@@ -96,7 +97,7 @@ sources = st.builds(
 )
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(st.one_of(st.none(), sources), unknown, unknown, cuts)
 def test_sources(
     codec: ModuleType, source: Command.Source | None, before: bytes, after: bytes, cut: int
@@ -132,7 +133,7 @@ operations = st.one_of(
 )
 
 
-@settings(max_examples=400)
+@settings(max_examples=examples(400))
 @given(st.lists(operations, min_size=1, max_size=3), unknown, cuts)
 def test_operations_of_which_the_last_counts(
     codec: ModuleType, several: list[RequestOp], after: bytes, cut: int
@@ -187,7 +188,7 @@ def test_comparisons(
     )
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(st.binary(max_size=40))
 def test_any_bytes_are_a_message_or_not_as_protobuf_says(codec: ModuleType, data: bytes) -> None:
     # Txn's fields are messages: to see the outer level alone, a type without any is asked.
@@ -200,7 +201,7 @@ def test_a_tag_has_five_bytes_at_most(codec: ModuleType, spare: int) -> None:
     assert (parse(RequestOp.Put, data) is None) == (codec.fields(data) is None) == (spare > 4)
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(odd_messages(1, 2, 5, 8, 9, 11, nested={3: odd_messages(1, 2, 3, 4)}))
 def test_odd_commands_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
     expected = Command.FromString(data)
@@ -220,13 +221,13 @@ topics = st.text(max_size=3).map(str.encode)
 odd_sources = odd_messages(2, 3, 4, 5, 6, nested={1: topics})
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(odd_messages(2, nested={100: odd_sources}))
 def test_odd_sources_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
     assert codec.source(data) == source_of(Command.FromString(data))
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(odd_messages(4, nested=dict.fromkeys([1, 2, 3], odd_messages(1, 2, 3, 4, 5))))
 def test_odd_operations_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
     expected = RequestOp.FromString(data)
@@ -240,7 +241,7 @@ def test_odd_operations_are_read_as_protobuf_reads_them(codec: ModuleType, data:
     )
 
 
-@settings(max_examples=150)
+@settings(max_examples=examples(150))
 @given(odd_messages(1, 2, 3, 4, 64))
 def test_odd_comparisons_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
     expected = Compare.FromString(data)

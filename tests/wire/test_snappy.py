@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from regatta.wire import checksum
 from regatta.wire._snappy import unframe
+from testing.selection import examples
 
 MIB = 1 << 20
 IDENTIFIER = b"\xff\x06\x00\x00sNaPpY"
@@ -58,13 +59,13 @@ pieces = st.lists(
 ).map(b"".join)
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(pieces)
 def test_what_the_library_packs_is_unpacked(data: bytes) -> None:
     assert unframe(compress(data), len(data)) == data
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(pieces, st.data())
 def test_what_is_damaged_is_refused_or_the_same_to_both(data: bytes, draw: st.DataObject) -> None:
     packed = bytearray(compress(data))
@@ -76,7 +77,7 @@ def test_what_is_damaged_is_refused_or_the_same_to_both(data: bytes, draw: st.Da
         assert found == bytes(cramjam.snappy.decompress(bytes(packed)))
 
 
-@settings(max_examples=500)
+@settings(max_examples=examples(500))
 @given(st.binary(max_size=200), st.binary(max_size=300))
 def test_elements_of_any_bytes_are_refused_or_the_same_to_both(data: bytes, rest: bytes) -> None:
     for packed in (rest, IDENTIFIER + rest, IDENTIFIER + block(data, rest)):

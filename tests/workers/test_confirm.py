@@ -6,6 +6,7 @@ from typing import cast
 from urllib.request import urlopen
 
 import grpc
+import pytest
 
 from regatta.errors import RegattaError
 from regatta.kv._read import SessionRead
@@ -15,7 +16,9 @@ from regatta.workers.confirm import Confirmer
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.nodes import cluster
+from testing.waiting import wait_until_async
 
+pytestmark = pytest.mark.long
 TABLE, KEY = b"table", b"key"
 
 
@@ -64,9 +67,7 @@ def test_the_node_is_asked_once_for_all_reads_of_a_turn(tmp_path: Path) -> None:
         reads = [Read(TABLE) for _ in range(100)]
         for read in reads:
             confirmer.add(1, cast("SessionRead", read))
-        async with asyncio.timeout(10):
-            while not all(read.told for read in reads):
-                await asyncio.sleep(0.01)
+        await wait_until_async(lambda: all(read.told for read in reads))
         confirmer.close()
         return reads
 

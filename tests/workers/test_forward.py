@@ -73,6 +73,7 @@ def flush(connection: H2) -> None:
         connection.socket.sendall(data)
 
 
+@pytest.mark.long
 def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
     attacker, other = by_the_process(one), by_the_process(one)
     for _ in range(1000):
@@ -85,6 +86,7 @@ def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
     attacker.socket.close()
 
 
+@pytest.mark.long
 def test_answers_that_nobody_reads_are_in_nobody_elses_way(one: Node) -> None:
     other = by_the_process(one)
     for _ in range(8):
@@ -108,6 +110,7 @@ def resident_mib(pid: int) -> float:
     return int(rows["RssAnon"].split()[0]) / 1024
 
 
+@pytest.mark.long
 def test_a_very_long_time_limit_is_one(one: Node) -> None:
     connection = by_the_process(one)
     assert put(connection, LONG) == "0"
@@ -115,6 +118,7 @@ def test_a_very_long_time_limit_is_one(one: Node) -> None:
     assert rest[0][":status"] == "200"
 
 
+@pytest.mark.smoke
 def test_large_messages_pass_both_ways(one: Node) -> None:
     connection = by_the_process(one)
     value = bytes(range(256)) * 8192
@@ -130,6 +134,7 @@ def test_large_messages_pass_both_ways(one: Node) -> None:
     assert "A" * 1_000_000 in body.decode()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("coding", ["gzip", "snappy", "zstd"])
 def test_answers_are_packed_by_the_node(one: Node, coding: str) -> None:
     connection = by_the_process(one)
@@ -142,6 +147,7 @@ def test_answers_are_packed_by_the_node(one: Node, coding: str) -> None:
     assert len(body) < 100_000
 
 
+@pytest.mark.long
 def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) -> None:
     (worker,) = one.worker_pids
     connection = by_the_process(one)
@@ -170,6 +176,7 @@ def sockets_of(pid: int) -> set[str]:
     return {name for name in found if name.startswith("socket:")}
 
 
+@pytest.mark.long
 def test_what_a_client_resets_is_reset(one: Node) -> None:
     connection = by_the_process(one)
     streams = [begin(connection, b"/regatta.v1.KV/Put", frame(PUT), end=False) for _ in range(900)]
@@ -183,6 +190,7 @@ def test_what_a_client_resets_is_reset(one: Node) -> None:
         assert put(connection) == "0"
 
 
+@pytest.mark.long
 def test_the_node_answers_what_is_wrong_as_if_asked_itself(one: Node) -> None:
     connections = one.connections()
     for body in (b"", frame(PUT) + frame(PUT), frame(PUT, flag=1), frame(b"\xff")):
@@ -226,7 +234,7 @@ def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer)
 
         node = await listen(tmp_path / "socket", 0, None, None, connect, rest)
         node.is_relayed = True
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(TIMEOUT_S):
             answer = await Forwarder(tmp_path / "socket", set()).rest(
                 "GET", "/", {}, b"", peer=peer
             )
@@ -238,6 +246,7 @@ def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer)
     assert (heard, heard.common_name) == (peer, peer.common_name)
 
 
+@pytest.mark.long
 def test_pages_of_other_sites_are_refused_by_a_process_as_well(one: Node) -> None:
     connection = by_the_process(one)
     read = frame(RangeRequest(table=TABLE, key=b"k").SerializeToString())
@@ -258,6 +267,7 @@ def http1_by_the_process(node: Node) -> ssl.SSLSocket:
         connection.close()
 
 
+@pytest.mark.long
 def test_a_process_asks_for_the_body_that_a_client_has_announced(one: Node) -> None:
     body = json.dumps({"table": "dGFibGU=", "key": "aw==", "value": "dg=="}).encode()
     connection = http1_by_the_process(one)
@@ -276,6 +286,7 @@ def test_a_process_asks_for_the_body_that_a_client_has_announced(one: Node) -> N
     over_http2.socket.close()
 
 
+@pytest.mark.long
 def test_the_log_tells_who_has_made_and_emptied_tables(one: Node) -> None:
     for number, connection in enumerate(one.connections().values()):
         client = f"127.0.0.1:{connection.socket.getsockname()[1]}"

@@ -20,6 +20,7 @@ from tests.cluster.raw_http2 import frame
 from tests.cluster.scrape import fetch
 from tests.workers.processes import Node
 
+pytestmark = pytest.mark.long
 PUT = frame(PutRequest(table=b"table", key=b"k", value=b"v").SerializeToString())
 WATCH = frame(health_pb2.HealthCheckRequest().SerializeToString())
 STATUS = health_pb2.HealthCheckResponse

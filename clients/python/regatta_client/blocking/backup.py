@@ -1,12 +1,12 @@
 # Made from aio/backup.py by `make python-client`: change that.
 """Tables are written to a directory, each as it is at one moment."""
 
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
 
 from regatta_client import backup_files
+from regatta_client import clock
 from regatta_client.arguments import listed_names
 from regatta_client.backup_files import File
 from regatta_client.backup_files import SavedTable
@@ -115,7 +115,7 @@ class Backup:
                     raise
                 was_there = True  # if it was deleted, there may be a new one of its name
                 self._listener.note(f"{name}: {error.text}; trying again")
-                time.sleep(retry_s)
+                clock.sleep(retry_s)
 
     def _is_whole(self, table: SavedTable) -> bool:
         """Tell whether the files of a table are there as they were written."""

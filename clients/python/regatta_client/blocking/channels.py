@@ -3,12 +3,12 @@
 
 import os
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from google.protobuf.message import Message
 
+from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
@@ -45,7 +45,7 @@ class Channels:
         """Return what one node answers. Raises RegattaError."""
         connection = self._connection(node)
         method = connection.method("unary_unary", path, None)
-        timeout_s = max(until_s - time.monotonic(), 0.0)
+        timeout_s = max(until_s - clock.monotonic(), 0.0)
         try:
             with connection.waiting():
                 found: bytes = method(
@@ -85,7 +85,7 @@ class Channels:
                 wait_s = tries.wait_s(error)
             finally:
                 call.cancel()  # the caller may not want the rest
-            time.sleep(wait_s)
+            clock.sleep(wait_s)
 
     def follow(
         self,
@@ -106,7 +106,7 @@ class Channels:
                 failure = error
             if not endless.is_over:
                 yield tries.error(failure)
-                time.sleep(tries.wait_s())
+                clock.sleep(tries.wait_s())
 
     def _listen(
         self,
@@ -162,7 +162,7 @@ class Channels:
                 return found
             except grpc.RpcError as error:
                 wait_s = tries.wait_s(error)
-            time.sleep(wait_s)
+            clock.sleep(wait_s)
 
     def _find_node(self, tries: Tries, feature: Feature | None) -> None:
         """Advance *tries* to a node that supports *feature*, if any. Raises RegattaError."""
@@ -171,7 +171,7 @@ class Channels:
                 return require(feature, tries, self.call)
             except RegattaError as error:
                 wait_s = tries.wait_s(error)
-            time.sleep(wait_s)
+            clock.sleep(wait_s)
 
     def close(self, nodes: list[Node], *, is_interrupted: bool) -> None:
         """Close the connections to nodes; a later call opens them anew. Ctrl-C doesn't wait."""

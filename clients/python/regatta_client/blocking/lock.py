@@ -4,11 +4,11 @@
 import math
 import os
 import socket
-import time
 from contextlib import suppress
 from types import TracebackType
 from typing import Self
 
+from regatta_client import clock
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
@@ -55,17 +55,17 @@ class Lock:
         check_seconds("timeout_s", timeout_s)
         if self.token:
             raise RuntimeError("the lock is held already: release it first")
-        until_s = time.monotonic() + timeout_s
+        until_s = clock.monotonic() + timeout_s
         self._session = Session(self._ttl_s)
         revision = self._take_first()
         while revision:
-            if time.monotonic() >= until_s:
+            if clock.monotonic() >= until_s:
                 return False
             try:
                 self._wait_for_release(revision, until_s)
                 revision = self._take()
             except PASSING:
-                time.sleep(PAUSE_S)
+                clock.sleep(PAUSE_S)
         return True
 
     def _take_first(self) -> int:
@@ -83,12 +83,12 @@ class Lock:
 
     def _wait_for_release(self, revision: int, until_s: float) -> None:
         """Return when the name was deleted after a revision, or some seconds later."""
-        left_s = min(until_s - time.monotonic(), look_s)
-        until_s = time.monotonic() + left_s
+        left_s = min(until_s - clock.monotonic(), look_s)
+        until_s = clock.monotonic() + left_s
         watch = self._table.watch(self.name, since=revision, progress_s=max(left_s, 0.1))
         try:
             for update in watch.updates():
-                if time.monotonic() >= until_s or any(
+                if clock.monotonic() >= until_s or any(
                     change.value is None for change in update.changes
                 ):
                     break
@@ -145,24 +145,24 @@ class Election:
     def wait_for_leader(self, timeout_s: float) -> Pair:
         """Return the pair of the leader as soon as there is one. Raises DeadlineExceeded."""
         check_seconds("timeout_s", timeout_s)
-        until_s = time.monotonic() + timeout_s
+        until_s = clock.monotonic() + timeout_s
         while (leader := self._watch_for_leader(until_s)) is None:
-            if time.monotonic() >= until_s:
+            if clock.monotonic() >= until_s:
                 raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
-            time.sleep(PAUSE_S)
+            clock.sleep(PAUSE_S)
         return leader
 
     def _watch_for_leader(self, until_s: float) -> Pair | None:
         """Return the pair of the leader; None at that time, or if the table is missing."""
-        left_s = min(until_s - time.monotonic(), look_s)
-        until_s = time.monotonic() + left_s
+        left_s = min(until_s - clock.monotonic(), look_s)
+        until_s = clock.monotonic() + left_s
         watch = self._table.watch(self.name, state=True, progress_s=max(left_s, 0.1))
         try:
             for update in watch.updates():
                 for change in update.changes:
                     if change.pair is not None:
                         return change.pair
-                if update.kind != "state-begin" and time.monotonic() >= until_s:
+                if update.kind != "state-begin" and clock.monotonic() >= until_s:
                     break
         except NotFound:
             pass  # the first candidate creates it

@@ -1,11 +1,11 @@
 # Made from aio/mirror.py by `make python-client`: change that.
 """Mirrors: copies of tables in the memory of the program."""
 
-import time
 from collections.abc import Iterable
 from types import TracebackType
 from typing import Self
 
+from regatta_client import clock
 from regatta_client.background import Background
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.watch import WATCH
@@ -101,14 +101,14 @@ class Mirror(Mirrored):
                     self.error = response
                     continue
                 for _ in self._apply(response):
-                    time.sleep(0)
+                    clock.sleep(0)
                 self._background.notify()
                 if response.lag_ms > self._call.silent_s_max * 1000:  # the others may have lost it
                     self._call.leave()
         except RegattaError as error:
             self.error = error
             if self._is_complete:
-                time.sleep(jitter(longest_wait_s))
+                clock.sleep(jitter(longest_wait_s))
             else:
                 self._call.end()
 

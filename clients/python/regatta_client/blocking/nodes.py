@@ -2,12 +2,12 @@
 """Calls to the nodes that a client knows: by turns, and again where that does no harm."""
 
 import itertools
-import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import Message
 
+from regatta_client import clock
 from regatta_client import compiled
 from regatta_client import forks
 from regatta_client.address import Address
@@ -115,7 +115,7 @@ class Nodes:
                 return found
             except RegattaError as error:
                 wait_s = tries.wait_s(explained(error, feature))
-            time.sleep(wait_s)
+            clock.sleep(wait_s)
 
     def _send(
         self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
@@ -192,7 +192,7 @@ class Nodes:
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
         """Return all nodes: another one first each time, but last those that have just failed."""
-        first, now_s = next(self._turns) % len(nodes), time.monotonic()
+        first, now_s = next(self._turns) % len(nodes), clock.monotonic()
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
 
 

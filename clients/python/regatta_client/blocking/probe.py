@@ -1,9 +1,9 @@
 # Made from aio/probe.py by `make python-client`: change that.
 """Finds out whether a node supports the request fields of version 0.7, before they are sent."""
 
-import time
 from typing import Protocol
 
+from regatta_client import clock
 from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import InvalidArgument
@@ -32,7 +32,7 @@ class Send(Protocol):
 
 def require(feature: Feature, tries: Tries, send: Send) -> None:
     """Raise Unimplemented unless the current node of *tries* supports *feature*."""
-    node, now_s = tries.node, time.monotonic()
+    node, now_s = tries.node, clock.monotonic()
     is_supported = node.is_current
     if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):
         is_supported = is_current(node, tries.until_s, send)

@@ -2,12 +2,12 @@
 """Tables are put back as a backup has them, through interruptions."""
 
 import math
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 from regatta_client import backup_files
+from regatta_client import clock
 from regatta_client.backup_files import SavedTable
 from regatta_client.backup_files import name_of
 from regatta_client.blocking.nodes import Nodes
@@ -65,13 +65,13 @@ class Restore:
                     position, until_s = reached.position, math.inf
                 return self._send(table, position)
             except (Unavailable, DeadlineExceeded) as error:
-                now_s = time.monotonic()
+                now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
                     error.remedy = error.remedy or "Restore it again: it goes on where it was."
                     raise
                 self._listener.note(f"{table.name}: {error.text}; trying again")
-                time.sleep(retry_s)
+                clock.sleep(retry_s)
 
     def _send(self, table: SavedTable, position: int) -> RestoreResponse:
         requests = partial(messages, self._directory, table, position, self._listener)

@@ -1,11 +1,11 @@
 # Made from aio/session.py by `make python-client`: change that.
 """Sessions: keys that are there as long as the program is."""
 
-import time
 from functools import partial
 from types import TracebackType
 from typing import Self
 
+from regatta_client import clock
 from regatta_client.arguments import Text
 from regatta_client.arguments import to_bytes
 from regatta_client.arguments import to_ttl_ms
@@ -50,7 +50,7 @@ class Session:
     @property
     def is_lost(self) -> bool:
         """Whether a pair is gone, or may be. It stays so."""
-        now_s = time.monotonic()
+        now_s = clock.monotonic()
         self._lost = self._lost or any(one.until_s <= now_s for one in self._kept)
         return self._lost
 
@@ -60,12 +60,12 @@ class Session:
 
     def take(self, table: Table, key: Text, value: Text) -> int:
         """Do the same, and return the revision as of which another one is there, or 0."""
-        key, begun_s = to_bytes(key, "key"), time.monotonic()
+        key, begun_s = to_bytes(key, "key"), clock.monotonic()
         done = table.txn(when=Key(key).create_revision == 0, then=Put(key, value, ttl_s=self.ttl_s))
         if not done.succeeded:
             return done.revision
         kept = Kept(table, key, done.revision, begun_s + self.ttl_s)
-        if time.monotonic() - begun_s > self.ttl_s / renewals:  # it was long on its way
+        if clock.monotonic() - begun_s > self.ttl_s / renewals:  # it was long on its way
             self._renew_one(kept, self.ttl_s)
         self._kept.append(kept)
         self._background.notify()  # who waits for a loss has to look earlier now
@@ -81,8 +81,8 @@ class Session:
 
     def wait_until_lost(self, timeout_s: float) -> bool:
         """Return true once the session is lost, or false after that time or when it is closed."""
-        end_s = time.monotonic() + timeout_s
-        while not (self.is_lost or self._is_over) and (now_s := time.monotonic()) < end_s:
+        end_s = clock.monotonic() + timeout_s
+        while not (self.is_lost or self._is_over) and (now_s := clock.monotonic()) < end_s:
             # Nobody tells when the time of a pair runs out.
             next_s = min([end_s, *(one.until_s for one in self._kept)])
             self._background.wait_for(lambda: self.is_lost or self._is_over, next_s - now_s)
@@ -92,7 +92,7 @@ class Session:
         pause_s = self.ttl_s / renewals
         while not self._background.wait_for(lambda: self._is_over, pause_s):
             answered = [
-                self._renew_one(kept, kept.until_s - time.monotonic())
+                self._renew_one(kept, kept.until_s - clock.monotonic())
                 for kept in self._kept[first : first + self._job_keys]
             ]
             if self.is_lost:
@@ -102,7 +102,7 @@ class Session:
 
     def _renew_one(self, kept: Kept, timeout_s: float) -> bool:
         """Renew a pair, or find out that it is gone; tell whether a node has answered."""
-        begun_s = time.monotonic()
+        begun_s = clock.monotonic()
         try:
             is_there = kept.table.renew(
                 kept.key, self.ttl_s, kept.revision, timeout_s=max(timeout_s, 0.0)

@@ -3,13 +3,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar, overload
 
 from google.protobuf.message import Message
 
+from regatta_client import clock
 from regatta_client import compiled
 from regatta_client import features
 from regatta_client import pb
@@ -352,7 +352,7 @@ class Table:
         call = partial(self._nodes.exchange, path, is_read=True)
         feature, has_revision = feature_of(needs), needs[0][0] == MIN_REVISION
         timeout_s = self._settings.timeout_s
-        until_s = time.monotonic() + timeout_s
+        until_s = clock.monotonic() + timeout_s
         try:
             first_s = timeout_s * waiting_share if has_revision else None
             return call(request, needs=needs, feature=feature, timeout_s=first_s)
@@ -363,7 +363,7 @@ class Table:
         except Unimplemented:  # a linearizable read meets any maximum age
             if feature is None:
                 raise
-        return call(request + LINEARIZABLE[path], timeout_s=until_s - time.monotonic())
+        return call(request + LINEARIZABLE[path], timeout_s=until_s - clock.monotonic())
 
     def _look_for_revision(self, key: bytes, error: RegattaError) -> None:
         """Find out why nodes lack this client's last write, before a read is made linearizable.
@@ -630,7 +630,7 @@ class Table:
         Return None if nothing was written and the write has to be sent without a guard.
         """
         unreadable = self._nodes.unreadable_until_s
-        if time.monotonic() < unreadable.get(self.name, 0.0):
+        if clock.monotonic() < unreadable.get(self.name, 0.0):
             return None
         if request.ByteSize() > features.guarded_bytes_max:
             return None
@@ -644,7 +644,7 @@ class Table:
             if not features.may_be_due_to_guard(error):
                 raise
             if isinstance(error, PermissionDenied):  # nodes log each denial
-                unreadable[self.name] = time.monotonic() + unguarded_s
+                unreadable[self.name] = clock.monotonic() + unguarded_s
             return None
 
     def _write_many(self, writes: Sequence[Write]) -> pb.TxnResponse:

@@ -1,0 +1,55 @@
+"""Virtual time jumps to the next timer, and stands still while there is work to do."""
+
+import asyncio
+import socket
+import threading
+import time
+
+import pytest
+
+import regatta_client.clock
+from regatta import clock
+from regatta.replica._clock import ClusterClock
+from testing import virtual_time
+
+
+def readings() -> list[float]:
+    cluster = ClusterClock()
+    return [
+        *(clock.monotonic(), clock.monotonic_ns() / 1e9, clock.boottime_ns() / 1e9),
+        *(clock.unix_time(), cluster.steady_ms / 1000, cluster.machine_ms / 1000),
+        *(regatta_client.clock.monotonic(), asyncio.get_running_loop().time()),
+    ]
+
+
+def test_all_clocks_advance_together() -> None:
+    async def run() -> None:
+        before = readings()
+        await asyncio.sleep(86_400)
+        assert readings() == pytest.approx([each + 86_400 for each in before], abs=0.002, rel=0)
+
+    virtual_time.run(run())
+
+
+def test_the_real_time_returns_after_a_failure() -> None:
+    with pytest.raises(TimeoutError):
+        virtual_time.run(asyncio.wait_for(asyncio.Event().wait(), 3600))
+    assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
+    assert regatta_client.clock.sleep is time.sleep
+
+
+def test_no_time_passes_while_a_job_or_a_thread_works() -> None:
+    def compute(sender: socket.socket) -> None:
+        sum(number * number for number in range(500_000))
+        sender.send(b"done")
+
+    async def run() -> None:
+        receiver, sender = socket.socketpair()
+        receiver.setblocking(False)
+        with receiver, sender:
+            async with asyncio.timeout(1e-6):
+                await asyncio.to_thread(time.sleep, 0.02)
+                threading.Thread(target=compute, args=(sender,)).start()
+                assert await asyncio.get_running_loop().sock_recv(receiver, 4) == b"done"
+
+    virtual_time.run(run())
