@@ -46,19 +46,29 @@ run-cluster: .venv/.built .venv/.requirements-dev ## starts three nodes that hol
 run-client: .venv/.built ## writes four pairs to it and reads them back
 	@.venv/bin/python docs/examples/client.py $(ARGS)
 
-# Tests wait for more than half of their time, so that five at once keep two cores busy; ARGS="-n0" runs
-# them one after the other. A test that hangs fails after its time, and so does one in which a process
-# ends (testing/watchdog.py).
-TOGETHER := -n5 --dist=loadgroup --max-worker-restart=8
+# Long tests mostly wait, so it takes five at once to keep two cores busy; ARGS="-n0" runs them one after
+# the other. A test that hangs fails after its time, and so does one in which a process ends
+# (testing/watchdog.py).
+WORKERS := 5
+TOGETHER = -n$(WORKERS) --dist=loadgroup --max-worker-restart=8
 QUICK := -m "smoke or not long" --hypothesis-profile=quick
-# Whoever names tests gets all of those.
-test: .venv/.built .venv/.requirements-dev ## tests what changes break most often; ARGS="-k words" chooses
+# Tests that are named in ARGS run in full, even if they are long.
+test: WORKERS := 3
+test: .venv/.built .venv/.requirements-dev ## runs the deterministic tests and the smoke tests; ARGS="-k words" chooses
 	.venv/bin/python -m pytest $(TOGETHER) $(if $(filter -k tests/% bench/%,$(ARGS)),,$(QUICK)) $(ARGS)
 
-test-long: .venv/.built .venv/.requirements-dev ## runs the other tests
-	.venv/bin/python -m pytest $(TOGETHER) -m long $(ARGS)
+test-long: .venv/.built .venv/.requirements-dev ## runs the other tests and, without ARGS, long-checks
+	.venv/bin/python -m pytest $(TOGETHER) -m "long and not smoke or hypothesis" $(ARGS)
+	$(if $(ARGS),,$(MAKE) long-checks)
 
-test-all: .venv/.built .venv/.requirements-dev ## runs all tests
+# The compiler prints a path if it has the library, else the bare name.
+HAS_SANITIZERS = $(and $(wildcard $(shell cc -print-file-name=libasan.so)),$(wildcard $(shell cc -print-file-name=libubsan.so)))
+long-checks: .venv/.built .venv/.requirements-dev ## runs the short forms of sanitize, fuzz, h2spec, simulate and both soaks
+	$(MAKE) --jobs=2 --output-sync=target INPUTS=5000 $(if $(HAS_SANITIZERS),sanitize-short fuzz) h2spec simulate
+	$(MAKE) --jobs=2 --output-sync=target SECONDS=45 soak soak-cluster
+	$(if $(HAS_SANITIZERS),,@echo "!!! SKIPPED sanitize-short and fuzz: the compiler has no sanitizers" >&2)
+
+test-all: .venv/.built .venv/.requirements-dev ## runs the tests of test and test-long together, without long-checks
 	.venv/bin/python -m pytest $(TOGETHER) $(ARGS)
 
 # Scenario files for the Raft core, which compare what it says and does byte for byte.
@@ -111,7 +121,11 @@ bench-kafka: .venv/.built .venv/.requirements-dev ## measures how fast tables ca
 bench-micro: .venv/.built .venv/.requirements-dev ## measures parts by themselves
 	.venv/bin/python -m pytest -s bench/micro
 
-# The long form of a part of `make test`: the power is cut at very many moments; needs strace.
+# One test at a time, for an idle machine: these fail if something else takes the CPU.
+bench-latency: .venv/.built .venv/.requirements-dev ## checks upper bounds on latency and CPU time
+	.venv/bin/python -m pytest bench/latency $(ARGS)
+
+# The long form of a part of `make test-long`: the power is cut at very many moments; needs strace.
 powercut: .venv/.built .venv/.requirements-dev ## cuts the power at many moments; CUTS=1500, needs strace
 	REGATTA_CUTS=$(or $(CUTS),1500) .venv/bin/python -m pytest -s tests/powercut $(ARGS)
 

@@ -35,7 +35,7 @@ def daemon(stopped_daemon: Daemon) -> Daemon:
 
 
 def share_fixtures(items: Iterable[pytest.Item]) -> None:
-    """Have one process run all tests that need the same costly fixture, in their order.
+    """Run in one process all tests that need the same costly fixture, in their order.
 
     Else each process makes its own, and what a test finds in a shared node differs from run to run.
     """
@@ -48,8 +48,9 @@ def _shared_by(item: pytest.Function) -> str:
     """Return a name for the tests that share a fixture with this one; none if it has a group."""
     if item.get_closest_marker("xdist_group"):
         return ""
-    for name in {"broker", "codec"}.intersection(item.fixturenames):
-        return name
+    for name in ("broker", "shared_daemon"):
+        if name in item.fixturenames:
+            return name
     fixtures = item._fixtureinfo.name2fixturedefs.values()
     return item.module.__name__ if any(found[-1].scope == "module" for found in fixtures) else ""
 

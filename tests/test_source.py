@@ -265,6 +265,15 @@ def test_an_import_that_reaches_up_is_refused():
     assert is_allowed("api", "engine")
 
 
+def test_nothing_imports_a_test_file_and_the_kit_imports_no_tests() -> None:
+    def wrong_imports(path: Path) -> Iterator[str]:
+        for line in re.findall(r"^\s*(?:from|import) .*", (ROOT / path).read_text(), re.MULTILINE):
+            if re.search(r"\btests\b" if path.parts[0] == "testing" else r"\btest_\w", line):
+                yield f": {line.strip()}"
+
+    assert faults_of(wrong_imports, CODE) == []
+
+
 def test_files_are_short_enough_to_read():
     def excess(path: Path) -> Iterator[str]:
         line_count = len((ROOT / path).read_text().splitlines())

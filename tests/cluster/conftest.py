@@ -19,11 +19,11 @@ certificate, stopped_daemon, daemon = (
 table_numbers = itertools.count(1)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def shared_daemon(
     tmp_path_factory: pytest.TempPathFactory, certificate: Certificate
 ) -> Iterator[Daemon]:
-    """A running daemon that the tests of a module share; each keeps to its own tables."""
+    """A running daemon that all these tests share; each keeps to its own tables."""
     with Daemon(tmp_path_factory.mktemp("daemon"), certificate) as daemon:
         yield daemon
 

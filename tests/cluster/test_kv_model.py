@@ -1,6 +1,6 @@
 """Random operations on a daemon answer what a model in memory answers, restarts in between.
 
-`make model` runs many more of them than `make test` does.
+`make model` runs many more of them than `make test-long` does.
 """
 
 import http.client

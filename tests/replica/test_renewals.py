@@ -1,6 +1,5 @@
 """Renewals wait for each other only while many arrive by themselves."""
 
-import asyncio
 from pathlib import Path
 
 import pytest
