@@ -3,6 +3,7 @@
 import ast
 import asyncio
 import logging
+import os
 import re
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
@@ -146,14 +147,14 @@ SKIPPED = {"third_party", "build", "dist", "hack", "__pycache__"}
 def files_of_the_project() -> list[Path]:
     """Return every text file that people write, relative to the root."""
     found = []
-    for path in sorted(ROOT.rglob("*")):
-        parts = path.relative_to(ROOT).parts
-        hidden = any(part.startswith(".") or part.endswith(".egg-info") for part in parts)
-        if hidden or SKIPPED & set(parts) or path.suffix not in TEXT_SUFFIXES:
-            continue
-        if path.is_file():
-            found.append(path.relative_to(ROOT))
-    return found
+    for folder, folders, names in os.walk(ROOT):
+        folders[:] = filter(is_written, folders)
+        found += (Path(folder, name).relative_to(ROOT) for name in filter(is_written, names))
+    return sorted(path for path in found if path.suffix in TEXT_SUFFIXES)
+
+
+def is_written(name: str) -> bool:
+    return not (name.startswith(".") or name.endswith(".egg-info") or name in SKIPPED)
 
 
 def is_generated(path: Path) -> bool:
