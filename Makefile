@@ -125,7 +125,7 @@ simulate-long: .venv/.built .venv/.requirements-dev ## the same for 10,000 seeds
 
 # What the simulation is worth: a table of planted bugs, and which seed and check finds each.
 mutants: .venv/.built .venv/.requirements-dev ## shows which planted bugs the simulation finds
-	@.venv/bin/python -m tests.simulation.mutants $(ARGS)
+	@.venv/bin/python -m tests.mutants $(ARGS)
 
 # Every HTTP/2 conformance case, beside nghttpd; says so and passes where there is neither h2spec nor Go.
 h2spec: .venv/.built .venv/.requirements-dev ## every case of the HTTP/2 conformance suite; needs Go

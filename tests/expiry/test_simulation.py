@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.expiry.planted import FAULTS
-from tests.expiry.planted import Fault
-from tests.expiry.planted import find
+from testing.mutation import Mutant
+from tests.expiry.planted import EXPIRY
 from tests.expiry.simulation import Simulation
 
 
@@ -14,6 +13,10 @@ def test_no_owner_loses_its_key_and_none_stays(first: int) -> None:
         assert Simulation(seed).run()["seeds"] == 1
 
 
-@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.name)
-def test_a_planted_fault_is_found(fault: Fault) -> None:
-    assert find(fault, range(fault.seed, fault.seed + 1)) is not None
+@pytest.mark.parametrize("mutant", EXPIRY.mutants, ids=lambda mutant: mutant.name)
+def test_a_planted_fault_is_found(mutant: Mutant) -> None:
+    assert EXPIRY.detect(mutant)
+
+
+def test_the_known_seeds_pass_without_a_planted_fault() -> None:
+    assert not EXPIRY.detect(None, sorted({mutant.seed for mutant in EXPIRY.mutants}))
