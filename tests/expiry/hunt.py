@@ -15,4 +15,4 @@ if __name__ == "__main__":
         for seed in map(int, sys.argv[2:]):
             Simulation(seed).run()
     except Violation as violation:
-        print(f"seed {seed:4}  {str(violation).splitlines()[-1]}")
+        print(str(violation).splitlines()[-1])
