@@ -11,6 +11,8 @@ from regatta import limits
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.faults import fill
+from testing.faults import on_small_disk
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
@@ -18,8 +20,6 @@ from testing.waiting import wait_until
 from tests.cluster.node_calls import keys
 from tests.cluster.node_calls import metrics
 from tests.cluster.node_calls import readiness
-from tests.nemesis.faults import fill
-from tests.nemesis.faults import on_small_disk
 
 
 def put(node: Daemon, number: int, size: int = 1000) -> grpc.StatusCode:

@@ -10,6 +10,8 @@ import pytest
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.network import Line
+from testing.network import Network
 from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import set_members
@@ -19,8 +21,6 @@ from tests.cluster.node_calls import TABLE
 from tests.cluster.node_calls import keys
 from tests.cluster.node_calls import metrics
 from tests.cluster.node_calls import put
-from tests.nemesis.network import Line
-from tests.nemesis.network import Network
 
 AGE = "regatta_data_age_seconds"
 LONG_S = 3600.0

@@ -13,6 +13,8 @@ from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.network import Line
+from testing.network import Network
 from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import set_members
@@ -20,8 +22,6 @@ from tests.cluster.tables import Table
 from tests.cluster.watches import Watch
 from tests.nemesis.follower import Follower
 from tests.nemesis.follower import judge
-from tests.nemesis.network import Line
-from tests.nemesis.network import Network
 from tests.nemesis.written import EVERYTHING
 from tests.nemesis.written import Change
 from tests.nemesis.written import Log

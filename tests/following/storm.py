@@ -8,7 +8,6 @@ edge has missed or repeated a change.
 """
 
 import argparse
-import asyncio
 import random
 import sys
 import tempfile
@@ -16,6 +15,7 @@ import threading
 import time
 from collections import Counter
 from contextlib import ExitStack
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -24,12 +24,16 @@ from regatta_client import Client
 from regatta_client import RegattaError
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.faults import Driver
+from testing.faults import isolated
+from testing.faults import killed
+from testing.faults import paused
+from testing.faults import under_load
+from testing.network import Network
 from testing.waiting import wait_until
 from tests.following.clusters import Site
-from tests.following.clusters import standing_still
 from tests.following.clusters import wait_until_equal
 from tests.following.clusters import write_anything
-from tests.nemesis.network import Line
 
 TABLES = "one", "two", "three"
 SHORT_LOG = (
@@ -37,53 +41,33 @@ SHORT_LOG = (
     "--raft.snapshot-entries=600",
     "--raft.compaction-overhead=400",
 )
-
-
 DELAY_S = 0.04  # of a line, each way
+DURATIONS_S = {killed: (2.0, 12.0), paused: (0.5, 3.0), isolated: (1.0, 15.0)}
+REST_S = 0.2, 1.5
+TARGETS = [*range(4)] * 4 + [*range(4, 13)]  # the core and the regions are chosen more often
 
 
-class Lines:
-    """The lines between the nodes, on a loop in a thread of its own."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.new_event_loop()
-        self._ends: dict[Line, tuple[Daemon, Daemon]] = {}
-        threading.Thread(target=self._loop.run_forever, daemon=True).start()
-
-    def to(self, caller: Daemon, called: Daemon) -> SimpleNamespace:
-        """Return what has the port of a new line, in the place of *called*."""
-        line = Line(called.port)
-        line.delay_s, self._ends[line] = DELAY_S, (caller, called)
-        starting = asyncio.start_server(partial(line.carry, b""), "127.0.0.1", 0)
-        server = asyncio.run_coroutine_threadsafe(starting, self._loop).result()
-        return SimpleNamespace(port=server.sockets[0].getsockname()[1])
-
-    def isolate(self, node: Daemon, seconds: float) -> None:
-        """Let nothing pass to and from a node for a while."""
-        for line in [line for line, ends in self._ends.items() if node in ends]:
-            self._loop.call_soon_threadsafe(line.block)
-            self._loop.call_soon_threadsafe(self._loop.call_later, seconds, line.unblock)
-
-
-def make_tree(site: Site, lines: Lines | None) -> list[Daemon]:
+def make_tree(site: Site, network: Network | None) -> list[Daemon]:
     """Return the core, the regions and the edges. Regions may follow each other, too."""
+    nodes = [site.node("core", *SHORT_LOG)]
+    nodes += [site.node(f"region {number}", *SHORT_LOG) for number in range(3)]
+    nodes += [site.node(f"edge {number} {one}") for number in range(3) for one in range(3)]
 
-    def follow(node: Daemon, *leaders: Daemon) -> Daemon:
-        ends = [lines.to(node, one) for one in leaders] if lines else leaders
-        node.flags += (*site.following(*ends), "--raft.compare-interval=10s")
-        return node
+    def follow(number: int, *leaders: int) -> None:
+        ends = [SimpleNamespace(port=nodes[leader].port) for leader in leaders]
+        if network:
+            for leader, end in zip(leaders, ends, strict=True):
+                end.port = network.add_line(number, leader, end.port, DELAY_S)
+        nodes[number].flags += (*site.following(*ends), "--raft.compare-interval=10s")
 
-    core = site.node("core", *SHORT_LOG)
-    regions = [site.node(f"region {number}", *SHORT_LOG) for number in range(3)]
-    edges = []
-    for number, region in enumerate(regions):
-        others = regions[number + 1 :] + regions[:number]
-        follow(region, core, *others)
-        edges += [follow(site.node(f"edge {number} {one}"), region, *others) for one in range(3)]
-    return [core, *regions, *edges]
+    for region, *others in (1, 2, 3), (2, 3, 1), (3, 1, 2):
+        follow(region, 0, *others)
+        for edge in range(3 * region + 1, 3 * region + 4):
+            follow(edge, region, *others)
+    return nodes
 
 
-def write(clients: list[Client], seed: int, stop: threading.Event, counts: Counter[str]) -> None:
+def write(clients: list[Client], seed: int, counts: Counter[str], stop: threading.Event) -> None:
     draw = random.Random(seed)
     while not stop.is_set():
         try:
@@ -94,31 +78,27 @@ def write(clients: list[Client], seed: int, stop: threading.Event, counts: Count
             time.sleep(0.05)
 
 
-def storm(site: Site, seconds: float, seed: int, lines: Lines | None) -> Counter[str]:
+def storm(site: Site, seconds: float, seed: int, network: Network | None) -> Counter[str]:
     """Run it; raise TimeoutError or AssertionError if something is wrong."""
-    nodes, draw, counts = make_tree(site, lines), random.Random(seed), Counter[str]()
-    site.start(*nodes)
+    nodes, counts = make_tree(site, network), Counter[str]()
+    driver = Driver(dict(enumerate(nodes)), seed, network, TARGETS)
+    faults = [killed] * 7 + [paused] * 3 + [isolated] * (7 if network else 0)
+    driver.start()
     clients = [site.client(node, timeout_s=3) for node in nodes]
     for name in TABLES:
         clients[0].table(name).put("first", "1")
         wait_until_equal(clients[0], clients[-1], name)
-    stop = threading.Event()
     writers = [
-        threading.Thread(target=write, args=(some, seed + number, stop, counts))
+        partial(write, some, seed + number, counts)
         for number, some in enumerate((clients[:1], clients[1:]))
     ]
     with site.client(*nodes[-3:]).table(TABLES[0]).mirror() as mirror:
-        for writer in writers:
-            writer.start()
-        try:
-            rage(nodes, lines, draw, seconds, counts)
-        finally:
-            stop.set()
-            for writer in writers:
-                writer.join()
-        site.start(*(node for node in nodes if not node.is_running()))
-        for node in nodes:
-            node.wait_until_serving()
+        with under_load(writers):
+            concurrency = 7 if network else 4
+            driver.run(
+                faults, seconds, durations_s=DURATIONS_S, rest_s=REST_S, concurrency=concurrency
+            )
+        counts.update(driver.counts)
         clients = [site.client(node) for node in nodes]  # the others wait before they call again
         for name in TABLES:
             clients[0].table(name).put("last", "1")
@@ -134,33 +114,6 @@ def storm(site: Site, seconds: float, seed: int, lines: Lines | None) -> Counter
     return counts
 
 
-def rage(
-    nodes: list[Daemon],
-    lines: Lines | None,
-    draw: random.Random,
-    seconds: float,
-    counts: Counter[str],
-) -> None:
-    """Kill, pause and start nodes; those near the core more often."""
-    end_s = time.monotonic() + seconds
-    while time.monotonic() < end_s:
-        down = [node for node in nodes if not node.is_running()]
-        node = draw.choice(draw.choice([nodes[:4], nodes]))
-        if len(down) > 2 or node in down:
-            draw.choice(down).launch()
-        elif lines and draw.random() < 0.4:
-            lines.isolate(node, draw.uniform(1, 15))
-            counts["partitions"] += 1
-        elif draw.random() < 0.7:
-            node.kill_9()
-            counts["kills"] += 1
-        else:
-            with standing_still(node):
-                time.sleep(draw.uniform(0.5, 3))
-            counts["pauses"] += 1
-        time.sleep(draw.uniform(0.2, 1.5))
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.following.storm", description=__doc__)
     parser.add_argument("--seconds", type=float, default=1200)
@@ -168,8 +121,9 @@ def main() -> int:
     parser.add_argument("--far", action="store_true")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as place, ExitStack() as stack:
+        network = stack.enter_context(closing(Network({}))) if options.far else None
         site = Site(Path(place), Certificate.make(Path(place)), stack)
-        counts = storm(site, options.seconds, options.seed, Lines() if options.far else None)
+        counts = storm(site, options.seconds, options.seed, network)
     print(", ".join(f"{name}: {count:,}" for name, count in sorted(counts.items())))
     return counts["different hashes"] != 1
 

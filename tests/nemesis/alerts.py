@@ -12,6 +12,7 @@ import yaml
 from testing.daemon import Daemon
 from testing.daemon import free_port
 from testing.program import Program
+from testing.waiting import TIMEOUT_S
 
 RULES = Path(__file__).parents[2] / "docs/prometheus/rules.yml"
 CONFIGURATION = {
@@ -45,8 +46,9 @@ class Prometheus(Program):
 
     def firing(self) -> list[str]:
         """Return the alerts that fire, and what they say."""
-        with urlopen(f"http://127.0.0.1:{self._port}/api/v1/alerts", timeout=10) as answer:
-            alerts = json.load(answer)["data"]["alerts"]
+        url = f"http://127.0.0.1:{self._port}/api/v1/alerts"
+        with urlopen(url, timeout=TIMEOUT_S) as response:
+            alerts = json.load(response)["data"]["alerts"]
         return sorted(
             f"{one['labels']['alertname']}: {one['annotations']['summary']}"
             for one in alerts

@@ -9,9 +9,8 @@ import argparse
 import math
 import re
 import tempfile
-import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import AbstractContextManager
 from contextlib import contextmanager
 from contextlib import suppress
@@ -25,20 +24,20 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RemoveMemberRequest
 from regatta.pb.regatta_pb2 import TransferRequest
 from regatta.pb.regatta_pb2 import TransferResponse
+from testing import faults
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.faults import Driver
+from testing.faults import Fault
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
-from tests.nemesis import faults
 from tests.nemesis.alerts import Prometheus
 from tests.nemesis.clients import TABLE
-from tests.nemesis.faults import Scene
-from tests.nemesis.network import Line
 from tests.nemesis.pulse import KINDS
 from tests.nemesis.pulse import Pulse
-from tests.nemesis.run import on_stage
 
-LEADER = 3  # the one that has a small disk
+LEADER = faults.SMALL_DISK_NODE
 BEFORE_S, AFTER_S = 5.0, 3.0
 WARNING = re.compile(r"^\S+\t(?:WARN|ERROR)\t.*\t(.*)$", re.MULTILINE)
 HEAD = """\
@@ -46,50 +45,31 @@ HEAD = """\
 |---|--:|--:|--:|---|"""
 
 
-class Day(Scene):
-    """Bad things happen to the leader."""
-
-    def one(self) -> int:
-        """Return the node that leads."""
-        return LEADER
-
-    def one_to_lose(self) -> int:
-        """Return the same."""
-        return LEADER
-
-
 @contextmanager
-def two_killed(scene: Scene) -> Iterator[str]:
+def two_killed(driver: Driver) -> Iterator[str]:
     """Leave no majority."""
-    lost = scene.nodes[LEADER], scene.nodes[1]
-    for node in lost:
-        node.kill_9()
-    yield "two of three nodes killed"
-    for node in lost:
-        node.launch()
+    with faults.killed(driver, LEADER, 1):
+        yield "two of three nodes killed"
+
+
+def unreachable(driver: Driver) -> AbstractContextManager[str]:
+    """Block the calls to a node, as a firewall does. It can still call others."""
+    pairs = [pair for pair in driver.network.lines if pair[1] == LEADER]
+    return faults.blocked(driver, pairs, f"node {LEADER} can't be called by others")
 
 
 @contextmanager
-def unreachable(scene: Scene) -> Iterator[str]:
-    """Let nobody call a node, as a closed port does; it can call others."""
-    lines = [pair for pair in scene.network.lines if pair[1] == LEADER]
-    scene.network.do(Line.block, *lines)
-    yield f"node {LEADER} can't be called by others"
-    scene.network.heal()
-
-
-@contextmanager
-def removed(scene: Scene) -> Iterator[str]:
+def removed(driver: Driver) -> Iterator[str]:
     """Take a node out of the cluster."""
-    leaving = scene.nodes[LEADER]
-    faults.ask(scene, "Remove", RemoveMemberRequest(id=LEADER))
+    leaving = driver.nodes[LEADER]
+    driver.change_members("Remove", RemoveMemberRequest(id=LEADER))
     yield f"node {LEADER} removed"
     leaving.wait_for_end()
-    del scene.nodes[LEADER]
+    del driver.nodes[LEADER]
 
 
 # What happens, and for how long: alerts take a second for a minute.
-DAYS: dict[Callable[[Scene], AbstractContextManager[str]], float] = {
+DAYS: dict[Fault, float] = {
     faults.restarted: 5.0,
     faults.killed: 20.0,
     faults.paused: 5.0,
@@ -113,8 +93,8 @@ def lead(node: Daemon) -> None:
 
         def leads() -> bool:
             with suppress(grpc.RpcError):
-                call(TransferRequest(id=LEADER), timeout=10)
-                put = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=10)
+                call(TransferRequest(id=LEADER), timeout=TIMEOUT_S)
+                put = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=TIMEOUT_S)
                 return bool(put.header.raft_leader_id == LEADER)
             return False
 
@@ -132,9 +112,9 @@ def readiness(node: Daemon) -> str:
     return ""
 
 
-def said(scene: Scene, lengths: dict[int, int]) -> Iterator[str]:
+def said(driver: Driver, lengths: dict[int, int]) -> Iterator[str]:
     """Yield what nodes say is wrong, in /readyz and in what their logs have from *lengths* on."""
-    for number, node in scene.all.items():
+    for number, node in driver.all.items():
         if words := readiness(node):
             yield f"/readyz of node {number}: {words}"
         log = node.stderr[lengths.get(number, 0) :]
@@ -142,37 +122,25 @@ def said(scene: Scene, lengths: dict[int, int]) -> Iterator[str]:
             yield f"log of node {number}: {line}"
 
 
-@contextmanager
-def in_use(scene: Scene) -> Iterator[Pulse]:
-    """Start the cluster, and have it written and read all the time."""
-    for node in scene.nodes.values():
-        node.launch()
-    for node in scene.nodes.values():
-        node.wait_until_serving()
-    lead(scene.nodes[LEADER])
-    pulse, stop = Pulse(scene.nodes, TABLE), threading.Event()
-    thread = threading.Thread(target=pulse.run, args=(stop,))
-    thread.start()
-    try:
-        time.sleep(BEFORE_S)
-        yield pulse
-        for node in scene.nodes.values():
-            node.wait_until_serving()
-        time.sleep(AFTER_S)
-    finally:
-        stop.set()
-        thread.join()
-
-
-def live(day: Callable[[Scene], AbstractContextManager[str]], scene: Day) -> str:
-    """Have a bad day; print what is said of it, and return a row for the table."""
-    prometheus = Prometheus(scene.small_disk.parent / "prometheus", scene.nodes.values())
-    with prometheus, in_use(scene) as pulse:
-        lengths = {number: len(node.stderr) for number, node in scene.nodes.items()}
-        begin_s = time.monotonic()
-        with day(scene) as what:
-            time.sleep(DAYS[day])
-            print(what, *said(scene, lengths), *prometheus.firing(), sep="\n  ", end="\n\n")
+def live(day: Fault, directory: Path) -> str:
+    """Inject a fault into a new cluster; print what it reports, and return a row of the table."""
+    with (
+        faults.proxied_cluster(directory, 0, targets=[LEADER]) as driver,
+        faults.on_small_disk(driver.nodes[LEADER]),
+        Prometheus(directory / "prometheus", driver.nodes.values()) as prometheus,
+    ):
+        driver.start()
+        lead(driver.nodes[LEADER])
+        pulse = Pulse(driver.nodes, TABLE)
+        with faults.under_load([pulse.run]):
+            time.sleep(BEFORE_S)
+            lengths = {number: len(node.stderr) for number, node in driver.nodes.items()}
+            begin_s = time.monotonic()
+            with day(driver) as what:
+                time.sleep(DAYS[day])
+                print(what, *said(driver, lengths), *prometheus.firing(), sep="\n  ", end="\n\n")
+            driver.wait_until_serving()
+            time.sleep(AFTER_S)
     pauses = [f"{pulse.longest_pause_s(kind, begin_s, math.inf):.1f}" for kind in KINDS]
     errors = [f"{kind} {code} {n}" for kind in KINDS for code, n in pulse.errors[kind].items()]
     return f"| {what} | {' | '.join(pauses)} | {', '.join(errors) or 'none'} |"
@@ -186,11 +154,8 @@ def main() -> None:
     rows = []
     for day in DAYS:
         if options.only in day.__name__:
-            with (
-                tempfile.TemporaryDirectory() as folder,
-                on_stage(Path(folder), Day, 0) as scene,
-            ):
-                rows.append(live(day, scene))
+            with tempfile.TemporaryDirectory() as folder:
+                rows.append(live(day, Path(folder)))
     print(HEAD, *rows, sep="\n")
 
 

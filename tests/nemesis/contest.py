@@ -137,14 +137,16 @@ class Contest:
     def _signs_of(self, name: str) -> list[Sign]:
         return sorted(sign for sign in self._signs if sign.name == name)
 
-    def judge(self, pulse: Pulse) -> list[str]:
-        """Return what is wrong; *pulse* knows when the table of locks took writes."""
+    def judge(self) -> list[str]:
+        """Return the violations of mutual exclusion, fencing and renewal."""
         problems = []
-        for name in sorted(NAMES):
-            signs = self._signs_of(name)
+        for signs in map(self._signs_of, sorted(NAMES)):
             problems += [*judge_tokens(signs), *judge_writes(signs), *judge_losses(signs)]
-            problems += judge_gaps(signs, pulse)
         return problems
+
+    def delays(self, pulse: Pulse) -> list[str]:
+        """Return the slow takeovers; *pulse* knows when the table of locks accepted writes."""
+        return [gap for name in sorted(NAMES) for gap in judge_gaps(self._signs_of(name), pulse)]
 
 
 NAMES = {LOCK, ELECTION}

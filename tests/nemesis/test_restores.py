@@ -8,11 +8,12 @@ from regatta.pb.regatta_pb2 import ResetRequest
 from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.faults import under_load
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.backup_commands import run
 from tests.nemesis.follower import Follower
-from tests.nemesis.run import in_use
 from tests.nemesis.watchers import Bundler
 from tests.nemesis.watchers import Watcher
 from tests.nemesis.watchers import read_all
@@ -27,7 +28,7 @@ def reset(node: Daemon) -> None:
     """Empty all tables."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-        call(ResetRequest(operation=ResetRequest.CLUSTER), timeout=60)
+        call(ResetRequest(operation=ResetRequest.CLUSTER), timeout=TIMEOUT_S)
 
 
 def known(follower: Follower) -> dict[bytes, Pair]:
@@ -39,7 +40,6 @@ def known(follower: Follower) -> dict[bytes, Pair]:
     return table
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.long
 def test_watchers_have_the_table_whatever_takes_its_place(tmp_path: Path) -> None:
     with cluster(tmp_path, 3) as nodes:
@@ -47,9 +47,9 @@ def test_watchers_have_the_table_whatever_takes_its_place(tmp_path: Path) -> Non
         bundler = Bundler(named, 0)
         followers = [Follower(f"watcher {number}", EVERYTHING, state=True) for number in range(6)]
         watchers = [Watcher(one, named, lambda: 0) for one in followers]
-        with in_use(watchers):
+        with under_load(watcher.run for watcher in watchers):
             for number in range(ROUNDS):
-                with in_use([bundler]):
+                with under_load([bundler.run]):
                     wait_until(lambda: bundler.written.newest, "a table")
                     place = tmp_path / f"backup {number}"
                     assert run("backup", nodes[0], place)[0] == 0

@@ -13,6 +13,7 @@ from regatta.pb import regatta_pb2 as pb
 from regatta.pb.mvcc_pb2 import RequestOp
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.faults import under_load
 from testing.waiting import wait_until
 from tests.nemesis.clients import CALL_S
 from tests.nemesis.clients import TABLE
@@ -178,26 +179,15 @@ class Audience:
     @contextmanager
     def watching(self) -> Iterator[None]:
         """Watch; in the end, see that all are told everything."""
-        stop, stop_writing = threading.Event(), threading.Event()
-        writing = threading.Thread(target=self._bundler.run, args=(stop_writing,))
-        threads = [threading.Thread(target=one.run, args=(stop,)) for one in self.watchers]
-        for thread in (writing, *threads):
-            thread.start()
-        try:
-            yield
-            stop_writing.set()
-            writing.join()
+        with under_load(watcher.run for watcher in self.watchers):
+            with under_load([self._bundler.run]):
+                yield
             self._followers.append(read_all(self._nodes, self._bundler.written))
             last = self._followers[-1].end
             wait_until(
                 lambda: all(one.end >= last for one in self._followers),
                 f"changes up to {last} for all watchers",
             )
-        finally:
-            stop_writing.set()
-            stop.set()
-            for thread in (writing, *threads):
-                thread.join()
 
     def judge(self) -> list[str]:
         """Return what is wrong with what the watchers were told."""

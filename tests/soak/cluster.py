@@ -27,16 +27,18 @@ from regatta.pb.regatta_pb2 import DeleteTableRequest
 from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import ResetRequest
-from regatta.pb.regatta_pb2 import ResetResponse
 from regatta.pb.regatta_pb2 import TransferRequest
 from regatta.pb.regatta_pb2 import TransferResponse
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
-from testing.nodes import hash_of
+from testing.faults import Driver
+from testing.faults import killed
+from testing.faults import reset
+from testing.faults import restarted
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.kafka.mock_cluster import MockCluster
 from tests.kafka.mock_cluster import partition_count
@@ -45,12 +47,12 @@ from tests.soak.curve import Curve
 from tests.soak.curve import faults
 from tests.soak.curve import in_order
 from tests.soak.curve import short_log
-from tests.soak.keepers import TIMEOUT_S
 from tests.soak.keepers import check
 from tests.soak.visitors import Visits
 
 ROUND_S = 10.0
 ROUNDS_TO_RESET = 5
+FAULTS = restarted, killed, reset  # of the third node, one per round
 KEEPERS_A_NODE = 100
 # Steps of 4 MiB come and go from one look to the next. The caches of a node fill for some minutes:
 # a run that is shorter finds only larger leaks.
@@ -104,7 +106,7 @@ class ClusterSoak:
         self._curves = [Curve(node, f"node {n}: ", slack_mib) for n, node in enumerate(visited, 1)]
         self._file_mib: list[int] = []  # of the third node, after each round
         self._chance = random.Random(seed)
-        self._troubles: list[Callable[[], None]] = [self._restart, self._kill, self._copy]
+        self._driver = Driver(dict(enumerate(nodes, 1)), seed, targets=[len(nodes)])
         self._rounds = 0
 
     async def run(self) -> bool:
@@ -128,8 +130,7 @@ class ClusterSoak:
         async with asyncio.TaskGroup() as group:
             for curve, visits in zip(self._curves, self._visits, strict=True):
                 group.create_task(curve.watch(visits.round(ROUND_S)))
-            trouble = self._troubles[self._rounds % len(self._troubles)]
-            group.create_task(asyncio.to_thread(trouble))
+            group.create_task(asyncio.to_thread(self._inject_fault))
             for work in (self._make_and_delete, self._transfer, self._feed):
                 group.create_task(self._repeat(work, deadline_s))
         for curve, visits in zip(self._curves, self._visits, strict=True):
@@ -150,19 +151,9 @@ class ClusterSoak:
             await work()
             await asyncio.sleep(0.3)
 
-    # What befalls the third node.
-
-    def _restart(self) -> None:
-        check(self._troubled.restart(), 0, "the exit code of a stop")
-
-    def _kill(self) -> None:
-        self._troubled.kill_9()
-        self._troubled.start()
-
-    def _copy(self) -> None:
-        with self._troubled.channel() as channel:
-            reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-            reset(ResetRequest(), timeout=TIMEOUT_S)
+    def _inject_fault(self) -> None:
+        self._driver.inject(FAULTS[self._rounds % len(FAULTS)])
+        check(self._driver.failed_requests, [], "failed stops and resets")
 
     # What befalls all.
 
@@ -194,7 +185,7 @@ class ClusterSoak:
         """Fail unless all nodes come to have the same, and the topic's table what it must."""
         for node in self._nodes:
             wait_until(lambda node=node: fed(node) == self._topic.pairs, "the topic's table")
-        wait_until(lambda: len(set(map(hash_of, self._nodes))) == 1, "equal hashes")
+        self._driver.wait_for_equal_hashes()
 
     def _is_flat(self) -> bool:
         verdicts = [curve.verdict() for curve in self._curves]
