@@ -138,8 +138,8 @@ simulate: .venv/.built .venv/.requirements-dev ## a Raft group under faults; SEE
 simulate-long: .venv/.built .venv/.requirements-dev ## the same for 10,000 seeds
 	@.venv/bin/python -m tests.simulation --seeds 10000 $(ARGS)
 
-# What the simulation is worth: a table of planted bugs, and which seed and check finds each.
-mutants: .venv/.built .venv/.requirements-dev ## shows which planted bugs the simulation finds
+# Prints which seed and check finds each planted bug, and fails if one survives.
+mutants: .venv/.built .venv/.requirements-dev ## checks that the tests of Raft, expiry and Kafka find each planted bug
 	@.venv/bin/python -m tests.mutants $(ARGS)
 
 # Every HTTP/2 conformance case, beside nghttpd; says so and passes where there is neither h2spec nor Go.

@@ -218,7 +218,8 @@ def proxied_cluster(
     directory: Path, seed: int, *flags: str, targets: Sequence[int] = ()
 ) -> Iterator[Driver]:
     """Yield a driver of three nodes behind proxies, not yet started. Kill all nodes on exit."""
-    nodes = dict(enumerate(make_nodes(directory, 3, *flags), 1))
+    # The outages that fault runs report are those of the default election timeout.
+    nodes = dict(enumerate(make_nodes(directory, 3, *flags, short_elections=False), 1))
     network = Network({number: node.raft_port for number, node in nodes.items()})
     set_members(list(nodes.values()), network.port)
     driver = Driver(nodes, seed, network, targets)
