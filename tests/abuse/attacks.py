@@ -1,25 +1,30 @@
-"""Known attacks on HTTP/2 servers. Each function makes one and says what the daemon did."""
+"""Known attacks on HTTP/2 servers. Each function runs one and describes what the daemon did."""
 
 import socket
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 
-from regatta.limits import KIB
 from regatta.limits import MIB
-from testing.daemon import KV
+from testing import h2peer
+from testing import http2_frames as frames
+from testing import misbehaviours
 from testing.daemon import Daemon
-from tests.abuse import attacker as wire
-from tests.abuse.attacker import Attacker
-from tests.abuse.attacker import Watch
+from testing.hostile_http2 import Connection
+from testing.hostile_http2 import Endpoint
+from testing.hostile_http2 import drain
+from testing.misbehaviours import RANGE
+from testing.misbehaviours import many_calls
+from testing.waiting import TIMEOUT_S
+from tests.abuse.watch import LARGE_READ
+from tests.abuse.watch import Watch
 
-DURATION_S = 1.5  # of an attack that the daemon bears
-PATIENCE_S = 30.0  # with one that it ends: a slow machine needs long to send so many frames
-WINDOW_MAX = (1 << 31) - 1
-LARGE_VALUE_BYTES = 2 * MIB - KIB
-NO_WINDOW = {wire.INITIAL_WINDOW_SIZE: 0}
-FULL_WINDOW = {wire.INITIAL_WINDOW_SIZE: WINDOW_MAX}
+DURATION_S = 1.5  # of an attack that the daemon tolerates
+LARGE = h2peer.frame(LARGE_READ.SerializeToString())
+
+# An attacker does not acknowledge the daemon's SETTINGS, and so never agrees to its limits.
+connect = partial(Connection, acknowledges=False)
 
 
 @dataclass(frozen=True)
@@ -27,160 +32,126 @@ class Attack:
     """An attack: its name in the table, how it should end, and what it may cost."""
 
     name: str
-    run: Callable[[Daemon], str]
+    run: Callable[[Endpoint], str]
     expected: str  # in the outcome
     growth_bytes_max: int
 
 
 def flood(
-    attacker: Attacker,
-    piece: Callable[[int], bytes],
+    connection: Connection,
+    piece: Callable[[Connection], bytes],
     *,
-    reads: bool,
-    duration_s: float = PATIENCE_S,
+    reads: bool = True,
+    duration_s: float = TIMEOUT_S,
 ) -> str:
-    """Send pieces, numbered from 0, until the daemon ends it or the time is over."""
+    """Send pieces until the daemon closes the connection or the time is over."""
     deadline_s = time.monotonic() + duration_s
     count = 0
-    while time.monotonic() < deadline_s and attacker.send(piece(count), reads=reads):
-        count += 1
-    attacker.read_for(0.3)
-    attacker.close()
-    return f"{attacker.outcome()} after {count:,}"
+    with connection:
+        while time.monotonic() < deadline_s and connection.send(piece(connection), reads=reads):
+            count += 1
+        connection.listen(0.3)
+    return f"{connection.state} after {count:,}"
 
 
-def rapid_reset(daemon: Daemon) -> str:
-    def piece(number: int) -> bytes:
-        streams = range(200 * number + 1, 200 * number + 201, 2)
-        return b"".join(
-            wire.frame(wire.HEADERS, stream, wire.call_headers(), wire.END_HEADERS)
-            + wire.frame(wire.RST_STREAM, stream, bytes(3) + b"\x08")
-            for stream in streams
-        )
-
-    return flood(Attacker(daemon), piece, reads=True) + " x 100 streams"
+def rapid_reset(endpoint: Endpoint) -> str:
+    piece = partial(misbehaviours.reset_calls, count=100, end=False)
+    return flood(connect(endpoint), piece) + " x 100 streams"
 
 
-def continuation_flood(daemon: Daemon) -> str:
-    attacker = Attacker(daemon)
-    attacker.send(wire.frame(wire.HEADERS, 1, wire.call_headers()))
-    piece = wire.frame(wire.CONTINUATION, 1, wire.literal(b"x", bytes(1000).replace(b"\0", b"v")))
-    return flood(attacker, lambda number: piece, reads=True) + " frames"
+def continuation_flood(endpoint: Endpoint) -> str:
+    piece = partial(misbehaviours.endless_headers, value_bytes=1000)
+    return flood(connect(endpoint), piece) + " frames"
 
 
-def ping_flood(daemon: Daemon) -> str:
-    piece = wire.frame(wire.PING, 0, bytes(8)) * 1000
-    return flood(Attacker(daemon), lambda number: piece, reads=False) + " x 1,000 frames"
+def ping_flood(endpoint: Endpoint) -> str:
+    piece = frames.frame(frames.PING, 0, bytes(8)) * 1000
+    return flood(connect(endpoint), lambda _: piece, reads=False) + " x 1,000 frames"
 
 
-def settings_flood(daemon: Daemon) -> str:
-    piece = wire.frame(wire.SETTINGS, 0, b"\0\4\0\1\0\0") * 1000
-    return flood(Attacker(daemon), lambda number: piece, reads=False) + " x 1,000 frames"
+def settings_flood(endpoint: Endpoint) -> str:
+    piece = frames.initial_window(1 << 16) * 1000
+    return flood(connect(endpoint), lambda _: piece, reads=False) + " x 1,000 frames"
 
 
-def empty_data_flood(daemon: Daemon) -> str:
-    attacker = Attacker(daemon)
-    attacker.send(wire.frame(wire.HEADERS, 1, wire.call_headers(), wire.END_HEADERS))
-    piece = wire.frame(wire.DATA, 1) * 100
-    return flood(attacker, lambda number: piece, reads=True) + " x 100 frames"
+def empty_data_flood(endpoint: Endpoint) -> str:
+    connection = connect(endpoint)
+    connection.send(connection.call(RANGE, end=False))
+    piece = frames.frame(frames.DATA, connection.last_stream) * 100
+    return flood(connection, lambda _: piece) + " x 100 frames"
 
 
-def header_bomb(daemon: Daemon) -> str:
-    """One 4,000 byte header in the table, then a thousand streams that each name it 4,000 times."""
-    attacker = Attacker(daemon)
-    value = b"v" * 4000
-    size = len(value) - 127
-    planted = b"\x40\x01x" + bytes([127, size % 128 | 128, size // 128]) + value
-
-    def piece(number: int) -> bytes:
-        block = wire.call_headers() + (planted if number == 0 else b"\xbe" * 4000)
-        return wire.frame(wire.HEADERS, 2 * number + 1, block, wire.END_HEADERS | wire.END_STREAM)
-
-    return flood(attacker, piece, reads=True) + " header lists of 16 MB"
+def header_bomb(endpoint: Endpoint) -> str:
+    piece = partial(misbehaviours.header_bomb, value_bytes=4000, references=4000, end=True)
+    return flood(connect(endpoint), piece) + " header lists of 16 MB"
 
 
-def too_many_streams(daemon: Daemon) -> str:
-    attacker = Attacker(daemon)
-    for number in range(3000):
-        stream = 2 * number + 1
-        attacker.send(wire.frame(wire.HEADERS, stream, wire.call_headers(), wire.END_HEADERS))
-    attacker.read_for(0.5)
-    attacker.close()
-    return f"{attacker.resets:,} of 3,000 streams refused; connection {attacker.outcome()}"
+def too_many_streams(endpoint: Endpoint) -> str:
+    with connect(endpoint) as connection:
+        for _ in range(3000):
+            connection.send(connection.call(RANGE, end=False))
+        connection.listen(TIMEOUT_S, until=lambda: connection.resets >= 2000)
+        connection.listen(0.5)  # No further stream may be refused.
+    return f"{connection.resets:,} of 3,000 streams refused; connection {connection.state}"
 
 
-def slow_readers(daemon: Daemon) -> str:
-    attackers = [Attacker(daemon, FULL_WINDOW) for _ in range(10)]
-    for attacker in attackers:
-        calls = b"".join(wire.call(2 * n + 1, wire.LARGE_KEY) for n in range(100))
-        opened = wire.window_update(0, WINDOW_MAX - 65535)
-        attacker.send(opened + calls, reads=False)
-    time.sleep(DURATION_S)
-    for attacker in attackers:
-        attacker.close()
-    return "10 connections asked for 200 MiB each; held back"
+def slow_readers(endpoint: Endpoint) -> str:
+    opening = partial(many_calls, count=100, path=RANGE, body=LARGE)
+    count = misbehaviours.hold_unread(endpoint, 10, opening, DURATION_S, frames.WINDOW_MAX)
+    return f"{count} connections asked for 200 MiB each; held back"
 
 
-def zero_window(daemon: Daemon) -> str:
-    attacker = Attacker(daemon, NO_WINDOW)
-    attacker.send(b"".join(wire.call(2 * n + 1, wire.LARGE_KEY) for n in range(900)))
-    attacker.read_for(DURATION_S)
-    attacker.close()
-    return f"900 answers of 2 MiB asked for, {attacker.data_bytes} bytes sent; held back"
+def zero_window(endpoint: Endpoint) -> str:
+    with connect(endpoint, 0) as connection:
+        connection.send(many_calls(connection, 900, RANGE, LARGE))
+        connection.listen(DURATION_S)
+    return f"900 responses of 2 MiB requested, {connection.data_bytes} bytes sent; held back"
 
 
-def tiny_window_updates(daemon: Daemon) -> str:
-    attacker = Attacker(daemon, NO_WINDOW)
-    attacker.send(b"".join(wire.call(2 * n + 1, wire.LARGE_KEY) for n in range(100)))
-    piece = b"".join(wire.window_update(2 * n + 1, 1) for n in range(100))
-    outcome = flood(attacker, lambda number: piece, reads=True, duration_s=DURATION_S)
-    return f"{outcome} x 100 updates; {attacker.data_bytes:,} bytes sent"
+def tiny_window_updates(endpoint: Endpoint) -> str:
+    connection = connect(endpoint, 0)
+    connection.send(many_calls(connection, 100, RANGE, LARGE))
+    piece = b"".join(frames.window_update(stream, 1) for stream in range(1, 200, 2))
+    outcome = flood(connection, lambda _: piece, duration_s=DURATION_S)
+    return f"{outcome} x 100 updates; {connection.data_bytes:,} bytes sent"
 
 
-def reset_large_answers(daemon: Daemon) -> str:
-    attacker = Attacker(daemon, FULL_WINDOW)
-    attacker.send(wire.window_update(0, WINDOW_MAX - 65535))
+def reset_large_responses(endpoint: Endpoint) -> str:
+    def piece(connection: Connection) -> bytes:
+        call = connection.call(RANGE, LARGE)
+        earlier = connection.last_stream - 16
+        return call + frames.reset(earlier) if earlier > 0 else call
 
-    def piece(number: int) -> bytes:
-        stream = 2 * number + 1
-        reset = b"" if number < 8 else wire.frame(wire.RST_STREAM, stream - 16, bytes(3) + b"\x08")
-        return wire.call(stream, wire.LARGE_KEY) + reset
-
-    outcome = flood(attacker, piece, reads=True, duration_s=DURATION_S)
-    return f"{outcome} answers of 2 MiB"
+    outcome = flood(connect(endpoint, frames.WINDOW_MAX), piece, duration_s=DURATION_S)
+    return f"{outcome} responses of 2 MiB"
 
 
-def slow_senders(daemon: Daemon) -> str:
-    attacker = Attacker(daemon)
-    for number in range(900):
-        stream = 2 * number + 1
-        body = b"\0\0\x40\0\0" + bytes(16_000)  # of 4 MiB
-        attacker.send(
-            wire.frame(wire.HEADERS, stream, wire.call_headers(), wire.END_HEADERS)
-            + wire.frame(wire.DATA, stream, body)
-            + wire.frame(wire.DATA, stream, bytes(16_000)) * 3
-        )
-    attacker.read_for(DURATION_S)
-    attacker.close()
-    return f"900 requests of 4 MiB stall after 63 KiB; connection {attacker.outcome()}"
+def slow_senders(endpoint: Endpoint) -> str:
+    with connect(endpoint) as connection:
+        for _ in range(900):
+            connection.send(misbehaviours.truncated_calls(connection, 1, 4 * MIB, 64_000))
+        connection.listen(DURATION_S)
+    return f"900 requests of 4 MiB stall after 63 KiB; connection {connection.state}"
 
 
-def silent_connections(daemon: Daemon) -> str:
-    """Connections without a TLS handshake, and some that say nothing after theirs."""
-    idle = [socket.create_connection(("127.0.0.1", daemon.port)) for _ in range(300)]
-    silent = [wire.dial(daemon) for _ in range(100)]
-    start_s = time.monotonic()  # each has 10 s from now at most
+def open_silent(endpoint: Endpoint) -> list[socket.socket]:
+    """Open connections that send nothing: 300 without a TLS handshake, and 100 after it."""
+    return [endpoint.connect_tcp() if number < 300 else endpoint.connect() for number in range(400)]
+
+
+def count_closed(connections: Sequence[socket.socket], duration_s: float) -> int:
+    """Return how many of *connections* the daemon closes within *duration_s*, and close all."""
+    deadline_s = time.monotonic() + duration_s
     closed = 0
-    for connection in [*idle, *silent]:
-        connection.settimeout(max(15 - (time.monotonic() - start_s), 0.01))
-        with suppress(TimeoutError):
-            try:
-                while connection.recv(1 << 16):
-                    pass
-                closed += 1
-            except ConnectionError:
-                closed += 1
-        connection.close()
+    for connection in connections:
+        with connection:
+            closed += drain(connection, deadline_s - time.monotonic())
+    return closed
+
+
+def silent_connections(endpoint: Endpoint) -> str:
+    connections, start_s = open_silent(endpoint), time.monotonic()
+    closed = count_closed(connections, TIMEOUT_S)
     return f"{closed} of 400 closed by {time.monotonic() - start_s:.0f} s"
 
 
@@ -195,24 +166,15 @@ ATTACKS = [
     Attack("window of zero", zero_window, " 0 bytes sent", 32 * MIB),
     Attack("window updates of 1 byte", tiny_window_updates, "stays open", 32 * MIB),
     # On a quick machine its resets pass the limit that ends a connection, on a slow one not.
-    Attack("reset of large answers", reset_large_answers, "answers of 2 MiB", 48 * MIB),
-    Attack("slow readers", slow_readers, "held back", 10 * 16 * MIB),
+    Attack("reset of large responses", reset_large_responses, "responses of 2 MiB", 48 * MIB),
+    Attack("slow readers", slow_readers, "10 connections asked", 10 * 16 * MIB),
     Attack("slow senders", slow_senders, "stays open", 96 * MIB),
     Attack("silent connections", silent_connections, "400 of 400 closed", 64 * MIB),
 ]
 
 
-def prepare(daemon: Daemon) -> None:
-    """Write what the attacks read, and have the daemon do once all that they do."""
-    with daemon.channel() as channel:
-        calls = KV(channel)
-        calls.put(wire.put_request(wire.SMALL_KEY, b"value"), timeout=20)
-        calls.put(wire.put_request(wire.LARGE_KEY, bytes(LARGE_VALUE_BYTES)), timeout=20)
-        calls.range(wire.range_request(wire.LARGE_KEY), timeout=20)
-
-
 def watch(daemon: Daemon, attack: Attack) -> tuple[str, Watch]:
     """Run one attack while another client calls; return what the daemon did, and the watch."""
     with Watch(daemon) as watched:
-        outcome = attack.run(daemon)
+        outcome = attack.run(Endpoint.of(daemon))
     return outcome, watched

@@ -1,30 +1,36 @@
-"""A blocking HTTP/2 client that sends requests as given."""
+"""A well-behaved, blocking HTTP/2 client that sends requests as given."""
 
-import socket
+import select
 import ssl
 from collections.abc import Sequence
 
 import ngh2
 
 from testing.daemon import Daemon
-from testing.waiting import TIMEOUT_S
+from testing.h2peer import Answer
+from testing.h2peer import http_headers
+from testing.hostile_http2 import Endpoint
 
 
 def connected(daemon: Daemon, protocol: str) -> ssl.SSLSocket:
     """Return a TLS connection that has agreed on *protocol*."""
-    trust = ssl.create_default_context(cafile=str(daemon.certificate.certificate_path))
-    trust.set_alpn_protocols([protocol])
-    plain = socket.create_connection(("127.0.0.1", daemon.port), timeout=TIMEOUT_S)
-    return trust.wrap_socket(plain, server_hostname="localhost")
+    return Endpoint.of(daemon).connect(protocol)
 
 
 class H2:
-    """An HTTP/2 connection by hand, for what no gRPC client sends."""
+    """An HTTP/2 connection for requests that no gRPC client sends."""
 
     def __init__(self, daemon: Daemon) -> None:
         self.socket = connected(daemon, "h2")
         self.client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration())
         self.client.initiate_connection({})
+        self._responses: dict[int, Answer] = {}
+
+    def begin(self, path: str, body: bytes, *headers: tuple[bytes, bytes]) -> Answer:
+        """Queue a request, and return the object that collects its response."""
+        stream = self.client.send_request(http_headers(b"POST", path.encode(), *headers))
+        self.client.send_data(stream, body, end_stream=True)
+        return self._responses.setdefault(stream, Answer())
 
     def ask(
         self,
@@ -35,33 +41,44 @@ class H2:
         coding: str = "",
         more: Sequence[tuple[bytes, bytes]] = (),
     ) -> tuple[dict[str, str], bytes]:
-        """Send one request; return the headers and trailers of the answer, and its body."""
-        headers = [(b":method", b"POST"), (b":scheme", b"https"), (b":authority", b"localhost")]
-        headers.append((b":path", path.encode()))
-        if content_type is not None:
-            headers.append((b"content-type", content_type.encode()))
+        """Send one request; return the headers and trailers of the response, and its body."""
+        headers = [] if content_type is None else [(b"content-type", content_type.encode())]
         if coding:
             headers.append((b"grpc-encoding", coding.encode()))
             headers.append((b"grpc-accept-encoding", coding.encode()))
-        headers += more
-        stream = self.client.send_request(headers)
-        self.client.send_data(stream, body, end_stream=True)
-        found: dict[str, str] = {}
-        answer = b""
-        while True:
-            if data := self.client.data_to_send():
-                self.socket.sendall(data)
-            received = self.socket.recv(65536)
-            assert received, "the daemon closed the connection"
-            self.client.receive_data(received)
-            for event in self.client.events():
+        response = self.begin(path, body, *headers, *more)
+        while not response.closed:
+            self._flush()
+            self._receive()
+        found = {name.decode(): value.decode() for name, value in response.headers.items()}
+        return found, bytes(response.body)
+
+    def poll(self, *responses: Answer) -> bool:
+        """Send what is queued, process what has arrived, and return whether *responses* ended."""
+        self._flush()
+        while select.select([self.socket], [], [], 0)[0]:
+            self._receive()
+            self._flush()
+        return all(response.closed for response in responses)
+
+    def _flush(self) -> None:
+        while data := self.client.data_to_send():
+            self.socket.sendall(data)
+
+    def _receive(self) -> None:
+        received = self.socket.recv(65536)
+        assert received, "the daemon closed the connection"
+        self.client.receive_data(received)
+        for event in self.client.events():
+            # Streams that a test has started on self.client have no entry.
+            if response := self._responses.get(getattr(event, "stream_id", 0)):
                 match event:
-                    case ngh2.ResponseReceived(_, pairs) | ngh2.TrailersReceived(_, pairs):
-                        found |= {name.decode(): value.decode() for name, value in pairs}
+                    case ngh2.ResponseReceived() | ngh2.TrailersReceived():
+                        response.headers.update(event.headers)
                     case ngh2.DataReceived():
-                        answer += event.data
-                    case ngh2.StreamClosed(closed, _) if closed == stream:
-                        return found, answer
+                        response.body += event.data
+                    case ngh2.StreamClosed():
+                        self._responses.pop(event.stream_id).closed = True
 
 
 def frame(message: bytes, flag: int = 0, size: int | None = None) -> bytes:

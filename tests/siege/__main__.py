@@ -23,18 +23,16 @@ from regatta.limits import MIB
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.pb.regatta_pb2 import TxnRequest
+from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.siege import attackers
 from tests.siege.client import READ_KEY
 from tests.siege.client import READ_VALUE
 from tests.siege.client import TABLE
 from tests.siege.client import Report
-from tests.siege.peer import Door
-from tests.siege.peer import Peer
-from tests.siege.peer import message
 from tests.soak import gauges
 
 MEMORY_BYTES = 1024 * MIB
@@ -84,35 +82,32 @@ def own_mib(daemon: Daemon) -> float:
     return gauges.status(daemon.process_id)["RssAnon"] / gauges.KIB_PER_MIB
 
 
-def fill(door: Door) -> None:
+def fill(daemon: Daemon) -> None:
     """Write what attackers and the client read."""
-    with Peer(door) as peer:
-        for key, value in ((READ_KEY, READ_VALUE), (b"0", b"0")):
-            put = PutRequest(table=TABLE, key=key, value=value)
-            peer.unary(b"/regatta.v1.KV/Put", put.SerializeToString())
+    with daemon.channel() as channel:
+        calls = KV(channel)
+        for table, key, value in (
+            (TABLE, READ_KEY, READ_VALUE),
+            (TABLE, b"0", b"0"),
+            (attackers.TABLE, b"first", b""),
+        ):
+            calls.put(PutRequest(table=table, key=key, value=value), timeout=TIMEOUT_S)
         step = 400
         for begin in range(0, attackers.PAIRS, step):
             puts = [
                 RequestOp(request_put=RequestOp.Put(key=attackers.key(n), value=bytes(100)))
                 for n in range(begin, begin + step)
             ]
-            request = TxnRequest(table=attackers.TABLE, success=puts)
-            if begin == 0:
-                put = PutRequest(table=attackers.TABLE, key=b"first", value=b"")
-                peer.unary(b"/regatta.v1.KV/Put", put.SerializeToString())
-            peer.send(peer.call(b"/regatta.v1.KV/Txn", message(request.SerializeToString())))
-            peer.listen(0.002)
-        while peer.ended < (peer.next_stream - 1) // 2:
-            peer.listen(0.05)
+            calls.txn(TxnRequest(table=attackers.TABLE, success=puts), timeout=TIMEOUT_S)
 
 
 @contextmanager
-def clients(door: Door, reports: list[Report]) -> Iterator[None]:
+def clients(address: Sequence[str], reports: list[Report]) -> Iterator[None]:
     """Have the well-behaved clients run; their reports are added at the end."""
     command = [sys.executable, "-m", "tests.siege.client"]
     running = [
         subprocess.Popen(
-            [*command, kind, str(door.port), str(door.certificate), str(rate)],
+            [*command, kind, *address, str(rate)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
         )
@@ -126,15 +121,15 @@ def clients(door: Door, reports: list[Report]) -> Iterator[None]:
             reports.append(Report(**json.loads(output)))
 
 
-def besiege(daemon: Daemon, door: Door, names: Sequence[str], seconds: float) -> Outcome:
+def besiege(daemon: Daemon, names: Sequence[str], seconds: float) -> Outcome:
     """Run these attacks at once beside the client. Raises SystemExit if the daemon dies."""
     before = most = own_mib(daemon)
     reports: list[Report] = []
-    with clients(door, reports):
+    address = [str(daemon.port), str(daemon.certificate.certificate_path)]
+    with clients(address, reports):
         time.sleep(1)
         command = [sys.executable, "-m", "tests.siege.attackers"]
-        told = [str(door.port), str(door.certificate), str(seconds)]
-        running = [subprocess.Popen([*command, name, *told]) for name in names]
+        running = [subprocess.Popen([*command, name, *address, str(seconds)]) for name in names]
         while any(process.poll() is None for process in running):
             time.sleep(0.2)
             if not alive(daemon):
@@ -152,12 +147,12 @@ def alive(daemon: Daemon) -> bool:
         return False
 
 
-def lost(door: Door, stored: dict[str, int]) -> list[str]:
+def lost(daemon: Daemon, stored: dict[str, int]) -> list[str]:
     """Return the keys whose newest acknowledged value, or a newer one, is not there."""
-    with Peer(door) as peer:
-        request = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0").SerializeToString()
-        answer, _ = peer.unary(b"/regatta.v1.KV/Range", request)
-    found = {kv.key.decode(): kv.value for kv in RangeResponse.FromString(answer).kvs}
+    with daemon.channel() as channel:
+        request = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
+        response = KV(channel).range(request, timeout=TIMEOUT_S)
+    found = {kv.key.decode(): kv.value for kv in response.kvs}
     return [key for key, number in stored.items() if int(found.get(key, b"-1")) < number]
 
 
@@ -173,13 +168,13 @@ def show(name: str, outcome: Outcome) -> None:
     print(*parts, sep=" |", flush=True)
 
 
-def run(daemon: Daemon, door: Door, rounds: Sequence[Sequence[str]], seconds: float) -> bool:
+def run(daemon: Daemon, rounds: Sequence[Sequence[str]], seconds: float) -> bool:
     """Run each round of attacks, and say whether all that must hold has held."""
     stored: dict[str, int] = {}
     held = True
     print(f"{'':22} |{'reads, ms: n, failed, p50, p99, longest':37} |writes |own MiB: before, most")
     for names in rounds:
-        outcome = besiege(daemon, door, names, seconds)
+        outcome = besiege(daemon, names, seconds)
         show(names[0] if len(set(names)) == 1 else "all of them", outcome)
         stored.update(outcome.writes.stored)
         reads = outcome.reads
@@ -187,10 +182,10 @@ def run(daemon: Daemon, door: Door, rounds: Sequence[Sequence[str]], seconds: fl
     time.sleep(REST_S)
     after = own_mib(daemon)
     print(f"own memory {REST_S:.0f} s later: {after:.0f} MiB")
-    gone = lost(door, stored)
+    gone = lost(daemon, stored)
     daemon.kill_9()
     daemon.start()
-    gone += lost(door, stored)
+    gone += lost(daemon, stored)
     print(f"{len(stored):,} keys acknowledged, {len(gone)} lost, also after kill -9")
     return held and not gone and after <= outcome.before_mib + GROWTH_MIB_MAX
 
@@ -215,9 +210,8 @@ def main() -> int:
         daemon.command_prefix = cage.prefix
         try:
             with daemon:
-                door = Door(daemon.port, certificate.certificate_path)
-                fill(door)
-                held = run(daemon, door, rounds, arguments.seconds)
+                fill(daemon)
+                held = run(daemon, rounds, arguments.seconds)
         finally:
             cage.remove()
     print("held" if held else "NOT HELD")

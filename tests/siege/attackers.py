@@ -1,4 +1,4 @@
-"""Clients that mean harm. Each runs for one round, as a process of its own:
+"""Hostile clients. Each repeats its attack in rounds, in a process of its own:
 
 python -m tests.siege.attackers NAME PORT CERTIFICATE SECONDS
 """
@@ -6,16 +6,20 @@ python -m tests.siege.attackers NAME PORT CERTIFICATE SECONDS
 import http.client
 import os
 import random
-import socket
 import ssl
 import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
+from contextlib import closing
 from contextlib import suppress
+from functools import partial
+from itertools import cycle
+from itertools import islice
 from pathlib import Path
 
 import cramjam
+from google.protobuf.message import Message
 
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import RequestOp
@@ -23,31 +27,35 @@ from regatta.pb.regatta_pb2 import DeleteRangeRequest
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import TxnRequest
-from tests.abuse.attacker import literal
-from tests.siege.peer import CONTINUATION
-from tests.siege.peer import DATA
-from tests.siege.peer import HEADERS
-from tests.siege.peer import Door
-from tests.siege.peer import Peer
-from tests.siege.peer import frame
-from tests.siege.peer import headers
-from tests.siege.peer import message
+from testing import h2peer
+from testing import misbehaviours
+from testing.hostile_http2 import Connection
+from testing.hostile_http2 import Endpoint
+from testing.http2_frames import WINDOW_MAX
+from testing.misbehaviours import DELETE
+from testing.misbehaviours import ITERATE
+from testing.misbehaviours import PUT
+from testing.misbehaviours import RANGE
+from testing.misbehaviours import TXN
+from testing.misbehaviours import many_calls
 
 TABLE = b"big"
 PAIRS = 200_000
 ROUND_S = 5.0
-RANGE, ITERATE = b"/regatta.v1.KV/Range", b"/regatta.v1.KV/IterateRange"
-PUT, DELETE, TXN = b"/regatta.v1.KV/Put", b"/regatta.v1.KV/DeleteRange", b"/regatta.v1.KV/Txn"
+PATIENCE_S = 10.0  # An attacker that the daemon stalls for this long starts over.
 HASH = b"/regatta.v1.Maintenance/Hash"
 FOREVER = [(b"grpc-timeout", b"99999999H")]
 ALL = {"table": TABLE, "key": b"\0", "range_end": b"\0"}
 
-Attack = Callable[[Door], None]
+Attack = Callable[[Endpoint], None]
+Piece = Callable[[Connection], bytes]
 ATTACKS: dict[str, Attack] = {}
+
+hold = partial(misbehaviours.hold_unread, duration_s=ROUND_S)
 
 
 def attack(function: Attack) -> Attack:
-    """Take *function* in among the attacks, under its name."""
+    """Register *function* as an attack under its name."""
     ATTACKS[function.__name__] = function
     return function
 
@@ -56,316 +64,250 @@ def key(number: int) -> bytes:
     return b"k%09d" % number
 
 
-def ask_again(door: Door, path: bytes, body: bytes, at_once: int) -> None:
-    """Keep so many calls open for a round: as one ends, the next begins."""
-    with Peer(door) as peer:
-        asked = 0
-        deadline_s = time.monotonic() + ROUND_S
-        while time.monotonic() < deadline_s:
-            wanted = at_once - (asked - peer.ended)
-            peer.send(b"".join(peer.call(path, body) for _ in range(wanted)))
-            asked += wanted
-            peer.listen(0.1)
+def body(request: Message) -> bytes:
+    return h2peer.frame(request.SerializeToString())
 
 
-def hold(door: Door, count: int, opening: Callable[[Peer], bytes], *, reads: bool = False) -> None:
-    """Open so many connections, send one thing on each, and keep them for a round."""
-    with ExitStack() as stack:
-        for _ in range(count):
-            with suppress(OSError):
-                peer = stack.enter_context(Peer(door, reads=reads))
-                peer.send(opening(peer))
-        time.sleep(ROUND_S)
+def keep_busy(endpoint: Endpoint, path: bytes, data: bytes, count: int) -> None:
+    """Keep *count* calls open for a round, replacing each one that ends."""
+    deadline_s = time.monotonic() + ROUND_S
+    with Connection(endpoint, WINDOW_MAX) as connection:
+        while connection.listen(0.1) and time.monotonic() < deadline_s:
+            if not connection.send(
+                many_calls(connection, count - connection.open_streams, path, data)
+            ):
+                return
+
+
+def spread(endpoint: Endpoint, times: int, piece: Piece) -> None:
+    """Send *times* pieces on one connection, spread over a round."""
+    with Connection(endpoint, WINDOW_MAX) as connection:
+        for _ in range(times):
+            if not (connection.send(piece(connection)) and connection.listen(ROUND_S / times)):
+                return
+
+
+def spread_zstd(endpoint: Endpoint, path: bytes, compressed: bytes) -> None:
+    """Send a compressed message 20 times in a round."""
+    data, more = h2peer.frame(compressed, 1), [(b"grpc-encoding", b"zstd")]
+    spread(endpoint, 20, lambda connection: connection.call(path, data, more=more))
+
+
+def post(endpoint: Endpoint, path: str, data: bytes, headers: dict[str, str]) -> int:
+    """Send an HTTP/1.1 request on a new connection, and return the status of the response."""
+    connection = http.client.HTTPSConnection(
+        "localhost", endpoint.port, timeout=2 * PATIENCE_S, context=endpoint.tls()
+    )
+    with closing(connection):
+        connection.request("POST", path, data, headers)
+        response = connection.getresponse()
+        response.read()
+        return response.status
 
 
 @attack
-def hashes(door: Door) -> None:
-    """A thousand calls that each read everything."""
-    ask_again(door, HASH, message(b""), 1000)
+def hashes(endpoint: Endpoint) -> None:
+    """Keep 1,000 calls open that each read all tables."""
+    keep_busy(endpoint, HASH, h2peer.frame(b""), 1000)
 
 
 @attack
-def counts(door: Door) -> None:
-    """A thousand counts of all pairs."""
-    request = RangeRequest(**ALL, count_only=True)
-    ask_again(door, RANGE, message(request.SerializeToString()), 1000)
+def counts(endpoint: Endpoint) -> None:
+    """Keep 1,000 calls open that count all pairs."""
+    keep_busy(endpoint, RANGE, body(RangeRequest(**ALL, count_only=True)), 1000)
 
 
 @attack
-def reading_transactions(door: Door) -> None:
-    """Transactions that only read, and read everything."""
+def reading_transactions(endpoint: Endpoint) -> None:
+    """Send read-only transactions that read the whole table."""
     every = RequestOp.Range(key=b"\0", range_end=b"\0", count_only=True)
     request = TxnRequest(table=TABLE, success=[RequestOp(request_range=every)] * 5)
-    ask_again(door, TXN, message(request.SerializeToString()), 900)
+    keep_busy(endpoint, TXN, body(request), 900)
 
 
 @attack
-def unread_answers(door: Door) -> None:
-    """Large answers on connections that open no window."""
-    body = message(RangeRequest(**ALL).SerializeToString())
-    hold(door, 100, lambda peer: b"".join(peer.call(RANGE, body) for _ in range(4)))
+def unread_answers(endpoint: Endpoint) -> None:
+    """Request large responses on connections that open no window."""
+    hold(endpoint, 100, partial(many_calls, count=4, path=RANGE, body=body(RangeRequest(**ALL))))
 
 
 @attack
-def unread_streams(door: Door) -> None:
-    """Snapshots that nobody reads from."""
-    body = message(RangeRequest(**ALL).SerializeToString())
-    hold(door, 20, lambda peer: b"".join(peer.call(ITERATE, body, more=FOREVER) for _ in range(20)))
+def unread_streams(endpoint: Endpoint) -> None:
+    """Open snapshots and never read from them."""
+    data = body(RangeRequest(**ALL))
+    hold(endpoint, 20, partial(many_calls, count=20, path=ITERATE, body=data, more=FOREVER))
 
 
 @attack
-def header_lists(door: Door) -> None:
-    """A large header in the table, named by each of a thousand streams."""
-    planted = b"\x40" + literal(b"x", b"v" * 3900)[1:]
-
-    def opening(peer: Peer) -> bytes:
-        blocks = [headers(RANGE) + planted] + [headers(RANGE) + b"\xbe" * 16] * 999
-        return b"".join(frame(HEADERS, 2 * n + 1, block, 4) for n, block in enumerate(blocks))
-
-    hold(door, 10, opening)
+def header_lists(endpoint: Endpoint) -> None:
+    """Refer to a large header field from each of 1,000 streams."""
+    piece = partial(misbehaviours.header_bomb, value_bytes=3900, references=16, end=False)
+    hold(endpoint, 10, lambda connection: b"".join(piece(connection) for _ in range(1000)))
 
 
 @attack
-def half_header_blocks(door: Door) -> None:
-    """Header blocks that go on and on."""
-    piece = literal(b"x", b"v" * 900)
-
-    def opening(peer: Peer) -> bytes:
-        begun = frame(HEADERS, 1, headers(RANGE))
-        return begun + frame(CONTINUATION, 1, piece) * 5
-
-    hold(door, 50, opening)
+def half_header_blocks(endpoint: Endpoint) -> None:
+    """Send header blocks that never end."""
+    piece = partial(misbehaviours.endless_headers, value_bytes=900)
+    hold(endpoint, 50, lambda connection: b"".join(piece(connection) for _ in range(6)))
 
 
 @attack
-def half_requests(door: Door) -> None:
-    """Requests that stop just before their end."""
-    body = b"\0" + (65_000).to_bytes(4, "big") + bytes(16_000)
-
-    def opening(peer: Peer) -> bytes:
-        begun = [
-            frame(HEADERS, n, headers(RANGE), 4) + frame(DATA, n, body) for n in range(1, 600, 2)
-        ]
-        return b"".join(begun)
-
-    hold(door, 10, opening)
+def half_requests(endpoint: Endpoint) -> None:
+    """Send requests that stop before their end."""
+    hold(endpoint, 10, lambda each: misbehaviours.truncated_calls(each, 300, 65_000, 16_000))
 
 
 @attack
-def endless_calls(door: Door) -> None:
-    """Calls whose request never ends, with a deadline in ten thousand years."""
-    body = message(PutRequest(table=b"siege", key=b"k", value=b"v").SerializeToString())
-
-    def opening(peer: Peer) -> bytes:
-        return b"".join(peer.call(PUT, body, more=FOREVER, end=False) for _ in range(900))
-
-    hold(door, 5, opening)
+def endless_calls(endpoint: Endpoint) -> None:
+    """Start calls whose request never ends, with a deadline in 10,000 years."""
+    data = body(PutRequest(table=b"siege", key=b"k", value=b"v"))
+    hold(endpoint, 5, partial(many_calls, count=900, path=PUT, body=data, more=FOREVER, end=False))
 
 
 @attack
-def half_http1(door: Door) -> None:
-    """HTTP/1.1 heads and bodies that stop half way."""
-    halves = (
-        b"POST /v1/kv/range HTTP/1.1\r\nHost: localhost\r\nX: ",
-        b"POST /v1/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nabc",
-        b"P",
-    )
+def half_http1(endpoint: Endpoint) -> None:
+    """Send truncated HTTP/1.1 headers and bodies."""
     with ExitStack() as stack:
-        for number in range(200):
+        for data in islice(cycle(misbehaviours.TRUNCATED_HTTP1), 200):
             with suppress(OSError):
-                opened = stack.enter_context(door.connect("http/1.1"))
-                opened.sendall(halves[number % 3])
+                stack.enter_context(endpoint.connect("http/1.1")).sendall(data)
         time.sleep(ROUND_S)
 
 
 @attack
-def idle_connections(door: Door) -> None:
-    """Connections that want nothing."""
-    hold(door, 300, lambda peer: b"")
+def idle_connections(endpoint: Endpoint) -> None:
+    """Open connections and make no call."""
+    hold(endpoint, 300, lambda _: b"")
 
 
 @attack
-def hellos(door: Door) -> None:
-    """Handshakes that begin at the same time, and go no further."""
-    context, said = ssl.create_default_context(), ssl.MemoryBIO()
-    context.set_alpn_protocols(["h2"])
+def hellos(endpoint: Endpoint) -> None:
+    """Start many TLS handshakes at once, and finish none."""
+    context, output = endpoint.tls("h2"), ssl.MemoryBIO()
     with suppress(ssl.SSLWantReadError):
-        context.wrap_bio(ssl.MemoryBIO(), said, server_hostname="localhost").do_handshake()
-    hello = said.read()
+        context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
+    hello = output.read()
     for _ in range(5):
         with ExitStack() as stack:
-            opened = [
-                stack.enter_context(socket.create_connection(("127.0.0.1", door.port)))
-                for _ in range(250)
-            ]
-            for each in opened:
+            for each in [stack.enter_context(endpoint.connect_tcp()) for _ in range(250)]:
                 each.sendall(hello)
             time.sleep(ROUND_S / 5)
 
 
 @attack
-def packed_bombs(door: Door) -> None:
-    """A few hundred bytes that unpack to 600,000 operations."""
+def packed_bombs(endpoint: Endpoint) -> None:
+    """Send a few hundred bytes that decompress to 550,000 operations."""
     read = RequestOp(request_range=RequestOp.Range(key=b"k"))
     plain = TxnRequest(table=TABLE, success=[read] * 100).SerializeToString()
-    operations = plain[2 + len(TABLE) :] * 5_500
-    packed = bytes(cramjam.zstd.compress(plain[: 2 + len(TABLE)] + operations, 19))
-    with Peer(door) as peer:
-        for _ in range(20):
-            body = message(packed, packed=True)
-            peer.send(peer.call(TXN, body, more=[(b"grpc-encoding", b"zstd")]))
-            peer.listen(ROUND_S / 20)
+    table, operations = plain[: 2 + len(TABLE)], plain[2 + len(TABLE) :]
+    spread_zstd(endpoint, TXN, bytes(cramjam.zstd.compress(table + operations * 5_500, 19)))
 
 
 @attack
-def empty_frames(door: Door) -> None:
-    """Many packed frames that hold nothing, each of which asks for a large window."""
-    packed = (bytes.fromhex("28b52ffd") + bytes([0, 0x88, 1, 0, 0])) * 6_000
-    with Peer(door) as peer:
-        for _ in range(20):
-            body = message(packed, packed=True)
-            peer.send(peer.call(RANGE, body, more=[(b"grpc-encoding", b"zstd")]))
-            peer.listen(ROUND_S / 20)
+def empty_frames(endpoint: Endpoint) -> None:
+    """Send many empty zstd frames, each of which asks for a large window."""
+    spread_zstd(endpoint, RANGE, (bytes.fromhex("28b52ffd") + bytes([0, 0x88, 1, 0, 0])) * 6_000)
 
 
 @attack
-def deep_json(door: Door) -> None:
-    """Megabytes of JSON that are all structure."""
-    tls = ssl.create_default_context(cafile=str(door.certificate))
+def deep_json(endpoint: Endpoint) -> None:
+    """Send megabytes of JSON that consist of empty arrays or objects."""
     for piece in (b"[]", b"{}"):
-        body = b'{"x":[' + b",".join([piece] * 1_000_000) + b"]}"
-        asked = http.client.HTTPSConnection("localhost", door.port, timeout=20, context=tls)
-        asked.request("POST", "/v1/kv/range", body)
-        asked.getresponse().read()
-        asked.close()
+        post(endpoint, "/v1/kv/range", b'{"x":[' + b",".join([piece] * 1_000_000) + b"]}", {})
         time.sleep(0.5)
 
 
 @attack
-def comparisons(door: Door) -> None:
-    """Transactions that compare every pair of the table."""
-    compare = Compare(
-        result=Compare.NOT_EQUAL,
-        key=b"\0",
-        range_end=key(PAIRS - 1000),
-        value=b"a",
-    )
+def comparisons(endpoint: Endpoint) -> None:
+    """Send transactions that compare nearly every pair of the table."""
+    compare = Compare(result=Compare.NOT_EQUAL, key=b"\0", range_end=key(PAIRS - 1000), value=b"a")
     put = RequestOp(request_put=RequestOp.Put(key=b"zz", value=b"v"))
-    request = TxnRequest(table=TABLE, compare=[compare], success=[put])
-    ask_again(door, TXN, message(request.SerializeToString()), 300)
+    keep_busy(endpoint, TXN, body(TxnRequest(table=TABLE, compare=[compare], success=[put])), 300)
 
 
 @attack
-def crowded_transactions(door: Door) -> None:
-    """Twenty connections that each send transactions of as many operations as fit into 56 KB."""
+def crowded_transactions(endpoint: Endpoint) -> None:
+    """Send transactions of as many operations as fit into 56 KB, on 20 connections."""
     operation = RequestOp(request_delete_range=RequestOp.DeleteRange(key=b"k"))
-    request = TxnRequest(table=TABLE, success=[operation] * 8_000)
-    body = message(request.SerializeToString())
+    data = body(TxnRequest(table=TABLE, success=[operation] * 8_000))
     with ExitStack() as stack:
-        peers = [stack.enter_context(Peer(door)) for _ in range(20)]
+        connections = [stack.enter_context(Connection(endpoint, WINDOW_MAX)) for _ in range(20)]
         for _ in range(5):
-            for peer in peers:
-                peer.send(b"".join(peer.call(TXN, body) for _ in range(5)))
-            for peer in peers:
-                peer.listen(ROUND_S / 100)
+            if not all(each.send(many_calls(each, 5, TXN, data)) for each in connections):
+                return
+            for each in connections:
+                each.listen(ROUND_S / 100)
 
 
 @attack
-def nested_deletes(door: Door) -> None:
-    """Transactions that delete ranges, each on a page of its own."""
-    chance = random.Random()
-    with Peer(door) as peer:
-        for _ in range(50):
-            out = []
-            for _ in range(50):
-                first = key(chance.randrange(PAIRS))
-                delete = RequestOp.DeleteRange(key=first, range_end=first + b"\0")
-                request = TxnRequest(
-                    table=TABLE, success=[RequestOp(request_delete_range=delete)] * 20
-                )
-                out.append(peer.call(TXN, message(request.SerializeToString())))
-            peer.send(b"".join(out))
-            peer.listen(ROUND_S / 50)
+def nested_deletes(endpoint: Endpoint) -> None:
+    """Send transactions that delete ranges, each on a different page."""
+
+    def call(connection: Connection) -> bytes:
+        first = key(random.randrange(PAIRS))
+        delete = RequestOp.DeleteRange(key=first, range_end=first + b"\0")
+        request = TxnRequest(table=TABLE, success=[RequestOp(request_delete_range=delete)] * 20)
+        return connection.call(TXN, body(request))
+
+    spread(endpoint, 50, lambda connection: b"".join(call(connection) for _ in range(50)))
 
 
 @attack
-def ranges_with_pairs(door: Door) -> None:
-    """Deletes that answer with all they have deleted, of a table that is filled again."""
-    request = DeleteRangeRequest(table=b"siege", key=b"\0", range_end=b"\xff", prev_kv=True)
-    puts = [
-        RequestOp(request_put=RequestOp.Put(key=key(number), value=bytes(50)))
-        for number in range(1000)
-    ]
-    filling = TxnRequest(table=b"siege", success=puts)
-    with Peer(door) as peer:
-        for _ in range(20):
-            peer.send(peer.call(TXN, message(filling.SerializeToString())))
-            peer.send(peer.call(DELETE, message(request.SerializeToString())))
-            peer.listen(ROUND_S / 20)
+def ranges_with_pairs(endpoint: Endpoint) -> None:
+    """Fill a table and delete it repeatedly, with the deleted pairs in the response."""
+    puts = [RequestOp(request_put=RequestOp.Put(key=key(n), value=bytes(50))) for n in range(1000)]
+    fill = body(TxnRequest(table=b"siege", success=puts))
+    delete = body(DeleteRangeRequest(table=b"siege", key=b"\0", range_end=b"\xff", prev_kv=True))
+    spread(endpoint, 20, lambda each: each.call(TXN, fill) + each.call(DELETE, delete))
 
 
 @attack
-def new_tables(door: Door) -> None:
-    """Puts to tables that nobody has heard of."""
-    seed = os.urandom(6).hex().encode()
-    with Peer(door) as peer:
-        for piece in range(20):
-            requests = [
-                PutRequest(table=b"siege-%s-%d" % (seed, 100 * piece + n), key=b"k", value=b"v")
-                for n in range(100)
-            ]
-            peer.send(b"".join(peer.call(PUT, message(r.SerializeToString())) for r in requests))
-            peer.listen(ROUND_S / 20)
+def new_tables(endpoint: Endpoint) -> None:
+    """Write to tables that do not exist yet."""
+
+    def call(connection: Connection) -> bytes:
+        table = b"siege-" + os.urandom(8).hex().encode()
+        return connection.call(PUT, body(PutRequest(table=table, key=b"k", value=b"v")))
+
+    spread(endpoint, 20, lambda connection: b"".join(call(connection) for _ in range(100)))
 
 
 @attack
-def cross_site(door: Door) -> None:
-    """What a browser sends for a page of somebody else's that wants to empty every table."""
-    tls = ssl.create_default_context(cafile=str(door.certificate))
+def cross_site(endpoint: Endpoint) -> None:
+    """Send what a browser sends for a foreign page that tries to empty every table."""
     foreign = {"Origin": "https://elsewhere.example", "Content-Type": "text/plain"}
     for _ in range(20):
-        asked = http.client.HTTPSConnection("localhost", door.port, timeout=20, context=tls)
-        asked.request("POST", "/v1/maintenance/reset", "{}", foreign)
-        status = asked.getresponse().status
-        asked.close()
-        if status == 200:
+        if post(endpoint, "/v1/maintenance/reset", b"{}", foreign) == 200:
             raise SystemExit("a foreign page has emptied every table")
         time.sleep(ROUND_S / 20)
 
 
 @attack
-def resets(door: Door) -> None:
-    """Calls that are reset at once."""
-    with Peer(door) as peer:
-        for _ in range(100):
-            out = []
-            for _ in range(50):
-                stream = peer.next_stream
-                out.append(peer.call(RANGE) + frame(3, stream, bytes(3) + b"\x08"))
-            peer.send(b"".join(out))
-            peer.listen(ROUND_S / 100)
+def resets(endpoint: Endpoint) -> None:
+    """Start calls and reset them at once."""
+    spread(endpoint, 100, partial(misbehaviours.reset_calls, count=50, end=True))
 
 
 @attack
-def garbage(door: Door) -> None:
-    """Connections that say what is no HTTP/2, right after a handshake that costs us most."""
+def garbage(endpoint: Endpoint) -> None:
+    """Send random bytes after each TLS handshake, which is the expensive part for the daemon."""
     for _ in range(50):
-        with suppress(OSError), door.connect() as opened:
-            opened.sendall(os.urandom(100))
+        misbehaviours.send_junk(endpoint, "h2", os.urandom(100))
         time.sleep(ROUND_S / 50)
 
 
 def main() -> int:
-    """Attack again and again until the time is over."""
+    """Repeat one attack until the time is over."""
     name, port, certificate, seconds = sys.argv[1:]
-    os.nice(5)  # the machine is shared, and it is not the client's CPU time that is in question
-    door = Door(int(port), Path(certificate))
+    os.nice(5)  # The attackers share the machine with the daemon, and must not starve it.
+    endpoint = Endpoint(int(port), Path(certificate), PATIENCE_S)
     deadline_s = time.monotonic() + float(seconds)
     rounds = 0
     while time.monotonic() < deadline_s:
         # The daemon may end the connection, and mostly should.
         with suppress(OSError):
-            ATTACKS[name](door)
+            ATTACKS[name](endpoint)
         rounds += 1
         time.sleep(0.2)
     print(f"{name}: {rounds} rounds")

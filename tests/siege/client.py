@@ -10,15 +10,17 @@ import select
 import sys
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
-from tests.siege.peer import Door
-from tests.siege.peer import Peer
+from testing.hostile_http2 import Connection
+from testing.hostile_http2 import Endpoint
+from testing.http2_frames import WINDOW_MAX
+from testing.misbehaviours import PUT
+from testing.misbehaviours import RANGE
 
 TABLE, KEYS = b"kept", 1000
 READ_KEY, READ_VALUE = b"read", b"what is read"
@@ -38,46 +40,43 @@ class Report:
 
 
 class Client:
-    """One connection, made anew when it is lost."""
+    """One connection, which is reopened when it is lost."""
 
-    def __init__(self, door: Door) -> None:
-        self.door = door
-        self.peer: Peer | None = None
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.endpoint = endpoint
+        self.connection: Connection | None = None
         self.report = Report()
         self.latencies_s: list[float] = []
 
     def ask(self, path: bytes, request: bytes) -> bytes | None:
-        """Return the answer's message, None if the call failed."""
+        """Return the response message, or None if the call failed."""
         try:
-            if self.peer is None:
-                self.peer = Peer(self.door)
-            answer, _ = self.peer.unary(path, request)
+            self.connection = self.connection or Connection(self.endpoint, WINDOW_MAX)
+            return self.connection.unary(path, request) or None
         except OSError:
             self.leave()
             return None
-        return answer or None
 
     def leave(self) -> None:
-        if self.peer is not None:
-            with suppress(OSError):
-                self.peer.socket.close()
-        self.peer = None
+        if self.connection is not None:
+            self.connection.socket.close()
+        self.connection = None
 
     def read(self, number: int) -> bool:
         request = RangeRequest(table=TABLE, key=READ_KEY)
-        answer = self.ask(b"/regatta.v1.KV/Range", request.SerializeToString())
-        if answer is not None:
-            kvs = RangeResponse.FromString(answer).kvs
+        response = self.ask(RANGE, request.SerializeToString())
+        if response is not None:
+            kvs = RangeResponse.FromString(response).kvs
             self.report.wrong += [kv.value for kv in kvs] != [READ_VALUE]
-        return answer is not None
+        return response is not None
 
     def write(self, number: int) -> bool:
         key = b"%d" % (number % KEYS)
         request = PutRequest(table=TABLE, key=key, value=b"%d" % number)
-        answer = self.ask(b"/regatta.v1.KV/Put", request.SerializeToString())
-        if answer is not None:
+        response = self.ask(PUT, request.SerializeToString())
+        if response is not None:
             self.report.stored[key.decode()] = number
-        return answer is not None
+        return response is not None
 
     def run(self, work: Callable[[int], bool], rate: float) -> Report:
         """Do *work*, numbered from 1, so often a second, until standard input ends."""
@@ -106,7 +105,7 @@ class Client:
 def main() -> int:
     """Run the command."""
     kind, port, certificate, rate = sys.argv[1:]
-    client = Client(Door(int(port), Path(certificate)))
+    client = Client(Endpoint(int(port), Path(certificate)))
     report = client.run({"read": client.read, "write": client.write}[kind], float(rate))
     print(json.dumps(asdict(report)))
     return 0

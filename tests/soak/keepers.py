@@ -13,8 +13,8 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
+from testing.waiting import TIMEOUT_S
 
-TIMEOUT_S = 30.0
 KEYS = 150  # of each keeper
 VALUE_BYTES = (0, 10, 100, 100, 1000, 1000, 5000, 5000, 20_000)
 # Not the largest there may be: those need 513 pages in a row, and LMDB's files grow a little for

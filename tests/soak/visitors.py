@@ -1,14 +1,14 @@
 """Clients of every kind, good and bad. Each visits a running daemon until a moment in time."""
 
 import asyncio
-import contextlib
-import ssl
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
 from random import Random
 
 import aiohttp
+import ngh2
 from grpc_health.v1 import health_pb2
 from grpc_health.v1 import health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2
@@ -17,10 +17,18 @@ from grpc_reflection.v1alpha import reflection_pb2_grpc
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import RangeResponse
+from testing import h2peer
+from testing import http2_frames
+from testing import misbehaviours
 from testing.daemon import Daemon
+from testing.hostile_http2 import Connection
+from testing.hostile_http2 import Endpoint
+from testing.hostile_http2 import shut_down
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
+from tests.cluster.raw_http2 import H2
 from tests.fuzz.frames import READING_SEEDS
 from tests.fuzz.frames import changed_conversation
-from tests.soak.h2client import Client
 from tests.soak.keepers import Api
 from tests.soak.keepers import GrpcApi
 from tests.soak.keepers import Keeper
@@ -33,16 +41,13 @@ TABLES = (SHARED, QUIET, FIXED, LEFT)
 BALLAST, BALLAST_BYTES = 50, 2 << 20  # in each table: more than a log keeps
 BATCH = 32
 INVALID_ARGUMENT = 3
+WINDOW_BYTES = 1 << 20
 
-KV = "/regatta.v1.KV/"
+GRPC_HEADERS = ((b"content-type", b"application/grpc"), (b"te", b"trailers"))
 EVERY_FIXED_PAIR = RangeRequest(table=FIXED, key=b"\0", range_end=b"\0").SerializeToString()
 # A field of a wrong type, a length beyond the end, a varint that does not end.
 MALFORMED_MESSAGES = (b"\x0f\x01", b"\x0a\x7fx", b"\x20" + b"\xff" * 11)
 MALFORMED_JSON = (b"{", b"[]", b'{"table":1}', b'{"key":"*"}', b"\xff", b'{"limit":"1e30"}')
-RUDE_BYTES = (
-    *(b"", b"\0" * 50, b"PRI * HTTP/2.0\r\n\r\nSM", b"GET / HTTP/1.1\r\nhost: x\r\n"),
-    *(b"POST /v1/kv/put HTTP/1.1\r\nhost: x\r\ncontent-length: 100\r\n\r\nabc", b"\x16\x03\x01"),
-)
 
 
 def fixed_value(number: int) -> bytes:
@@ -66,18 +71,13 @@ class Visits:
         self.done: Counter[str] = Counter()
         self.channel = daemon.aio_channel()
         self.grpc = GrpcApi(self.channel)
-        self.tls = {name: self._tls(name) for name in ("h2", "http/1.1")}
-        self.client: Client
+        self.endpoint = Endpoint.of(daemon)
+        self.h2: H2
         keeper = self._keeper
         self.grpc_keepers = [keeper(SHARED, n, large=n == 0) for n in range(10)]
         self.http1_keepers = [keeper(SHARED, n) for n in (10, 11)] + [keeper(QUIET, 12)]
         self.http2_keepers = [keeper(SHARED, n) for n in (13, 14)] + [keeper(QUIET, 15)]
         self.fixed_values = [fixed_value(number) for number in range(FIXED_KEYS)]
-
-    def _tls(self, protocol: str) -> ssl.SSLContext:
-        context = ssl.create_default_context(cafile=str(self.daemon.certificate.certificate_path))
-        context.set_alpn_protocols([protocol])
-        return context
 
     def _keeper(self, table: bytes, number: int, *, large: bool = False) -> Keeper:
         name = b"keeper%02d" % (self._first_keeper + number)
@@ -90,13 +90,16 @@ class Visits:
 
     async def begin(self) -> None:
         """Fill what visitors find there, and open the connection that stays."""
-        await self.arrive()
         await self.make_ballast()
         await self.fill()
+        await self.arrive()
 
     async def arrive(self) -> None:
         """Open the connection that stays, where others have filled the tables."""
-        self.client = await Client.connect(self.daemon.port, self.tls["h2"])
+        self.h2 = H2(self.daemon)
+        self.h2.client.update_settings({ngh2.Setting.INITIAL_WINDOW_SIZE: WINDOW_BYTES})
+        self.h2.client.set_local_window_size(8 * WINDOW_BYTES)
+        self.h2.poll()
 
     async def make_ballast(self) -> None:
         """Grow both files to where a node's files are after a while, with room inside them.
@@ -119,12 +122,25 @@ class Visits:
 
     async def end(self) -> None:
         """Close what stayed open."""
-        await self.client.close()
+        self.h2.client.terminate_connection()
+        with self.h2.socket as connection:
+            connection.sendall(self.h2.client.data_to_send())
+            shut_down(connection)
         await self.channel.close()
 
-    async def connect(self, *, deaf: bool = False) -> Client:
-        """Open a connection for one visit."""
-        return await Client.connect(self.daemon.port, self.tls["h2"], deaf=deaf)
+    def begin_range(self, message: bytes) -> h2peer.Answer:
+        """Queue a Range call on the connection that stays."""
+        return self.h2.begin("/regatta.v1.KV/Range", h2peer.frame(message), *GRPC_HEADERS)
+
+    async def finish(self, *responses: h2peer.Answer) -> None:
+        """Send the queued requests, and wait until *responses* are complete."""
+        await wait_until_async(lambda: self.h2.poll(*responses), "responses over HTTP/2")
+
+    async def post(self, path: str, body: bytes) -> tuple[int, bytes]:
+        """Send a REST request on the connection that stays; return the status and the body."""
+        response = self.h2.begin(path, body)
+        await self.finish(response)
+        return int(response.headers[b":status"]), bytes(response.body)
 
     async def keep(self, name: str, keeper: Keeper, api: Api, deadline_s: float) -> None:
         """Let a keeper work."""
@@ -140,11 +156,11 @@ class Visits:
 
     async def keep_by_http1(self, deadline_s: float) -> None:
         """Keepers over new HTTP/1.1 connections."""
-        url = f"https://localhost:{self.daemon.port}"
+        url, tls = f"https://localhost:{self.daemon.port}", self.endpoint.tls("http/1.1")
         async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
 
             async def post(path: str, body: bytes) -> tuple[int, bytes]:
-                async with session.post(url + path, data=body, ssl=self.tls["http/1.1"]) as answer:
+                async with session.post(url + path, data=body, ssl=tls) as answer:
                     return answer.status, await answer.read()
 
             for keeper in self.http1_keepers:
@@ -152,23 +168,17 @@ class Visits:
 
     async def keep_by_http2(self, deadline_s: float) -> None:
         """Keepers over REST on the HTTP/2 connection that stays."""
-
-        async def post(path: str, body: bytes) -> tuple[int, bytes]:
-            answer = self.client.request(path, body, ())
-            await self.client.finish(answer)
-            return int(answer.headers[b":status"]), bytes(answer.body)
-
         async with asyncio.TaskGroup() as group:
             for keeper in self.http2_keepers:
-                group.create_task(self.keep("REST/2", keeper, RestApi(post), deadline_s))
+                group.create_task(self.keep("REST/2", keeper, RestApi(self.post), deadline_s))
 
     async def read_natively(self, deadline_s: float) -> None:
         """Batches of single-key reads, which are answered without Python."""
         while time.monotonic() < deadline_s:
             numbers = [self.chance.randrange(FIXED_KEYS) for _ in range(BATCH)]
             requests = [RangeRequest(table=FIXED, key=fixed_key(number)) for number in numbers]
-            answers = [self.client.grpc(KV + "Range", r.SerializeToString()) for r in requests]
-            await self.client.finish(*answers)
+            answers = [self.begin_range(r.SerializeToString()) for r in requests]
+            await self.finish(*answers)
             for number, answer in zip(numbers, answers, strict=True):
                 response = RangeResponse.FromString(answer.messages[0])
                 check(response.kvs[0].value, self.fixed_values[number], "a native read")
@@ -176,25 +186,11 @@ class Visits:
             self.done["native reads"] += BATCH
             await asyncio.sleep(0.02)
 
-    async def stall(self, deadline_s: float) -> None:
-        """Ask for everything, read nothing, then leave in one of three ways."""
-        while time.monotonic() < deadline_s:
-            client = await self.connect(deaf=True)
-            answers = [client.grpc(KV + "IterateRange", EVERY_FIXED_PAIR) for _ in range(4)]
-            client.flush()
-            await asyncio.sleep(self.chance.uniform(0.05, 1.0))
-            if self.chance.random() < 0.3:
-                client.cancel(answers[0])
-            if self.chance.random() < 0.3:
-                await client.close()
-            client.vanish()
-            self.done["stalled scans"] += len(answers)
-
     async def scan(self, deadline_s: float) -> None:
         """Read everything, and sometimes stop after the first page."""
         request = RangeRequest.FromString(EVERY_FIXED_PAIR)
         while time.monotonic() < deadline_s:
-            pages, count = self.grpc.kv.iterate_range(request, timeout=60), 0
+            pages, count = self.grpc.kv.iterate_range(request, timeout=TIMEOUT_S), 0
             async for page in pages:
                 count += len(page.kvs)
                 if self.chance.random() < 0.2:
@@ -205,64 +201,71 @@ class Visits:
             self.done["scans"] += 1
             await asyncio.sleep(0.2)
 
-    async def cancel(self, deadline_s: float) -> None:
-        """Begin calls and cancel them; nobody knows whether the writes took effect."""
-        while time.monotonic() < deadline_s:
-            client = await self.connect()
+    def stall(self) -> tuple[str, int]:
+        """Request everything, read nothing, then leave in one of three ways."""
+        with Connection(self.endpoint) as connection:
+            body = h2peer.frame(EVERY_FIXED_PAIR)
+            calls = misbehaviours.many_calls(connection, 4, misbehaviours.ITERATE, body)
+            connection.send(calls, reads=False)
+            time.sleep(self.chance.uniform(0.05, 1.0))
+            if self.chance.random() < 0.3:
+                connection.send(http2_frames.reset(1), reads=False)
+            if self.chance.random() < 0.3:
+                connection.shut_down()
+        return "stalled scans", 4
+
+    def cancel(self) -> tuple[str, int]:
+        """Start calls and cancel them. It is unknown whether the writes take effect."""
+        with Connection(self.endpoint, WINDOW_BYTES) as connection:
             for _ in range(20):
                 put = PutRequest(table=LEFT, key=b"%d" % self.chance.randrange(50), value=bytes(99))
-                method, message = self.chance.choice(
-                    [("Put", put.SerializeToString()), ("Range", EVERY_FIXED_PAIR)]
-                )
-                answer = client.grpc(KV + method, message, end=self.chance.random() < 0.8)
-                client.flush()
-                await asyncio.sleep(self.chance.choice((0, 0, 0.002)))
-                client.cancel(answer)
-            await client.close()
-            self.done["cancelled calls"] += 20
-
-    async def come_and_go(self, deadline_s: float) -> None:
-        """Connections that say little or nothing that makes sense, with TLS and without."""
-        while time.monotonic() < deadline_s:
-            tls = self.chance.choice([*self.tls.values(), None])
-            with contextlib.suppress(OSError):  # we may be cut off, and should be
-                _, writer = await asyncio.open_connection(
-                    *("127.0.0.1", self.daemon.port),
-                    ssl=tls,
-                    server_hostname="localhost" if tls else None,
-                )
-                writer.write(self.chance.choice(RUDE_BYTES))
-                await asyncio.sleep(self.chance.choice((0, 0.01)))
+                path, message = misbehaviours.PUT, put.SerializeToString()
                 if self.chance.random() < 0.5:
-                    writer.close()
-                else:
-                    writer.transport.abort()
-                await writer.wait_closed()
-            self.done["connections"] += 1
-            await asyncio.sleep(0.02)
+                    path, message = misbehaviours.RANGE, EVERY_FIXED_PAIR
+                end = self.chance.random() < 0.8
+                connection.send(connection.call(path, h2peer.frame(message), end=end))
+                connection.listen(self.chance.choice((0, 0, 0.002)))
+                connection.send(http2_frames.reset(connection.last_stream))
+            connection.shut_down()
+        return "cancelled calls", 20
 
-    async def send_nonsense(self, deadline_s: float) -> None:
-        """Whole HTTP/2 conversations with faults in them."""
-        while time.monotonic() < deadline_s:
-            with contextlib.suppress(OSError):
-                reader, writer = await asyncio.open_connection(
-                    *("127.0.0.1", self.daemon.port),
-                    ssl=self.tls["h2"],
-                    server_hostname="localhost",
-                )
-                writer.write(changed_conversation(self.chance, READING_SEEDS))
-                with contextlib.suppress(TimeoutError):
-                    await asyncio.wait_for(reader.read(), 0.05)
-                writer.transport.abort()
-                await writer.wait_closed()
-            self.done["nonsense"] += 1
+    def come_and_go(self) -> tuple[str, int]:
+        """Open a connection, with or without TLS, and send little or nothing that is valid."""
+        choice = self.chance.choice
+        protocol, data = choice(("h2", "http/1.1", None)), choice(misbehaviours.JUNK)
+        misbehaviours.send_junk(
+            self.endpoint, protocol, data, choice((0, 0.01)), choice((False, True))
+        )
+        time.sleep(0.02)
+        return "connections", 1
+
+    def send_nonsense(self) -> tuple[str, int]:
+        """Send a whole HTTP/2 conversation with faults in it."""
+        data = changed_conversation(self.chance, READING_SEEDS)
+        misbehaviours.send_junk(self.endpoint, "h2", data, wait_s=0.05)
+        return "nonsense", 1
+
+    async def misbehave(self, deadline_s: float) -> None:
+        """Repeat each blocking visitor in a thread. Each returns what it did, and how often."""
+        visitors = (self.stall, self.stall, self.cancel, self.come_and_go, self.send_nonsense)
+
+        async def repeat(visitor: Callable[[], tuple[str, int]]) -> None:
+            while time.monotonic() < deadline_s:
+                name, count = await asyncio.wrap_future(threads.submit(visitor))
+                self.done[name] += count
+
+        # The default executor has too few threads for the visitors of several nodes.
+        with ThreadPoolExecutor(len(visitors)) as threads:
+            async with asyncio.TaskGroup() as group:
+                for visitor in visitors:
+                    group.create_task(repeat(visitor))
 
     async def err(self, deadline_s: float) -> None:
         """Messages and bodies that can't be read; the connection stays in use."""
         while time.monotonic() < deadline_s:
-            calls = [self.client.grpc(KV + "Range", message) for message in MALFORMED_MESSAGES]
-            posts = [self.client.request("/v1/kv/range", body, ()) for body in MALFORMED_JSON]
-            await self.client.finish(*calls, *posts)
+            calls = [self.begin_range(message) for message in MALFORMED_MESSAGES]
+            posts = [self.h2.begin("/v1/kv/range", body) for body in MALFORMED_JSON]
+            await self.finish(*calls, *posts)
             for answer in calls:
                 check(answer.status, INVALID_ARGUMENT, "the status of a malformed message")
             for answer in posts:
@@ -276,12 +279,12 @@ class Visits:
         reflection = reflection_pb2_grpc.ServerReflectionStub(self.channel)
         request = reflection_pb2.ServerReflectionRequest(list_services="")
         while time.monotonic() < deadline_s:
-            answer = await health.Check(health_pb2.HealthCheckRequest(), timeout=10)
+            answer = await health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S)
             check(answer.status, health_pb2.HealthCheckResponse.SERVING, "health")
             watch = health.Watch(health_pb2.HealthCheckRequest())
             check((await watch.read()).status, answer.status, "watched health")
             watch.cancel()
-            listing = reflection.ServerReflectionInfo(iter([request]), timeout=10)
+            listing = reflection.ServerReflectionInfo(iter([request]), timeout=TIMEOUT_S)
             found = await listing.read()
             check(len(found.list_services_response.service) >= 4, True, "reflected services")
             listing.cancel()
@@ -293,14 +296,13 @@ class Visits:
         """Every visitor; each takes the moment to stop at, in seconds of time.monotonic()."""
         return [
             *(self.keep_by_grpc, self.keep_by_http1, self.keep_by_http2, self.read_natively),
-            *(self.stall, self.stall, self.scan, self.cancel, self.come_and_go),
-            *(self.send_nonsense, self.err, self.look_around),
+            *(self.scan, self.misbehave, self.err, self.look_around),
         ]
 
     async def round(self, seconds: float) -> None:
         """Let all visitors come at once and leave after some seconds."""
         deadline_s = time.monotonic() + seconds
-        async with asyncio.timeout(seconds + 120), asyncio.TaskGroup() as group:
+        async with asyncio.timeout(seconds + TIMEOUT_S), asyncio.TaskGroup() as group:
             for visitor in self.all:
                 group.create_task(visitor(deadline_s))  # type: ignore[arg-type]
 
@@ -310,10 +312,9 @@ class Visits:
             await keeper.verify(self.grpc)
 
     async def reset(self) -> None:
-        """Empty every table, see that it is so, and begin anew."""
-        answer = self.client.request("/v1/maintenance/reset", b'{"operation":"CLUSTER"}', ())
-        await self.client.finish(answer)
-        check(bytes(answer.body), b"{}", "the answer to a reset")
+        """Empty every table, check the result, and fill the tables again."""
+        _, body = await self.post("/v1/maintenance/reset", b'{"operation":"CLUSTER"}')
+        check(body, b"{}", "the response to a reset")
         for table in TABLES:
             check(await self.grpc.pairs(table, b"\0", b"\0"), {}, f"{table!r} after a reset")
         self.forget()
