@@ -4,6 +4,8 @@ import socket
 
 import ngh2
 
+from testing.waiting import TIMEOUT_S
+
 
 class Client:
     """Connections to a port without TLS."""
@@ -36,7 +38,7 @@ class Client:
             (b":path", path.encode()),
         ]
         made.send_data(made.send_request(pseudo + more), body, end_stream=True)
-        with socket.create_connection(("127.0.0.1", self._port), timeout=60) as plug:
+        with socket.create_connection(("127.0.0.1", self._port), timeout=TIMEOUT_S) as plug:
             return self._code_of(made, plug, told_by)
 
     def _code_of(self, made: ngh2.Connection, plug: socket.socket, told_by: bytes) -> int:
