@@ -1,12 +1,16 @@
 """Certificates, and a listener whose calls and REST requests the test itself answers."""
 
+import asyncio
 import datetime
 import ssl
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
+from unittest.mock import patch
 
+import uvloop
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives import serialization
@@ -19,7 +23,10 @@ from regatta.net import Bounds
 from regatta.net import Hosts
 from regatta.net import Listener
 from regatta.net import listen
+from regatta.net._protocol import Connection
 from regatta.net.listener import DEFAULT_BOUNDS
+from testing import virtual_time
+from testing.waiting import TIMEOUT_S
 
 
 def write_certificate(folder: Path) -> tuple[Path, Path]:
@@ -102,3 +109,22 @@ async def node(
         await listener.stop(0.5)
     assert listener.connection_count == 0
     assert live_streams() == before
+
+
+def run_on_virtual_time(scenario: Coroutine[Any, Any, None]) -> None:
+    """Run a scenario whose clients are on the same event loop or in its executor."""
+    # uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
+    with patch("asyncio.protocols.BufferedProtocol", (asyncio.BufferedProtocol, Connection)):
+        virtual_time.run(asyncio.wait_for(scenario, TIMEOUT_S))
+
+
+class PatientLoop(uvloop.Loop):
+    """A uvloop on which timers of a second or more fire only if the test hangs."""
+
+    def call_later(self, delay: float, *args: Any, **options: Any) -> asyncio.TimerHandle:
+        return super().call_later(delay if delay < 1 else max(delay, TIMEOUT_S), *args, **options)
+
+
+def run_without_timeouts(scenario: Coroutine[Any, Any, None]) -> None:
+    """Run a scenario on uvloop in real time, without the server's timeouts."""
+    uvloop.run(asyncio.wait_for(scenario, TIMEOUT_S), loop_factory=PatientLoop)

@@ -6,24 +6,30 @@ import gc
 import resource
 import socket
 import ssl
-import time
 from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import uvloop
 
+from regatta import clock
 from regatta import limits
 from regatta.net import Bounds
+from regatta.net import acceptor
 from regatta.net import tls_context
+from regatta.net.listener import first_bytes_timeout_s
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
+from tests.net.nodes import Node
 from tests.net.nodes import node
+from tests.net.nodes import run_on_virtual_time
 
 REQUEST = b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello"
+HALF_HEADERS = b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nX: "
+DRIP_S = 0.3  # between the bytes of a slow client
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"
-LIMIT_S = 0.5  # in place of many seconds; what is compared is several times longer
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -55,7 +61,7 @@ def test_the_longest_idle_connection_is_displaced() -> None:
             ]
             for streams in (first, second, third, first):
                 assert b" 200 " in await ask(streams)
-                await asyncio.sleep(0.02)  # a clock that is read quickly is late by some of these
+                await asyncio.sleep(1)
             fourth = await asyncio.open_connection("127.0.0.1", n.port)
             assert b" 200 " in await ask(fourth)
             assert await closed(second[0]) == b""
@@ -65,7 +71,7 @@ def test_the_longest_idle_connection_is_displaced() -> None:
             for streams in (first, second, third, fourth):
                 streams[1].close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
 
 
 # A request over HTTP/2 whose body is yet to come: :method POST, :path /v1/x, :scheme, :authority.
@@ -74,7 +80,7 @@ HALF_HTTP2 = PREFACE + bytes.fromhex("00000c 01 04 00000001 83 04052f76312f78 86
 
 @pytest.mark.parametrize(
     "half",
-    [b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nX: ", REQUEST[:-1], b"P", HALF_HTTP2],
+    [HALF_HEADERS, REQUEST[:-1], b"P", HALF_HTTP2],
     ids=["headers", "body", "method", "http2"],
 )
 def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
@@ -83,7 +89,7 @@ def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
             silent = await asyncio.open_connection("127.0.0.1", n.port)
             silent[1].write(half)
             good = await asyncio.open_connection("127.0.0.1", n.port)
-            await asyncio.sleep(0.02)  # a clock that is read quickly is late by some of these
+            await asyncio.sleep(1)
             assert b" 200 " in await ask(good)
             newcomer = await asyncio.open_connection("127.0.0.1", n.port)
             assert b" 200 " in await ask(newcomer)
@@ -92,7 +98,7 @@ def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
             for streams in (silent, good, newcomer):
                 streams[1].close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
 
 
 def test_a_displaced_http2_connection_gets_a_goaway() -> None:
@@ -148,8 +154,11 @@ def few_descriptors() -> Iterator[int]:
 
 
 def test_accepting_pauses_without_descriptors(
-    few_descriptors: int, caplog: pytest.LogCaptureFixture
+    few_descriptors: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    attempts = Mock(wraps=acceptor.check_descriptors)
+    monkeypatch.setattr(acceptor, "check_descriptors", attempts)
+
     async def scenario() -> None:
         async with node() as n:
             clients: list[socket.socket] = []
@@ -158,92 +167,118 @@ def test_accepting_pauses_without_descriptors(
                     client = socket.socket()
                     client.connect(("127.0.0.1", n.port))
                     clients.append(client)
-            await asyncio.sleep(0.1)
-            used = time.process_time()
-            await asyncio.sleep(0.5)
-            assert time.process_time() - used < 0.25
+            clients.pop().close()  # the virtual loop needs one descriptor to read /proc
+            await asyncio.sleep(10.5 * acceptor.pause_s)
+            assert attempts.call_count == 1 + 10
             for client in clients:
                 client.close()
             streams = await asyncio.open_connection("127.0.0.1", n.port)
             assert b" 200 " in await ask(streams)
             streams[1].close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
     assert "can't accept connections for now" in caplog.text
 
 
 @pytest.mark.parametrize(
-    "head", [b"", b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nX: ", REQUEST + b"POST /v1/x HTT"]
+    ("head", "expected_s"),
+    [
+        (b"", first_bytes_timeout_s),
+        (HALF_HEADERS, limits.headers_s_max),
+        # The timeout of a pipelined request starts with the next read.
+        (REQUEST + HALF_HEADERS, DRIP_S + limits.headers_s_max),
+    ],
+    ids=["method", "headers", "pipelined"],
 )
-def test_slow_headers_time_out(head: bytes) -> None:
+def test_slow_headers_time_out(head: bytes, expected_s: float) -> None:
     async def scenario() -> None:
         async with node() as n:
-            n.listener.first_bytes_timeout_s = n.listener.headers_s_max = LIMIT_S
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(head)
 
             async def drip() -> None:
                 while True:
                     writer.write(b"P")
-                    await asyncio.sleep(0.05)
+                    await asyncio.sleep(DRIP_S)
 
             dripping = asyncio.create_task(drip())
-            begun_s = time.monotonic()
+            begun_s = clock.monotonic()
             await closed(reader)
-            assert time.monotonic() - begun_s < 10
+            assert clock.monotonic() - begun_s == pytest.approx(expected_s)
             dripping.cancel()
             writer.close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
 
 
-def test_a_stalled_body_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "request_idle_s_max", LIMIT_S)
-
+def test_a_stalled_body_times_out() -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(REQUEST[:-1])
+            begun_s = clock.monotonic()
             assert b" 408 " in await reader.readline()
+            assert clock.monotonic() - begun_s == pytest.approx(limits.request_idle_s_max)
             writer.close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
+
+
+async def request_large_response(n: Node, *, encrypted: bool) -> socket.socket:
+    """Return a client that has requested more than the socket buffers hold."""
+    client = socket.create_connection(("127.0.0.1", n.port))
+    if encrypted:
+        context = ssl._create_unverified_context()
+        client = await asyncio.to_thread(context.wrap_socket, client)
+    await wait_until_async(lambda: n.listener.connection_count)
+    body = bytes(8 * limits.MIB)
+    head = REQUEST.partition(b"Content-Length")[0]
+    head += b"Content-Length: %d\r\n\r\n" % len(body)
+    await asyncio.to_thread(client.sendall, head + body)
+    return client
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_an_unread_answer_times_out(certificate: tuple[Path, Path], encrypted: bool) -> None:
     async def scenario() -> None:
         async with node(tls_context(*certificate) if encrypted else None) as n:
-            n.listener.answer_idle_s_max = LIMIT_S
-            client = socket.create_connection(("127.0.0.1", n.port))
-            if encrypted:
-                context = ssl._create_unverified_context()
-                client = await asyncio.to_thread(context.wrap_socket, client)
-            body = bytes(8 * limits.MIB)
-            head = REQUEST.partition(b"Content-Length")[0]
-            head += b"Content-Length: %d\r\n\r\n" % len(body)
-            await asyncio.to_thread(client.sendall, head + body)
-            await wait_until_async(lambda: n.listener.connection_count != 0)
-            await wait_until_async(lambda: not n.listener.connection_count)
-            client.close()
+            with await request_large_response(n, encrypted=encrypted):
+                await asyncio.sleep(limits.answer_idle_s_max)
+                assert n.listener.connection_count == 1
+                # One sweep notices the stall, and a later one closes the connection.
+                await asyncio.sleep(3 * limits.sweep_interval_s)
+                assert n.listener.connection_count == 0
+
+    run_on_virtual_time(scenario())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_an_unread_response_times_out_on_uvloop(
+    certificate: tuple[Path, Path], encrypted: bool
+) -> None:
+    async def scenario() -> None:
+        async with node(tls_context(*certificate) if encrypted else None) as n:
+            n.listener.answer_idle_s_max = 0.5
+            with await request_large_response(n, encrypted=encrypted):
+                await wait_until_async(lambda: not n.listener.connection_count)
 
     run(scenario)
 
 
-def test_a_slow_body_does_not_time_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(limits, "request_idle_s_max", 2 * LIMIT_S)
-    monkeypatch.setattr(limits, "body_progress_bytes_min", 10)
-    size = 100
+def test_a_slow_body_does_not_time_out() -> None:
+    piece = bytes(limits.body_progress_bytes_min)
+    size = 3 * len(piece)
 
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             head = REQUEST.partition(b"Content-Length")[0]
             writer.write(head + b"Content-Length: %d\r\n\r\n" % size)
-            for _ in range(size // 10):
-                writer.write(bytes(10))
-                await asyncio.sleep(LIMIT_S / 4)
+            for _ in range(3):
+                await asyncio.sleep(0.99 * limits.request_idle_s_max)
+                writer.write(piece)
             assert b" 200 " in await reader.readline()
             writer.close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())

@@ -32,6 +32,7 @@ def test_a_certificate_that_needs_somebody_is_warned_of(
     ends_in_days: float,
     warning: str | None,
 ) -> None:
+    begun_s = int(time.time())
     made = Certificate.make(tmp_path, begins_in_days, ends_in_days)
     context = tls_context(made.certificate_path, made.key_path)
     expiry = Expiry(context, made.certificate_path, logging.getLogger("test"))
@@ -42,7 +43,7 @@ def test_a_certificate_that_needs_somebody_is_warned_of(
         watching.cancel()
 
     asyncio.run(scenario())
-    assert expiry.end_s == pytest.approx(time.time() + ends_in_days * DAY_S, abs=60)
+    assert begun_s <= expiry.end_s - ends_in_days * DAY_S <= time.time()
     if warning is None:
         assert not caplog.messages
     else:
@@ -53,7 +54,8 @@ def test_a_certificate_that_needs_somebody_is_warned_of(
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
 def test_it_is_found_over_every_version_of_tls(tmp_path: Path, version: ssl.TLSVersion) -> None:
+    begun_s = int(time.time())
     made = Certificate.make(tmp_path, -1, 10)
     context = tls_context(made.certificate_path, made.key_path)
     context.minimum_version = context.maximum_version = version
-    assert validity(context).end_s == pytest.approx(time.time() + 10 * DAY_S, abs=60)
+    assert begun_s <= validity(context).end_s - 10 * DAY_S <= time.time()

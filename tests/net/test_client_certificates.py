@@ -112,7 +112,7 @@ async def call(port: Port, client: Path) -> bytes:
     target = f"localhost:{port.number}"
     options = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_retries", 0))
     async with grpc.aio.secure_channel(target, credentials(client), options) as channel:
-        answer: bytes = await channel.unary_unary("/test.Echo/Echo")(b"hello", timeout=10)
+        answer: bytes = await channel.unary_unary("/test.Echo/Echo")(b"hello", timeout=TIMEOUT_S)
         return answer
 
 
@@ -256,7 +256,7 @@ def test_no_session_outlasts_its_ca(authority: Authority) -> None:
 
     def shake(port: int) -> ssl.SSLSession | None:
         with (
-            socket.create_connection(("localhost", port), timeout=10) as bare,
+            socket.create_connection(("localhost", port), timeout=TIMEOUT_S) as bare,
             context.wrap_socket(bare, server_hostname="localhost") as secured,
         ):
             secured.sendall(REQUEST)

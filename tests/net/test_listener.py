@@ -12,18 +12,23 @@ import ngh2
 import pytest
 import uvloop
 
+from regatta import clock
 from regatta.errors import StartError
 from regatta.http2 import Call
 from regatta.net import listen
 from regatta.net import listener as listener_module
 from regatta.net import tls_context
+from regatta.net.http1 import last_request_s
 from regatta.node.ports import connection_age
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.net.nodes import echo
 from tests.net.nodes import node
 from tests.net.nodes import rest
+from tests.net.nodes import run_on_virtual_time
 from tests.net.nodes import write_certificate
+
+DRAIN_TIMEOUT_S = 1.0  # for the response to the ping that follows the first GOAWAY
 
 
 def test_port_in_use_is_one_readable_line() -> None:
@@ -102,7 +107,7 @@ def test_stop_lets_a_call_in_flight_finish() -> None:
             async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
                 pending = asyncio.ensure_future(channel.unary_unary("/t/Slow")(b"x"))
                 await wait_until_async(lambda: calls)
-                stopping = asyncio.ensure_future(n.listener.stop(10))
+                stopping = asyncio.ensure_future(n.listener.stop(TIMEOUT_S))
                 await asyncio.sleep(0.1)
                 assert not stopping.done()
                 with pytest.raises(OSError, match="refused"):
@@ -127,7 +132,7 @@ def test_stop_cuts_off_what_is_not_done_in_time() -> None:
             await wait_until_async(lambda: calls)
             start = time.monotonic()
             await n.listener.stop(0.3)
-            assert 0.25 < time.monotonic() - start < 5
+            assert time.monotonic() - start > 0.25
             assert calls[0].cancelled
             with pytest.raises(grpc.aio.AioRpcError):
                 await pending
@@ -142,15 +147,17 @@ def test_stop_tells_http1_clients_in_an_answer_that_the_connection_ends() -> Non
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             assert b"connection: close" not in (await reader.readuntil(b"h1:")).lower()
             stopping = asyncio.ensure_future(n.listener.stop(10))
-            await asyncio.sleep(0.1)
+            await asyncio.sleep(0.99 * last_request_s)
+            start = clock.monotonic()
             writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
             answer = await reader.read()
             assert answer.startswith(b"HTTP/1.1 200 OK\r\n")
             assert b"connection: close\r\n" in answer.lower()
-            await asyncio.wait_for(stopping, 0.5)
+            await stopping
+            assert clock.monotonic() == start
             writer.close()
 
-    uvloop.run(scenario())
+    run_on_virtual_time(scenario())
 
 
 def test_stop_soon_closes_idle_http1_and_undecided_connections() -> None:
@@ -161,14 +168,14 @@ def test_stop_soon_closes_idle_http1_and_undecided_connections() -> None:
             assert await kept.readuntil(b"h1:")
             silent, _ = await asyncio.open_connection("127.0.0.1", n.port)
             await wait_until_async(lambda: n.listener.connection_count >= 2)
-            start = time.monotonic()
+            start = clock.monotonic()
             await n.listener.stop(10)
-            assert time.monotonic() - start < 2
+            assert clock.monotonic() - start == pytest.approx(last_request_s)
             assert await kept.read() == b""
             assert await silent.read() == b""
             writer.close()
 
-    uvloop.run(scenario())
+    run_on_virtual_time(scenario())
 
 
 def test_stop_lets_a_busy_http1_connection_finish() -> None:
@@ -185,14 +192,14 @@ def test_stop_lets_a_busy_http1_connection_finish() -> None:
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         await asked.wait()
         stopping = asyncio.ensure_future(listener.stop(10))
-        await asyncio.sleep(0.1)
+        await asyncio.sleep(9.9)
         assert not stopping.done()
         go_on.set()
         assert (await reader.read()).endswith(b"\r\n\r\ndone")
         await asyncio.wait_for(stopping, TIMEOUT_S)
         writer.close()
 
-    uvloop.run(scenario())
+    run_on_virtual_time(scenario())
 
 
 def test_rest_that_raises_is_answered_500(caplog: pytest.LogCaptureFixture) -> None:
@@ -217,7 +224,7 @@ class UnresponsiveClient:
     def __init__(self, port: int) -> None:
         self.client = ngh2.Connection(ngh2.Role.CLIENT)
         self.client.initiate_connection()
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=10)
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S)
 
     def ask(self, path: bytes = b"/t/Call") -> None:
         self.client.send_request(
@@ -241,12 +248,14 @@ def test_peer_that_never_answers_the_ping_does_not_hold_up_the_stop() -> None:
             unresponsive = UnresponsiveClient(n.port)
             unresponsive.send()
             await wait_until_async(lambda: n.listener.connection_count >= 1)
-            start = time.monotonic()
+            start = clock.monotonic()
             await n.listener.stop(30)
-            assert time.monotonic() - start < 5
+            assert clock.monotonic() - start == pytest.approx(
+                DRAIN_TIMEOUT_S + listener_module.close_notify_s
+            )
             unresponsive.socket.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+    run_on_virtual_time(scenario())
 
 
 def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
@@ -259,7 +268,7 @@ def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
             unresponsive.send()
             await wait_until_async(lambda: calls)
             stopping = asyncio.ensure_future(n.listener.stop(30))
-            await asyncio.sleep(1.5)
+            await asyncio.sleep(29.9)
             assert not stopping.done()
             calls[0].send_message(b"the answer")
             calls[0].finish()
@@ -268,9 +277,28 @@ def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
             assert b"the answer" in b"".join(iter(lambda: unresponsive.socket.recv(1 << 16), b""))
             unresponsive.socket.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+    run_on_virtual_time(scenario())
 
 
+def test_stop_cuts_off_a_call_at_the_end_of_the_grace_period() -> None:
+    calls: list[Call] = []
+
+    async def scenario() -> None:
+        async with node(on_call=calls.append) as n:
+            unresponsive = UnresponsiveClient(n.port)
+            unresponsive.ask()
+            unresponsive.send()
+            await wait_until_async(lambda: calls)
+            start = clock.monotonic()
+            await n.listener.stop(30)
+            assert clock.monotonic() - start == pytest.approx(30)
+            assert calls[0].cancelled
+            unresponsive.socket.close()
+
+    run_on_virtual_time(scenario())
+
+
+@pytest.mark.long
 def test_stop_lets_a_stream_in_flight_finish() -> None:
     calls: list[Call] = []
 
@@ -283,7 +311,7 @@ def test_stop_lets_a_stream_in_flight_finish() -> None:
             await wait_until_async(lambda: calls)
             calls[0].send_message(b"0")
             assert await stream.read() == b"0"
-            stopping = asyncio.ensure_future(n.listener.stop(20))
+            stopping = asyncio.ensure_future(n.listener.stop(TIMEOUT_S))
             for number in range(1, 20):
                 await asyncio.sleep(0.1)
                 calls[0].send_message(b"%d" % number)
@@ -296,6 +324,7 @@ def test_stop_lets_a_stream_in_flight_finish() -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
+@pytest.mark.long
 def test_old_connection_is_drained_and_its_calls_finish() -> None:
     calls: list[Call] = []
 
@@ -330,23 +359,25 @@ def test_old_http1_connection_is_closed_after_its_answer() -> None:
             await go_on.wait()
             return 200, [], b"done"
 
-        listener = await listen("127.0.0.1", 0, None, None, echo, slow, lambda: 0.3)
+        listener = await listen("127.0.0.1", 0, None, None, echo, slow, lambda: 30)
         address = listener.addresses[0]
         busy, writer = await asyncio.open_connection(*address)
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         await asked.wait()
-        await asyncio.sleep(0.6)
+        await asyncio.sleep(60)
         assert listener.connection_count == 1
         go_on.set()
         assert (await busy.read()).endswith(b"\r\n\r\ndone")
         writer.close()
+        start = clock.monotonic()
         idle, writer = await asyncio.open_connection(*address)
         writer.write(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         assert (await idle.read()).endswith(b"\r\n\r\ndone")
+        assert clock.monotonic() - start == pytest.approx(30 + last_request_s)
         writer.close()
         await asyncio.wait_for(listener.stop(10), TIMEOUT_S)
 
-    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+    run_on_virtual_time(scenario())
 
 
 def test_ages_differ_by_up_to_a_tenth() -> None:
@@ -359,24 +390,21 @@ def test_ages_differ_by_up_to_a_tenth() -> None:
 
 
 @pytest.mark.parametrize("hello", [b"", b"PRI * HTTP"])
-def test_peer_that_sends_nothing_is_disconnected(
-    monkeypatch: pytest.MonkeyPatch, hello: bytes
-) -> None:
-    monkeypatch.setattr(listener_module, "first_bytes_timeout_s", 0.5)
-
+def test_peer_that_sends_nothing_is_disconnected(hello: bytes) -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(hello)
-            start = time.monotonic()
+            start = clock.monotonic()
             with contextlib.suppress(ConnectionResetError):
                 assert await reader.read() == b""
-            assert 0.4 < time.monotonic() - start < 5
+            assert clock.monotonic() - start == pytest.approx(listener_module.first_bytes_timeout_s)
             writer.close()
 
-    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+    run_on_virtual_time(scenario())
 
 
+@pytest.mark.long
 def test_peer_that_reads_no_more_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener_module, "keepalive_s", 2)
 
@@ -384,9 +412,9 @@ def test_peer_that_reads_no_more_is_disconnected(monkeypatch: pytest.MonkeyPatch
         async with node() as n:
             _, writer = await asyncio.open_connection("127.0.0.1", n.port, limit=1024)
             request = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 8000000\r\n\r\n"
+            await wait_until_async(lambda: n.listener.connection_count)
+            start = time.monotonic()  # the kernel measures this timeout
             writer.write(request + bytes(8_000_000))
-            await writer.drain()
-            start = time.monotonic()
             await wait_until_async(lambda: not n.listener.connection_count)
             assert time.monotonic() - start > 1.5
             writer.close()

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import gzip
 import ssl
-import time
 from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
@@ -23,10 +22,13 @@ from testing.waiting import wait_until_async
 from tests.needs import needs_curl
 from tests.net.nodes import Node
 from tests.net.nodes import node
+from tests.net.nodes import run_on_virtual_time
+from tests.net.nodes import run_without_timeouts
 
 Scenario = Callable[[], Coroutine[Any, Any, None]]
 preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 settings = b"\0\0\0\4\0\0\0\0\0"
+CLOSE_TIMEOUT_S = 2.0  # for a peer to close its side
 
 
 def run(scenario: Scenario) -> None:
@@ -182,11 +184,11 @@ def test_reader_of_a_long_stream_that_stops_costs_a_bounded_buffer(
         ):
             stream = channel.unary_stream("/t/Endless")(b"go")
             assert len(await stream.read()) == len(piece)
-            await asyncio.sleep(0.5)
-            before = pieces_sent
-            await asyncio.sleep(0.5)
-            assert pieces_sent == before
-            assert pieces_sent * len(piece) < 32 * MIB
+            before = 0
+            while pieces_sent != before:  # it ends at the bound if the producer never stalls
+                before = pieces_sent
+                await asyncio.sleep(0.25)
+                assert pieces_sent * len(piece) < 32 * MIB
             for _ in range(1000):
                 assert len(await stream.read()) == len(piece)
             assert pieces_sent > 1000
@@ -357,7 +359,7 @@ def test_peer_that_goes_on_sending_still_gets_the_goaway() -> None:
                 writer.close()
             await wait_until_async(lambda: n.listener.connection_count == 0)
 
-    run(scenario)
+    run_without_timeouts(scenario())
 
 
 def test_peer_may_send_a_last_frame_after_its_goaway() -> None:
@@ -374,7 +376,7 @@ def test_peer_may_send_a_last_frame_after_its_goaway() -> None:
                 await reader.read()  # to the end, not to a reset
                 writer.close()
 
-    run(scenario)
+    run_without_timeouts(scenario())
 
 
 def test_peer_that_does_not_close_after_us_is_closed() -> None:
@@ -383,12 +385,13 @@ def test_peer_that_does_not_close_after_us_is_closed() -> None:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
             writer.write(preface + settings + b"\0\0\3\4\0\0\0\0\0abc")
             await reader.read()
-            start = time.monotonic()
-            await wait_until_async(lambda: n.listener.connection_count == 0)
-            assert 1 < time.monotonic() - start < 10
+            await asyncio.sleep(CLOSE_TIMEOUT_S - 0.001)
+            assert n.listener.connection_count == 1
+            await asyncio.sleep(0.002)
+            assert n.listener.connection_count == 0
             writer.close()
 
-    run(scenario)
+    run_on_virtual_time(scenario())
 
 
 def test_peer_that_pings_too_often_is_disconnected() -> None:
@@ -406,4 +409,4 @@ def test_peer_that_pings_too_often_is_disconnected() -> None:
             writer.close()
             await wait_until_async(lambda: n.listener.connection_count == 0)
 
-    run(scenario)
+    run_without_timeouts(scenario())

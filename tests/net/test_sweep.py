@@ -11,8 +11,10 @@ from regatta.http2 import memory_state
 from regatta.http2 import set_memory_max
 from regatta.limits import KIB
 from regatta.limits import MIB
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.net.nodes import node
+from tests.net.nodes import run_on_virtual_time
 
 CALL = [
     (b":method", b"POST"),
@@ -46,15 +48,15 @@ class Client:
 
     async def answer(self, message: bytes) -> bytes:
         stream = self.send(b"\0" + len(message).to_bytes(4, "big") + message, end=True)
-        body = b""
-        while True:
-            for event in self.take(stream):
-                if isinstance(event, ngh2.DataReceived):
-                    body += event.data
-                elif isinstance(event, ngh2.StreamClosed):
-                    return body[5:]
+        events: list[ngh2.Event] = []
+
+        def is_closed() -> bool:
             assert not self.over.done()
-            await asyncio.sleep(0.001)
+            events.extend(self.take(stream))
+            return any(isinstance(event, ngh2.StreamClosed) for event in events)
+
+        await wait_until_async(is_closed)
+        return b"".join(event.data for event in events if isinstance(event, ngh2.DataReceived))[5:]
 
     def take(self, stream: int) -> Iterator[ngh2.Event]:
         for event in self.events[:]:
@@ -100,7 +102,7 @@ def test_timer_runs_only_while_something_is_unfinished() -> None:
             client.close()
             await wait_until_async(lambda: not sweeper.is_scheduled)
 
-    uvloop.run(scenario())
+    run_on_virtual_time(scenario())
 
 
 @pytest.fixture
@@ -144,4 +146,4 @@ def test_connections_that_hold_most_are_closed_first(
                 client.close()
         await wait_until_async(lambda: memory_state()["received"] == before["received"])
 
-    uvloop.run(scenario())
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))

@@ -152,7 +152,7 @@ class Client:
     def shake(self, port: int) -> int:
         """Return the number of the certificate; blocking, so to be called in a thread."""
         with (
-            socket.create_connection(("127.0.0.1", port), timeout=10) as bare,
+            socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as bare,
             self.context.wrap_socket(
                 bare, server_hostname="localhost", session=self.session
             ) as secured,
@@ -189,7 +189,7 @@ def test_no_call_fails_while_the_certificate_is_replaced_twenty_times(
 
             async def call(through: grpc.aio.Channel, kind: str) -> None:
                 echo: Any = through.unary_unary(ECHO)
-                assert await echo(b"hello", timeout=10) == b"hello"
+                assert await echo(b"hello", timeout=TIMEOUT_S) == b"hello"
                 counts[kind] += 1
 
             async def use_one_connection() -> None:

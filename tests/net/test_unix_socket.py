@@ -76,7 +76,7 @@ def test_grpc_calls_come_through_a_unix_socket(tmp_path: Path) -> None:
     async def scenario() -> None:
         channel = grpc.aio.insecure_channel(f"unix:{tmp_path}/socket")
         async with node(tmp_path / "socket"), channel:
-            assert await channel.unary_unary("/a.B/C")(b"hello", timeout=10) == b"hello"
+            assert await channel.unary_unary("/a.B/C")(b"hello", timeout=TIMEOUT_S) == b"hello"
 
     run(scenario)
 

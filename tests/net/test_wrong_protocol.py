@@ -9,14 +9,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import uvloop
 
 from regatta.net import tls_context
 from regatta.net import wrong_protocol
 from regatta.net.wrong_protocol import lines_max
-from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.net.nodes import node
+from tests.net.nodes import run_without_timeouts
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -24,7 +23,7 @@ POST = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000\r\n\r\n" 
 
 
 def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+    run_without_timeouts(scenario())
 
 
 @pytest.mark.parametrize("request_bytes", [GET, POST, PREFACE])
@@ -55,13 +54,14 @@ def test_tls_without_need_is_told_and_logged(
 ) -> None:
     caplog.set_level(logging.DEBUG, "regatta.server")
     monkeypatch.setattr(wrong_protocol, "interval_s", 600.0)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 
     async def scenario() -> None:
         async with node() as n:
             for _ in range(lines_max + 5):
                 # What people look for when they find it.
                 with pytest.raises(ssl.SSLError, match=r"(?i)wrong.version.number"):
-                    await asyncio.open_connection("127.0.0.1", n.port, ssl=True)
+                    await asyncio.open_connection("127.0.0.1", n.port, ssl=context)
 
     run(scenario)
     assert len(caplog.messages) == lines_max  # which anybody can cause
@@ -74,7 +74,7 @@ def refuse_certificate(port: int) -> None:
         socket.create_connection(("127.0.0.1", port)) as plain,
         pytest.raises(ssl.SSLCertVerificationError),
     ):
-        ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(plain, server_hostname="localhost")
 
 
 def test_a_client_that_does_not_trust_the_certificate_is_logged(

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from regatta import clock
 from regatta import limits
 from regatta.net.listener import bind
 from regatta.pb.members_pb2 import Member
@@ -17,13 +18,13 @@ from regatta.pb.peer_pb2 import Handshake
 from regatta.peer import Identity
 from regatta.peer import KnownPeers
 from regatta.peer import Transport
-from regatta.peer.call import connect_timeout_s
 from regatta.peer.frames import HEAD
 from regatta.peer.frames import frame
 from regatta.peer.frames import join
 from regatta.raft import Message
 from regatta.raft import MessageType
 from regatta.raft import encode_message
+from testing import virtual_time
 from testing.daemon import free_port
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
@@ -99,7 +100,7 @@ async def nodes(place: Path, *owns: Identity, calls: bool = True) -> AsyncIterat
 
 
 def run(scenario: Coroutine[None, None, None]) -> None:
-    asyncio.run(scenario)
+    virtual_time.run(asyncio.wait_for(scenario, TIMEOUT_S))
 
 
 def test_messages_of_all_groups_arrive_in_their_order(tmp_path: Path) -> None:
@@ -222,8 +223,9 @@ def test_an_answer_is_given_up_when_nobody_waits_for_it(tmp_path: Path) -> None:
             asking = asyncio.create_task(one.transport.ask(2, b"abc"))
             await begun.wait()
             asking.cancel()
-            async with asyncio.timeout(TIMEOUT_S):
-                await given_up.wait()
+            begun_s = clock.monotonic()
+            await given_up.wait()
+            assert clock.monotonic() == begun_s
 
     run(scenario())
 
@@ -238,9 +240,10 @@ def test_who_asks_is_told_at_once_that_there_is_no_answer(
                 raise RuntimeError("a fault of ours")
 
             two.answer = answer
-            async with asyncio.timeout(TIMEOUT_S):
-                with pytest.raises(ConnectionResetError):
-                    await one.transport.ask(2, b"abc")
+            begun_s = clock.monotonic()
+            with pytest.raises(ConnectionResetError):
+                await one.transport.ask(2, b"abc")
+            assert clock.monotonic() == begun_s
         assert "a question of node 1 has no answer" in caplog.text
 
     run(scenario())
@@ -407,8 +410,8 @@ def test_a_member_that_has_moved_is_called_at_its_new_address_at_once(
             await two.transport.listen(await bind("127.0.0.1", port))
             if not by_itself:
                 one.transport.set_addresses({2: [("127.0.0.1", port), ("127.0.0.1", old)]})
-            async with asyncio.timeout(connect_timeout_s / 2):
-                await wait_until_async(lambda: one.transport.links[2].is_open)
+            await asyncio.sleep(0.001)
+            assert one.transport.links[2].is_open
             for node in (one, two):
                 await node.transport.close()
 
