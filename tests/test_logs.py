@@ -6,12 +6,12 @@ import os
 import re
 import subprocess
 import sys
-import time
 
 import pytest
 
 from regatta.logs import LineHandler
 from regatta.logs import Sampler
+from testing.waiting import TIMEOUT_S
 
 TIMESTAMP = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}[+-]\d{4}"
 
@@ -21,7 +21,7 @@ def run(script: str, *, dev_mode: bool = False, level: str = "DEBUG") -> list[st
     process = subprocess.run(
         [sys.executable, "-c", prelude(dev_mode=dev_mode, level=level) + script],
         stderr=subprocess.PIPE,
-        timeout=20,
+        timeout=TIMEOUT_S,
         check=True,
         text=True,
         env={**os.environ, "TZ": "Asia/Kolkata"},
@@ -133,16 +133,15 @@ def test_a_closed_reader_of_standard_error_does_no_harm() -> None:
     process.stderr.close()
     assert process.stdout.read() == b"done\n"
     process.stdout.close()
-    assert process.wait(20) == 0
+    assert process.wait(TIMEOUT_S) == 0
 
 
 def test_a_stalled_reader_costs_lines_and_no_time() -> None:
     reading, writing = os.pipe()
     handler = LineHandler(logging.Formatter("%(message)s"), writing)
-    begin_s = time.monotonic()
+    # Nothing reads the pipe yet, so a handler that waits for it would hang here.
     for number in range(2000):
         handler.handle(record(f"{number} " + 1000 * "x", at_s=0.0))
-    assert time.monotonic() - begin_s < 5.0
     # The pipe holds 64 KiB, the queue the rest; a reader that comes back gets all of them.
     with open(reading, "rb") as lines:
         assert [int(lines.readline().split()[0]) for _ in range(2000)] == list(range(2000))

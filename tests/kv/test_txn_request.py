@@ -1,17 +1,20 @@
 """Transactions that stay bytes, held to the protobuf package and to the rules in Python."""
 
-import time
 from random import Random
 
 import pytest
 
-from regatta import limits
 from regatta.errors import InvalidArgument
 from regatta.kv._txn_request import TxnBytes
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import TxnRequest
 from tests.fuzz import txns
+from tests.kv.large_txns import MOST_FIELDS
+from tests.kv.large_txns import UNKNOWN_FIELDS
+from tests.kv.large_txns import most_operations
+from tests.kv.large_txns import too_many_operations
+from tests.kv.large_txns import with_fields
 
 COMPARE = Compare(key=b"k")
 PUT = RequestOp(request_put=RequestOp.Put(key=b"k"))
@@ -60,47 +63,21 @@ def test_what_is_in_an_unknown_group_is_no_operation() -> None:
 
 
 def test_many_are_refused_at_once_and_as_many_as_may_be_are_quick() -> None:
-    """The bound is a tenth of what objects would take, and several times what it takes."""
-    operation = b"\x1a\x05\x12\x03\x0a\x01k"
-    body = b"\x0a\x01t" + operation * limits.txn_operations_max
-    begun_s = time.thread_time()
+    """bench/latency/test_cpu_requests.py bounds the time."""
+    body = most_operations()
     request = TxnBytes(body)
     request.check()
     assert len(request.command(0)) > len(body)
     assert request.answer_bytes_max == 0
     with pytest.raises(InvalidArgument):
-        TxnBytes(operation * (limits.request_bytes_max // len(operation)))
-    assert time.thread_time() - begun_s < 0.02
+        TxnBytes(too_many_operations())
 
 
-@pytest.mark.parametrize("unknown", [b"\x78\x01", b"\x7a\x00", b"\x7b\x7c"])
+@pytest.mark.parametrize("unknown", UNKNOWN_FIELDS)
 def test_fields_that_mean_nothing_are_counted(unknown: bytes) -> None:
     """Each takes a few nanoseconds, whenever the request is looked through."""
-    many = unknown * (limits.request_bytes_max // 2 - 50)
-    put = RequestOp.Put(key=b"k").SerializeToString()
-    few = unknown * 100
-    for fields in (many, few):
-        operations = [
-            b"\x1a" + sized(b"\x12" + sized(put)) + fields,
-            b"\x1a" + sized(b"\x12" + sized(put) + fields),
-            b"\x1a" + sized(b"\x12" + sized(put + fields)),
-            b"\x12" + sized(b"\x1a\x01k" + fields),
-        ]
-        for operation in operations:
-            body = b"\x0a\x01t" + operation
-            if fields is few:
-                assert TxnBytes(body).command(0)
-                continue
-            begun_s = time.thread_time()
-            with pytest.raises(InvalidArgument, match="too many fields"):
-                TxnBytes(body)
-            assert time.thread_time() - begun_s < 0.02
-
-
-def sized(message: bytes) -> bytes:
-    """Return a message behind its size."""
-    size, head = len(message), b""
-    while size >= 0x80:
-        head += bytes([size & 0x7F | 0x80])
-        size >>= 7
-    return head + bytes([size]) + message
+    for body in with_fields(unknown * 100):
+        assert TxnBytes(body).command(0)
+    for body in with_fields(unknown * MOST_FIELDS):
+        with pytest.raises(InvalidArgument, match="too many fields"):
+            TxnBytes(body)

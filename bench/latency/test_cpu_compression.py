@@ -1,0 +1,65 @@
+"""The CPU time that compressed requests can cost the event loop."""
+
+import time
+from collections.abc import Iterator
+
+import pytest
+
+from regatta.errors import Code
+from regatta.errors import ResourceExhausted
+from regatta.http2 import decompress
+from regatta.limits import request_bytes_max
+from testing.h2peer import Peer
+from testing.h2peer import frame
+from tests.http2.coding import CODINGS
+from tests.http2.coding import MIB
+from tests.http2.coding import PATHS
+from tests.http2.coding import SLOW_ZSTD
+from tests.http2.coding import encoded_by
+from tests.http2.coding import settle
+from tests.http2.coding import wide_peer
+from tests.http2.echo_handler import load_echo
+from tests.http2.packing import pack
+
+
+@pytest.fixture
+def both() -> Iterator[Peer]:
+    """Yield a session that serves /test/Echo natively and all other paths in Python."""
+    made = wide_peer(load_echo())
+    yield made
+    made.session.close()
+
+
+@pytest.mark.parametrize("path", PATHS)
+@pytest.mark.parametrize("coding", CODINGS)
+@pytest.mark.parametrize("size", [request_bytes_max + 1, 64 * MIB])
+def test_a_bomb_is_refused_quickly(both: Peer, path: bytes, coding: str, size: int) -> None:
+    """Decompression stops at the size limit."""
+    packed = pack(coding, bytes(size))
+    begun_s = time.process_time()
+    stream = both.send(frame(packed, flags=1), encoded_by(coding, path))
+    settle(both)
+    assert time.process_time() - begun_s < 1
+    assert both.answers[stream].status == Code.RESOURCE_EXHAUSTED
+
+
+@pytest.mark.parametrize("path", PATHS)
+def test_an_iteration_with_many_large_messages_is_short(both: Peer, path: bytes) -> None:
+    """Most of the messages wait for later iterations."""
+    body = frame(pack("zstd", bytes(request_bytes_max)), flags=1)
+    for _ in range(20):
+        both.send(body, encoded_by("zstd", path))
+    both.session.receive(both.client.data_to_send())
+    begun_s = time.process_time()
+    while output := both.session.output(1 << 20):
+        both.client.receive_data(output)
+    assert time.process_time() - begun_s < 0.2
+
+
+@pytest.mark.parametrize("packed", SLOW_ZSTD, ids=range(len(SLOW_ZSTD)))
+def test_costly_zstd_is_refused_quickly(packed: bytes) -> None:
+    """Frames, blocks and windows are limited."""
+    begun_s = time.thread_time()
+    with pytest.raises(ResourceExhausted):
+        decompress("zstd", packed)
+    assert time.thread_time() - begun_s < 0.05

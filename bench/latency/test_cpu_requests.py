@@ -1,0 +1,46 @@
+"""The CPU time that large and malformed requests can cost the event loop."""
+
+import time
+import timeit
+
+import pytest
+
+from regatta.api import broken_field
+from regatta.errors import InvalidArgument
+from regatta.kv._txn_request import TxnBytes
+from regatta.pb.regatta_pb2 import PutRequest
+from tests.kv.large_txns import MOST_FIELDS
+from tests.kv.large_txns import UNKNOWN_FIELDS
+from tests.kv.large_txns import most_operations
+from tests.kv.large_txns import too_many_operations
+from tests.kv.large_txns import with_fields
+
+
+def test_the_most_operations_are_checked_quickly() -> None:
+    """The bound is a tenth of what protobuf objects would take."""
+    allowed, refused = most_operations(), too_many_operations()
+    begun_s = time.thread_time()
+    request = TxnBytes(allowed)
+    request.check()
+    assert len(request.command(0)) > len(allowed)
+    assert request.answer_bytes_max == 0
+    with pytest.raises(InvalidArgument):
+        TxnBytes(refused)
+    assert time.thread_time() - begun_s < 0.02
+
+
+@pytest.mark.parametrize("unknown", UNKNOWN_FIELDS)
+def test_too_many_unknown_fields_are_refused_quickly(unknown: bytes) -> None:
+    """The limit applies at every level of nesting."""
+    for body in with_fields(unknown * MOST_FIELDS):
+        begun_s = time.thread_time()
+        with pytest.raises(InvalidArgument, match="too many fields"):
+            TxnBytes(body)
+        assert time.thread_time() - begun_s < 0.02
+
+
+def test_the_search_for_an_invalid_field_ends_quickly() -> None:
+    """Only the beginning of a long message is searched."""
+    data = b"\x12\x01k" * 1_300_000 + b"\x07"
+    timer = timeit.Timer(lambda: broken_field.describe(PutRequest, data), timer=time.process_time)
+    assert min(timer.repeat(repeat=5, number=1)) < 0.1

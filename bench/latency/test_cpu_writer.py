@@ -1,0 +1,38 @@
+"""The CPU time that the data thread spends on the largest command of each kind."""
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.store import largest
+from tests.store.largest import Timed
+
+BOUND_S = 0.05
+TRIES = 5  # the best one counts, since other processes share the caches
+
+applier = largest.applier
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        largest.largest_put,
+        largest.most_operations,
+        largest.most_compared,
+        largest.most_counted,
+        largest.most_deleted,
+        largest.delete_with_previous_pairs,
+        largest.refused_comparison,
+        largest.refused_ranges,
+    ],
+)
+def test_the_largest_command(applier: Timed, case: Callable[[Timed], float]) -> None:
+    """No command delays the following ones for long."""
+    case(applier)  # creates the value that a put replaces
+    assert min(case(applier) for _ in range(TRIES)) < BOUND_S
+
+
+@pytest.mark.parametrize(("prev_kvs", "bound_s"), [(False, BOUND_S / 2), (True, BOUND_S)])
+def test_a_step_of_a_long_delete(applier: Timed, *, prev_kvs: bool, bound_s: float) -> None:
+    """A step that returns no pairs takes half of the bound."""
+    assert min(largest.delete_step(applier, prev_kvs=prev_kvs) for _ in range(TRIES)) < bound_s
