@@ -1,10 +1,13 @@
-"""Test functions that are coroutines run to their end, on the loop that the daemon uses."""
+"""Runs coroutine tests: on virtual time if they use `frozen_time`, and otherwise on uvloop."""
 
 import asyncio
 import inspect
 
 import pytest
 import uvloop
+
+from testing import virtual_time
+from testing.waiting import TIMEOUT_S
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -14,5 +17,6 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
         return None
     names = inspect.signature(pyfuncitem.obj).parameters
     arguments = {name: pyfuncitem.funcargs[name] for name in names}
-    uvloop.run(asyncio.wait_for(pyfuncitem.obj(**arguments), timeout=30))
+    run = virtual_time.run if "frozen_time" in pyfuncitem.fixturenames else uvloop.run
+    run(asyncio.wait_for(pyfuncitem.obj(**arguments), TIMEOUT_S))
     return True

@@ -48,9 +48,9 @@ class Answer:
     @property
     def messages(self) -> list[bytes]:
         """Return the complete messages."""
-        found, data = [], bytes(self.data)
+        found, data = [], memoryview(self.data)
         while len(data) >= 5 and len(data) >= 5 + (size := int.from_bytes(data[1:5], "big")):
-            found.append(data[5 : 5 + size])
+            found.append(bytes(data[5 : 5 + size]))
             data = data[5 + size :]
         return found
 

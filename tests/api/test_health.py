@@ -10,6 +10,8 @@ from regatta.errors import NotFound
 from tests.api.services import Store
 from tests.api.services import Upkeep
 
+pytestmark = pytest.mark.usefixtures("frozen_time")
+
 NAMES = ["", "grpc.health.v1.Health", "regatta.v1.KV", "regatta.v1.Maintenance"]
 
 

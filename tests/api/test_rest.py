@@ -22,6 +22,8 @@ from tests.api.services import Names
 from tests.api.services import Store
 from tests.api.services import Upkeep
 
+pytestmark = pytest.mark.usefixtures("frozen_time")
+
 HEADER = {"cluster_id": "10001", "member_id": "1", "raft_term": "2", "raft_leader_id": "1"}
 
 

@@ -8,22 +8,26 @@ import weakref
 
 import pytest
 
+from regatta import clock
 from regatta import limits
 from regatta.api.service import Policy
 from regatta.api.service import methods_of
 from regatta.api.standard import with_standard_services
+from regatta.api.timeouts import tick_s
 from regatta.errors import Code
 from regatta.errors import RegattaError
 from regatta.http2 import live_streams
 from regatta.pb import regatta_pb2
-from testing.waiting import TIMEOUT_S
-from testing.waiting import wait_until_async
+from testing.selection import mostly_long
+from tests.api.peer import Answer
 from tests.api.peer import Peer
 from tests.api.peer import router_of
 from tests.api.services import Data
 from tests.api.services import Kinds
 from tests.api.services import Store
 from tests.api.services import Upkeep
+
+pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
 @pytest.fixture(autouse=True)
@@ -248,6 +252,14 @@ async def test_what_a_client_does_wrong_is_not_logged(caplog):
 # Deadlines
 
 
+async def ended_after(seconds: float, call: Answer) -> Answer:
+    """Return a new call once it has ended, which must be within one tick after *seconds*."""
+    begun_s = clock.monotonic()
+    await call.end()
+    assert 0 <= round(clock.monotonic() - begun_s - seconds, 6) <= tick_s
+    return call
+
+
 def timeout(text: str) -> tuple:
     return (("grpc-timeout", text),)
 
@@ -256,7 +268,9 @@ def timeout(text: str) -> tuple:
 async def test_a_call_ends_at_the_clients_deadline(kinds, method):
     kinds.unary = kinds.client_stream = held = Held()
     peer = connected(kinds)
-    call = await peer.call(f"/tests.Kinds/{method}", data(), headers=timeout("20m")).end()
+    call = await ended_after(
+        0.02, peer.call(f"/tests.Kinds/{method}", data(), headers=timeout("20m"))
+    )
     assert call.status == (Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     assert (held.running, held.cancelled) == (0, 1)
     peer.close()
@@ -266,7 +280,7 @@ async def test_a_call_ends_at_the_default_deadline_of_its_method():
     kinds = Kinds(Unary=Policy(0.02))
     kinds.unary = Held()
     peer = connected(kinds)
-    call = await peer.call("/tests.Kinds/Unary", data()).end()
+    call = await ended_after(0.02, peer.call("/tests.Kinds/Unary", data()))
     assert call.status == (Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     peer.close()
 
@@ -274,7 +288,7 @@ async def test_a_call_ends_at_the_default_deadline_of_its_method():
 async def test_a_proposed_write_may_take_effect_after_its_deadline(kinds):
     kinds.unary = Held(proposed=True)
     peer = connected(kinds)
-    call = await peer.call("/tests.Kinds/Unary", data(), headers=timeout("20m")).end()
+    call = await ended_after(0.02, peer.call("/tests.Kinds/Unary", data(), headers=timeout("20m")))
     text = "context deadline exceeded: the write may still take effect"
     assert call.status == (Code.DEADLINE_EXCEEDED, text)
     peer.close()
@@ -282,7 +296,9 @@ async def test_a_proposed_write_may_take_effect_after_its_deadline(kinds):
 
 async def test_a_request_that_never_ends_meets_the_deadline_too(kinds):
     peer = connected(kinds)
-    call = await peer.call("/tests.Kinds/Unary", end=False, headers=timeout("20m")).end()
+    call = await ended_after(
+        0.02, peer.call("/tests.Kinds/Unary", end=False, headers=timeout("20m"))
+    )
     assert call.status == (Code.DEADLINE_EXCEEDED, "context deadline exceeded")
     peer.close()
 
@@ -306,9 +322,11 @@ async def test_the_default_deadline_of_a_stream_is_for_its_opening_only():
 async def test_the_clients_deadline_of_a_stream_is_for_all_of_it(kinds):
     kinds.server_stream = ticking
     peer = connected(kinds)
-    call = await peer.call("/tests.Kinds/ServerStream", data(), headers=timeout("70m")).end()
+    call = await ended_after(
+        0.07, peer.call("/tests.Kinds/ServerStream", data(), headers=timeout("70m"))
+    )
     assert call.status[0] == Code.DEADLINE_EXCEEDED
-    assert 1 <= len(call.messages) < 3
+    assert len(call.messages) == 2
     peer.close()
 
 
@@ -320,7 +338,7 @@ async def test_a_stream_that_never_opens_meets_the_default_deadline():
     kinds = Kinds(ServerStream=Policy(0.03))
     kinds.server_stream = silent
     peer = connected(kinds)
-    call = await peer.call("/tests.Kinds/ServerStream", data()).end()
+    call = await ended_after(0.03, peer.call("/tests.Kinds/ServerStream", data()))
     assert call.status[0] == Code.DEADLINE_EXCEEDED
     peer.close()
 
@@ -484,16 +502,18 @@ async def test_a_stream_makes_its_next_answer_only_when_the_client_took_the_last
     for _ in range(5):
         await settle()
     assert made == 1
+    message_bytes = 5 + len(data(bytes(1 << 20)))
     while not call.ended:
         call.read()
         await settle()
-        assert made <= len(call.messages) + 1
+        assert made <= len(call.data) // message_bytes + 1
     assert (call.status, len(call.messages)) == ((0, ""), 10)
     peer.close()
 
 
+@pytest.mark.parametrize("count", mostly_long([32, 256]))
 @pytest.mark.parametrize("method", ["Unary", "ServerStream"])
-async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(method):
+async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(method, count):
     page = bytes(1 << 20)
     making = making_most = made = 0
 
@@ -515,7 +535,7 @@ async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(met
     kinds = Kinds(Unary=Policy(30, pages), ServerStream=Policy(30, pages))
     kinds.unary, kinds.server_stream = unary, server_stream
     peer = Peer(router_of(Store(), Upkeep(), kinds), window_bytes=0)
-    calls = [peer.call(f"/tests.Kinds/{method}", data()) for _ in range(256)]
+    calls = [peer.call(f"/tests.Kinds/{method}", data()) for _ in range(count)]
     for _ in range(20):
         await settle()
     # Nothing is made for a client that has no window for it.
@@ -527,7 +547,7 @@ async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(met
         assert len(call.messages[0]) > len(page)
         call.data.clear()
 
-    assert (made, making_most) == (256, 1)
+    assert (made, making_most) == (count, 1)
     peer.close()
 
 
@@ -595,7 +615,9 @@ async def test_a_stream_that_is_not_read_expires_and_frees_its_snapshot(bound):
     kinds.server_stream = large
     peer = Peer(router_of(Store(), Upkeep(), kinds), window_bytes=1 << 16)
     call = peer.call("/tests.Kinds/ServerStream", data())
-    await asyncio.wait_for(freed.wait(), TIMEOUT_S)
+    begun_s = clock.monotonic()
+    await freed.wait()
+    assert 0 <= round(clock.monotonic() - begun_s - 0.05, 6) <= tick_s
     while not call.ended:
         call.read()
         await settle()
@@ -620,8 +642,7 @@ async def test_plain_http_goes_to_rest():
 
 
 async def test_headers_and_peer_reach_the_handler():
-    loop = asyncio.get_running_loop()
-    store, begun_s = Store(), loop.time()
+    store, begun_s = Store(), clock.monotonic()
     peer = Peer(router_of(store, Upkeep()))
     request = regatta_pb2.PutRequest(table=b"t", key=b"k").SerializeToString()
     await peer.call("/regatta.v1.KV/Put", request, headers=(("client-api-version", "1"),)).end()
@@ -630,9 +651,7 @@ async def test_headers_and_peer_reach_the_handler():
     for context in store.contexts:
         assert context.metadata("client-api-version") == "1"
         assert context.peer == "the peer"
-        # A difference of the two could exceed the limit by what adding has rounded.
-        latest_s = loop.time() + limits.write_timeout_s
-        assert begun_s + limits.write_timeout_s <= context.deadline_s <= latest_s
+        assert context.deadline_s == begun_s + limits.write_timeout_s
     assert len(store.contexts) == 2
     peer.close()
 
@@ -650,12 +669,14 @@ async def test_a_plain_request_that_goes_away_is_cancelled():
     peer.close()
 
 
-async def test_a_plain_request_whose_body_never_ends_is_given_up(monkeypatch):
-    monkeypatch.setattr(limits, "write_timeout_s", 0.03)
+async def test_a_plain_request_whose_body_never_ends_is_given_up():
     router = router_of(Store(), Upkeep())
     peer = Peer(router)
     call = peer.http("POST", "/v1/maintenance/hash", b"{", end=False)
-    await wait_until_async(lambda: not router.exchanges)
+    await asyncio.sleep(limits.write_timeout_s - tick_s)
+    assert router.exchanges
+    await asyncio.sleep(2.5 * tick_s)
+    assert not router.exchanges
     peer.pump()
     assert call.headers[":status"] == "504"
     peer.close()

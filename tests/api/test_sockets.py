@@ -156,6 +156,7 @@ async def test_grpcio_meets_its_deadline_and_cancels():
         with pytest.raises(grpc.aio.AioRpcError) as caught:
             await transact(regatta_pb2.TxnRequest(), timeout=0.05)
         assert caught.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+        await wait_until_async(lambda: not node.router.exchanges)
         call = transact(regatta_pb2.TxnRequest())
         await wait_until_async(lambda: node.router.exchanges)
         call.cancel()

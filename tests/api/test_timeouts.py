@@ -6,6 +6,9 @@ from regatta.api.timeouts import TimerWheel
 from regatta.api.timeouts import slot_count
 from regatta.api.timeouts import tick_s
 from regatta.errors import DeadlineExceeded
+from testing import virtual_time
+
+pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
 def too_late() -> DeadlineExceeded:
@@ -27,11 +30,8 @@ async def sleep_under(wheel: TimerWheel, limit_s: float | None, sleep_s: float) 
 
 @pytest.mark.parametrize("limit_s", [0.001, 0.010, 0.035, 0.1])
 async def test_a_limit_ends_its_body_in_time_and_never_early(limit_s):
-    tries_s = []
-    while not tries_s or min(tries_s) >= limit_s + tick_s + 0.25:  # others may hold up some
-        tries_s.append(await elapsed_s(sleep_under(TimerWheel(), limit_s, 10)))
-        assert limit_s <= tries_s[-1]
-        assert len(tries_s) < 10
+    took_s = await elapsed_s(sleep_under(TimerWheel(), limit_s, 10))
+    assert limit_s <= round(took_s, 6) <= round(limit_s + tick_s, 6)
 
 
 async def test_a_limit_of_zero_ends_the_body_before_it_begins():
@@ -48,10 +48,10 @@ async def test_a_body_within_its_limit_is_left_alone():
 async def test_limits_longer_than_a_revolution_survive_it():
     wheel = TimerWheel()
     # Two limits that share a slot, one revolution apart.
-    near = asyncio.create_task(elapsed_s(sleep_under(wheel, 0.05, 10)))
-    far = asyncio.create_task(sleep_under(wheel, 0.05 + slot_count * tick_s, 0.3))
-    assert await near < slot_count * tick_s
-    await far
+    near = asyncio.create_task(elapsed_s(sleep_under(wheel, 0.055, 10)))
+    far = asyncio.create_task(elapsed_s(sleep_under(wheel, 0.055 + slot_count * tick_s, 10)))
+    assert await near == pytest.approx(0.06)
+    assert await far == pytest.approx(0.06 + slot_count * tick_s)
 
 
 async def test_a_lifted_limit_no_longer_ends_its_body():
@@ -65,8 +65,8 @@ async def test_the_wheel_sleeps_when_nothing_is_limited():
     assert wheel.is_idle
     async with wheel.limit(60, too_late):
         assert not wheel.is_idle
-    while not wheel.is_idle:
-        await asyncio.sleep(tick_s)
+    await asyncio.sleep(1.5 * tick_s)
+    assert wheel.is_idle
 
 
 def test_many_limits_share_one_timer():
@@ -78,7 +78,7 @@ def test_many_limits_share_one_timer():
         assert len(asyncio.get_running_loop()._scheduled) == 1
         await asyncio.gather(*tasks)
 
-    asyncio.run(limit_many())
+    virtual_time.run(limit_many())
 
 
 async def test_cancellation_from_outside_stays_a_cancellation():
