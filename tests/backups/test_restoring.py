@@ -19,7 +19,7 @@ from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
 from regatta.store.disk_reserve import DiskReserve
-from testing.waiting import TIMEOUT_S
+from testing import virtual_time
 from tests.backups.streams import backup
 from tests.backups.streams import messages
 from tests.backups.streams import put_back
@@ -51,9 +51,7 @@ async def ask(engine: Engine) -> PieceAnswer:
     return PieceAnswer.FromString(await engine.peers.answer(question.SerializeToString()))
 
 
-def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -61,13 +59,15 @@ def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(
             for _ in range(3):
                 assert (await ask(engine)).problem == "the table is being restored"
             assert (await backup(engine))[-1].key_count == 1
-            monkeypatch.setattr(limits, "restore_idle_s_max", 0.0)
-            async with asyncio.timeout(TIMEOUT_S):
-                while (await ask(engine)).problem:
-                    await asyncio.sleep(0.01)
+            await asyncio.sleep(limits.restore_idle_s_max - 0.1)
+            assert (await ask(engine)).problem == "the table is being restored"
+            await asyncio.sleep(0.2)
+            await ask(engine)  # aborts the restore
+            await asyncio.sleep(0.1)
+            assert not (await ask(engine)).problem
             assert pairs(engine) == {b"key": b"value"}
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_backup_with_other_pairs_than_it_should_have_changes_nothing(tmp_path: Path) -> None:

@@ -23,6 +23,7 @@ from regatta.replica.table_commands import upstream_command
 from regatta.store import Position
 from regatta.store.disk_reserve import DiskReserve
 from regatta.store.table_meta import Upstream
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.replica.nodes import TABLE
 from tests.replica.nodes import apply_batch
@@ -194,7 +195,7 @@ def test_a_damaged_entry_that_is_applied_leaves_the_log_like_others(
             file = tmp_path / "log" / "data.mdb"
             for found in re.finditer(b"VALUE-020", file.read_bytes()):
                 put_bytes(file, found.start(), b"?")
-            async with asyncio.timeout(3):
+            async with asyncio.timeout(TIMEOUT_S):
                 while (await engine.tables.for_write(TABLE)).log.first_index() == 1:
                     await write(engine, put(b"key"))
 

@@ -2,24 +2,30 @@
 
 import asyncio
 import time
+from types import SimpleNamespace
 
+import pytest
+
+from regatta import clock
 from regatta import limits
 from regatta.measure import Lateness
 from regatta.measure import late_bounds_s
+from testing import virtual_time
+from testing.waiting import wait_until_async
 
 
-async def looks(lateness: Lateness, count: int) -> None:
-    while lateness.time.cumulated()[-1] < count:
-        await asyncio.sleep(limits.lateness_interval_s)
+async def next_measurement(lateness: Lateness) -> None:
+    before = lateness.time.cumulated()[-1]
+    await wait_until_async(lambda: lateness.time.cumulated()[-1] > before)
 
 
 def test_what_holds_the_loop_is_seen() -> None:
     async def run() -> Lateness:
         lateness = Lateness()
         lateness.start()
-        await looks(lateness, 1)
+        await next_measurement(lateness)
         time.sleep(0.1 + limits.lateness_idle_interval_s)  # the loop does nothing else meanwhile
-        await looks(lateness, 2)
+        await next_measurement(lateness)
         lateness.stop()
         return lateness
 
@@ -29,19 +35,23 @@ def test_what_holds_the_loop_is_seen() -> None:
     assert time_.total_s >= 0.1
 
 
-def test_an_idle_loop_is_woken_less_often_than_a_busy_one() -> None:
+@pytest.mark.parametrize("is_busy", [False, True])
+def test_an_idle_loop_is_woken_less_often_than_a_busy_one(
+    monkeypatch: pytest.MonkeyPatch, *, is_busy: bool
+) -> None:
+    cpu_time = clock.monotonic if is_busy else lambda: 0.0
+    clocks = SimpleNamespace(monotonic=clock.monotonic, thread_time=cpu_time)
+    monkeypatch.setattr("regatta.measure.lateness.time", clocks)
+    interval_s = limits.lateness_interval_s if is_busy else limits.lateness_idle_interval_s
+
     async def run() -> None:
         lateness = Lateness()
         lateness.start()
-        await asyncio.sleep(1)
-        assert lateness.time.cumulated()[-1] <= 2 + 1 / limits.lateness_idle_interval_s
-        began_s, before = time.monotonic(), lateness.time.cumulated()[-1]
-        while lateness.time.cumulated()[-1] < before + 20:
-            await asyncio.sleep(0)
-        assert time.monotonic() - began_s < 20 * limits.lateness_idle_interval_s
+        await asyncio.sleep(limits.lateness_interval_s + 20.5 * interval_s)
+        assert lateness.time.cumulated()[-1] == 1 + 20
         lateness.stop()
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_nothing_is_left_of_a_watch_that_has_stopped() -> None:
@@ -53,4 +63,4 @@ def test_nothing_is_left_of_a_watch_that_has_stopped() -> None:
         await asyncio.sleep(2 * limits.lateness_interval_s)
         assert lateness.time.cumulated()[-1] == 0
 
-    asyncio.run(run())
+    virtual_time.run(run())

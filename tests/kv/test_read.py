@@ -1,6 +1,5 @@
 """The read path against protobuf's own reading of the same bytes."""
 
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -9,6 +8,7 @@ from google.protobuf.message import DecodeError
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from regatta import clock
 from regatta.errors import Code
 from regatta.kv._read import ReadHandler
 from regatta.pb.regatta_pb2 import RangeRequest
@@ -211,15 +211,16 @@ def test_a_linearizable_read_is_for_the_router_where_there_are_other_voters(
     assert (declined(local), declined(message)) == (0, 1)
 
 
+@pytest.mark.usefixtures("frozen_time")
 def test_what_may_be_too_old_is_for_the_router_and_is_made_new_in_time(applier: Applier) -> None:
-    age_s = time.clock_gettime(time.CLOCK_BOOTTIME) / 2  # nothing is from before the boot
+    age_s = clock.boottime_ns() / 1e9 / 2  # nothing is from before the boot
     message = RangeRequest(table=b"table", key=b"a").SerializeToString()
     leaders, kept = Leaders(), []
     leaders.set(GROUP, 3, 8, True)
     leaders.bound_age(age_s)
 
     def level_for(seconds: float) -> None:
-        leaders.note_current(GROUP, time.clock_gettime_ns(time.CLOCK_BOOTTIME) - int(seconds * 1e9))
+        leaders.note_current(GROUP, clock.boottime_ns() - int(seconds * 1e9))
 
     def declined() -> int:
         view = BatchReader(applier.machine.environment)

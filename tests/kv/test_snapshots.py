@@ -10,6 +10,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from regatta import clock
 from regatta import limits
 from regatta.api.context import Context
 from regatta.api.kv import KV
@@ -27,6 +28,7 @@ from regatta.pb.regatta_pb2 import RangeResponse
 from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.store import HashScan
+from testing import virtual_time
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.replica.nodes import engine_in
@@ -171,14 +173,20 @@ def test_what_waits_is_bounded_and_shared(tmp_path: Path) -> None:
 def test_who_waits_too_long_is_told_what_to_do(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "snapshot_wait_s_max", 0.01)
+    monkeypatch.setattr(limits, "snapshot_wait_s_max", 0.1)
 
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a")
-            kv = KV(engine)
+            kv, begun_s = KV(engine), clock.monotonic()
             with pytest.raises(ResourceExhausted, match="try again later, with smaller ranges"):
                 await kv.range(EVERYTHING, Context([], "", None, "a"))
+            waited_s = clock.monotonic() - begun_s
+            assert (
+                0
+                <= round(waited_s - limits.snapshot_wait_s_max, 6)
+                <= limits.snapshot_check_interval_s
+            )
             # What is done at once needs no place.
             one = RangeRequest(table=b"table", key=b"00001")
             found = RangeResponse.FromString(await kv.range(one, Context([], "", None, "a")))
@@ -186,7 +194,7 @@ def test_who_waits_too_long_is_told_what_to_do(
             await end(*held)
             assert engine.snapshots.figures.waiting_count == 0
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_who_gives_up_leaves_nothing_behind(tmp_path: Path) -> None:
@@ -258,7 +266,7 @@ def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
                 await end(other, third)
             assert engine.snapshots.figures.open_count == 0
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_read_that_takes_long_gives_way_too(
@@ -352,7 +360,7 @@ def test_a_table_of_many_pages_may_keep_a_share_of_them(
                 await asyncio.sleep(0.005)
             assert 3 <= rounds <= 6
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 def test_a_snapshot_ends_when_it_is_too_old(
@@ -503,7 +511,7 @@ def test_a_hash_that_fails_fails_for_all(tmp_path: Path, monkeypatch: pytest.Mon
             await end(*held)
             assert await engine.hash() == engine.snapshot().hash()
 
-    asyncio.run(run())
+    virtual_time.run(run())
 
 
 # Threads.

@@ -1,7 +1,6 @@
 """Native writes against what the handlers in Python propose and answer, byte by byte."""
 
 import asyncio
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -10,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from regatta import clock
 from regatta import limits
 from regatta.admin.totals import totals
 from regatta.api.context import Context
@@ -32,14 +32,15 @@ from regatta.pb.regatta_pb2 import PutResponse
 from regatta.pb.regatta_pb2 import TxnRequest
 from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.replica._pending import take_unwanted
+from regatta.replica.driver import deadline_interval_s
 from regatta.store.disk_reserve import DiskReserve
+from testing import virtual_time
 from testing.h2peer import Answer
 from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import peer
 from testing.h2peer import request_headers
 from testing.selection import examples
-from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.fuzz.writes import is_for_the_router
 from tests.replica import nodes
@@ -112,11 +113,16 @@ class Node:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    with asyncio.Runner() as runner:
+    with virtual_time.frozen(), asyncio.Runner(loop_factory=virtual_time.VirtualLoop) as runner:
         manager = nodes.engine_in(tmp_path_factory.mktemp("writes"), node=7)
         engine = runner.run(manager.__aenter__())
         yield Node(engine, runner)
         runner.run(manager.__aexit__(None, None, None))
+
+
+def values_of(*sizes: int) -> st.SearchStrategy[bytes]:
+    """Return a strategy that draws only a size, since Hypothesis formats and hashes constants."""
+    return st.sampled_from(sizes).map(lambda size: b"v" * size)
 
 
 keys = st.one_of(
@@ -125,7 +131,7 @@ keys = st.one_of(
 )
 bad_keys = st.sampled_from([b"", b"k" * 1025])
 table_names = st.sampled_from([NATIVE] * 9 + [b""])
-large = st.sampled_from([b"v" * limits.value_bytes_max, b"v" * (limits.value_bytes_max + 1)])
+large = values_of(limits.value_bytes_max, limits.value_bytes_max + 1)
 puts = st.builds(
     PutRequest,
     table=table_names,
@@ -141,7 +147,7 @@ deletes = st.builds(
     prev_kv=st.sampled_from([False, False, False, True]),
     count=st.booleans(),
 )
-long_or_too_long = st.sampled_from([b"v" * 30_000, b"v" * (limits.value_bytes_max + 1)])
+long_or_too_long = values_of(30_000, limits.value_bytes_max + 1)
 operations = st.one_of(
     st.builds(
         lambda put: RequestOp(request_put=put),
@@ -497,7 +503,7 @@ def test_a_deadline_is_kept_and_the_write_goes_on(node: Node) -> None:
         patient = node.send(made, request, (b"grpc-timeout", b"1H"))
         usual = node.send(made, request)
         assert node.driver._deadline_timer is not None
-        time.sleep(0.002)
+        virtual_time.advance(0.002)
         node.driver._check_deadlines()
         made.exchange()
         assert (late.status, late.message.decode()) == (4, str(context.expired()))
@@ -517,10 +523,10 @@ async def until_none_expires(node: Node) -> None:
 def test_the_loop_looks_at_deadlines_only_while_writes_wait(node: Node) -> None:
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=b"k"), (b"grpc-timeout", b"1m"))
-        time.sleep(0.11)
+        virtual_time.advance(1.1 * deadline_interval_s)
         # The turn comes first, but its result is a sync away, and the timer is due already.
         assert node.driver._deadline_timer is not None
-        node.runner.run(asyncio.wait_for(until_none_expires(node), TIMEOUT_S))
+        node.runner.run(until_none_expires(node))
 
 
 @pytest.mark.parametrize("way", ["reset", "closed"])
@@ -570,7 +576,7 @@ def test_a_dropped_write_of_a_client_that_is_gone_counts_as_cancelled(node: Node
         node.send(made, PutRequest(table=NATIVE, key=b"k"))
     proposed = node.group().proposed
     before = node.calls(PUT)[Code.CANCELLED]
-    dropped = take_unwanted(proposed, time.monotonic_ns())  # as where no leader is
+    dropped = take_unwanted(proposed, clock.monotonic_ns())  # as where no leader is
     assert (len(dropped), proposed) == (1, [])
     for backlog in (node.engine._driver.backlog, node.group().backlog):
         backlog.add(-1, -len(dropped[0].command), -dropped[0].work_us)

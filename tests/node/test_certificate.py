@@ -83,7 +83,6 @@ def test_nodes_that_start_together_share_one_pair(api: ApiSettings) -> None:
             tls_context(api.cert_filename, api.key_filename)
 
 
-@pytest.mark.timeout(10)
 def test_a_pair_that_is_there_waits_for_nobody(api: ApiSettings) -> None:
     certificate.prepare(api, LOG, dev_mode=True)
     directory = os.open("hack", os.O_RDONLY)
