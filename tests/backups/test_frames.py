@@ -19,6 +19,7 @@ def test_frames_are_taken_as_they_come(piece: int) -> None:
     assert stream.is_empty
 
 
+@pytest.mark.long
 def test_frames_with_next_to_nothing_are_taken_together() -> None:
     """Each step looks at all that is left: one for every frame would take half a minute."""
     stream, steps = frames.Unpacker(), 0

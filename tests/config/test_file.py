@@ -166,9 +166,16 @@ SAMPLES = {
     "topic=time,…": ["a=1s", "b=2m,c=3h", "d=4ms"],
 }
 SOURCES = ("flag", "environment", "file", "default")
+ONE_OF_EACH_KIND = {flag.kind.name: name for name, flag in known_flags(FLAGS).items()}.values()
 
 
-@pytest.mark.parametrize("flag", known_flags(FLAGS).values(), ids=known_flags(FLAGS))
+@pytest.mark.parametrize(
+    "flag",
+    [
+        pytest.param(flag, id=name, marks=() if name in ONE_OF_EACH_KIND else pytest.mark.long)
+        for name, flag in known_flags(FLAGS).items()
+    ],
+)
 def test_a_flag_counts_more_than_the_environment_that_more_than_the_file(
     tmp_path: Path, flag: Flag
 ) -> None:

@@ -15,6 +15,7 @@ from testing.h2peer import frame
 from testing.h2peer import http_headers
 from testing.h2peer import peer
 from testing.h2peer import request_headers
+from testing.selection import mostly_long
 
 ECHO = request_headers(b"/test/Echo")
 window_bytes = 65535
@@ -292,16 +293,17 @@ def stream_lazily(p: Peer, call: Call, piece: bytes, pieces: int) -> list[int]:
     return sent
 
 
-def test_reader_with_a_tiny_window_gets_a_huge_stream_piece_by_piece() -> None:
+@pytest.mark.parametrize("count", mostly_long([20, 200]))
+def test_reader_with_a_tiny_window_gets_a_huge_stream_piece_by_piece(count: int) -> None:
     piece = bytes(range(256)) * 256
     with peer(settings={initial_window_size: 10_000}) as p:
         stream = p.send(frame(b"go"))
         p.exchange()
-        sent = stream_lazily(p, p.calls[0], piece, 200)
+        sent = stream_lazily(p, p.calls[0], piece, count)
         assert sent == [1]
         p.exchange()
-        assert sent == [200]
-        assert p.answers[stream].messages == [piece] * 200
+        assert sent == [count]
+        assert p.answers[stream].messages == [piece] * count
         assert p.answers[stream].status == 0
 
 

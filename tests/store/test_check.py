@@ -171,6 +171,7 @@ with open(1, "wb") as out:
 """
 
 
+@pytest.mark.long
 def test_what_passes_with_a_flipped_byte_still_has_every_key(tmp_path: Path) -> None:
     sound = tmp_path / "sound"
     keys = sorted(make(sound, {b"%06d" % i * 4: b"" for i in range(1500)}))

@@ -69,6 +69,7 @@ def test_the_last_one_is_made_at_the_end(tmp_path: Path) -> None:
         assert checkpointer.durable == machine.committed
 
 
+@pytest.mark.long
 def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
@@ -80,6 +81,7 @@ def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
         assert made_at(path) == before
 
 
+@pytest.mark.long
 def test_costly_ones_are_made_less_often() -> None:
     begun_s = []
 

@@ -143,6 +143,7 @@ def crashed(path: Path, after: Path, batch_count: int = 20) -> Entries:
     return entries
 
 
+@pytest.mark.long
 def test_no_flipped_bit_loses_entries_silently(path: Path, tmp_path: Path) -> None:
     after, chance = tmp_path / "after", random.Random(7)
     entries = crashed(path, after)

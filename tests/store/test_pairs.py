@@ -46,14 +46,17 @@ def within(key: bytes, start: bytes, end: bytes) -> bool:
     return start <= key and (end == b"\0" or key < end)
 
 
-@pytest.mark.parametrize("seed", mostly_long(range(8)))
-def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "rounds"),
+    [(0, 4), *(pytest.param(seed, 12, marks=pytest.mark.long) for seed in range(8))],
+)
+def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int, rounds: int) -> None:
     chance = random.Random(seed)
     model: Model = {}
     path = tmp_path / "data"
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
-        for _ in range(12):
+        for _ in range(rounds):
             fill(applier, chance, model, chance.choice([50, 500, 3000, 8000]))
             for _ in range(chance.randint(1, 3)):
                 keys = sorted(model) or [b"0"]
@@ -89,7 +92,7 @@ def test_the_pages_of_other_tables_stay(tmp_path: Path) -> None:
     check_pages(tmp_path / "data")
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", mostly_long(range(4)))
 def test_a_step_ends_where_the_pairs_say_however_they_are_laid_out(
     tmp_path: Path, seed: int
 ) -> None:

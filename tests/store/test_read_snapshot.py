@@ -143,6 +143,7 @@ def test_a_sliced_transaction_is_the_whole_one(filled: Applier, value: bytes) ->
     assert whole[:2] == (0, value == b"another")
 
 
+@pytest.mark.long
 def test_freed_pages_are_what_older_snapshots_keep(filled: Applier) -> None:
     environment = filled.machine.environment
     freed = FreedPages(environment)

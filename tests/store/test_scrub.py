@@ -118,6 +118,7 @@ def test_an_empty_environment_has_no_findings(machine: StateMachine) -> None:
     assert findings_of_round(Scrub(machine.environment)) == []
 
 
+@pytest.mark.long
 def test_pages_that_are_written_meanwhile_are_no_damage(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.write(5_000)

@@ -1,11 +1,11 @@
 """The state machine: entries in, results out, and what is on disk afterwards."""
 
-import os
 import random
 import signal
 import struct
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -29,7 +29,7 @@ from regatta.store import StateMachine
 from regatta.store._check import check_pages
 from regatta.wire import checksum
 from testing.selection import examples
-from testing.selection import mostly_long
+from testing.virtual_time import are_asleep
 from testing.waiting import wait_until
 from tests.store.storage import GROUP
 from tests.store.storage import META_GROUP
@@ -442,12 +442,17 @@ def test_the_table_and_its_counts_are_those_of_a_model(turns: list[list[Command]
             assert_counts_are_true(applier)
 
 
-@pytest.mark.parametrize("seed", mostly_long(range(3)))
-def test_batches_of_every_order_and_size_are_those_of_a_model(applier: Applier, seed: int) -> None:
+@pytest.mark.parametrize(
+    ("seed", "rounds"),
+    [(0, 4), *(pytest.param(seed, 12, marks=pytest.mark.long) for seed in range(3))],
+)
+def test_batches_of_every_order_and_size_are_those_of_a_model(
+    applier: Applier, seed: int, rounds: int
+) -> None:
     # Pages split and overflow under the cursor that a batch goes through the table with.
     chance = random.Random(seed)
     model: dict[bytes, bytes] = {}
-    for _ in range(12):
+    for _ in range(rounds):
         numbers = [chance.randrange(3_000) for _ in range(1_500)]
         numbers = chance.choice((numbers, sorted(numbers), sorted(numbers, reverse=True)))
         sizes = [chance.choice((0, 1, 100, 100, 1_500, 9_000)) for _ in numbers]
@@ -544,6 +549,7 @@ with running(StateMachine, Path(sys.argv[1])) as machine:
 """
 
 
+@pytest.mark.long
 def test_discarding_goes_on_after_a_kill_in_the_middle(path: Path) -> None:
     child = subprocess.run([sys.executable, "-c", EMPTY_AND_DIE, path], check=False)
     assert child.returncode == -signal.SIGKILL
@@ -567,6 +573,7 @@ def test_what_many_replaced_tables_held_is_discarded_together(applier: Applier) 
     assert applier.machine.batches - turns < 150
 
 
+@pytest.mark.long
 def test_large_values_go_where_pages_in_a_row_are_free(path: Path) -> None:
     """Among very many that are not."""
     with running(StateMachine, path) as machine:
@@ -594,10 +601,13 @@ def test_large_values_go_where_pages_in_a_row_are_free(path: Path) -> None:
 def test_an_idle_machine_sleeps(applier: Applier) -> None:
     applier.apply(put(b"a"), delete(*WHOLE), put(b"b"))
     wait_until(lambda: applier.machine.environment.entry_count == 1)
+    others = [
+        each.native_id for each in threading.enumerate() if each is not threading.current_thread()
+    ]
 
     def sleeps() -> bool:
-        turns, cpu_s = applier.machine.batches, os.times().user
+        turns = applier.machine.batches
         time.sleep(0.2)
-        return applier.machine.batches == turns and os.times().user - cpu_s < 0.15
+        return applier.machine.batches == turns and are_asleep(others)
 
     wait_until(sleeps)  # after the batch that finds nothing left
