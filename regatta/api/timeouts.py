@@ -30,7 +30,7 @@ class TimerWheel:
     def limit(self, seconds: float | None, error: Callable[[], Exception]) -> "Timeout":
         """Return a context manager that cancels its body after *seconds*, and raises *error()*.
 
-        None means no limit. The timeout may expire one tick late, but never early.
+        None means no limit. The timeout may expire two ticks late, but never early.
         """
         return Timeout(self, seconds, error)
 
