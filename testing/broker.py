@@ -8,7 +8,6 @@ import os
 import shutil
 import signal
 import subprocess
-import time
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from pathlib import Path
@@ -37,7 +36,6 @@ POM_PATH = Path(__file__).parent / "pom.xml"
 CLASS_PATH_PATH = Path(__file__).parents[1] / "build" / "kafka" / "class-path"
 PROGRAMS = {"java": "a Java runtime, version 17 or later", "mvn": "Maven"}
 
-REQUEST_TIMEOUT_S = 20.0
 
 NO_COORDINATOR = {
     KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
@@ -189,14 +187,14 @@ class Broker(Program):
             raise ProgramError(f"the broker's storage can't be made:\n{self.stderr}")
 
     def _wait_until_it_answers(self) -> None:
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline_s:
+        def responds() -> bool:
             if not self.is_running():
                 raise ProgramError(f"the broker ended while starting:\n{self.stderr}")
             with contextlib.suppress(KafkaException):
-                if self.admin.list_topics(timeout=0.5).brokers:
-                    return
-        raise ProgramError(f"the broker did not answer in time:\n{self.stderr}")
+                return bool(self.admin.list_topics(timeout=0.5).brokers)
+            return False
+
+        wait_until(responds, lambda: f"the broker does not respond:\n{self.stderr}")
 
     def _properties(self) -> dict[str, object]:
         listeners = {
@@ -276,7 +274,7 @@ class Broker(Program):
     def delete_topic(self, topic: str) -> None:
         """Delete a topic and all its records, and wait until nobody sees it."""
         _wait_for(self.admin.delete_topics([topic]).values())
-        wait_until(lambda: topic not in self.admin.list_topics(timeout=REQUEST_TIMEOUT_S).topics)
+        wait_until(lambda: topic not in self.admin.list_topics(timeout=TIMEOUT_S).topics)
 
     def delete_records(self, topic: str, partition: int, first_kept_offset: int) -> None:
         """Delete the records of a partition below an offset."""
@@ -300,11 +298,11 @@ class Broker(Program):
         Asked through a consumer that never joins the group: librdkafka ends the whole process when
         an AdminClient asks that before there is a coordinator.
         """
-        metadata = self.admin.list_topics(topic, timeout=REQUEST_TIMEOUT_S).topics[topic]
+        metadata = self.admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
         client = Consumer({"bootstrap.servers": self.address, "group.id": group_id, "log_level": 0})
         try:
             places = [TopicPartition(topic, partition) for partition in metadata.partitions]
-            found = client.committed(places, timeout=REQUEST_TIMEOUT_S)
+            found = client.committed(places, timeout=TIMEOUT_S)
         finally:
             client.close()
         return {place.partition: place.offset for place in found if place.offset >= 0}
@@ -313,7 +311,7 @@ class Broker(Program):
         """Wait until each partition has a leader; making it is over a little earlier."""
 
         def is_there() -> bool:
-            found = self.admin.list_topics(topic, timeout=REQUEST_TIMEOUT_S).topics[topic]
+            found = self.admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
             leaders = [partition.leader for partition in found.partitions.values()]
             return len(leaders) == partition_count and min(leaders) >= 0
 
@@ -322,17 +320,16 @@ class Broker(Program):
 
 def _wait_for(futures: Iterable[Future[Any]]) -> None:
     for future in futures:
-        future.result(REQUEST_TIMEOUT_S)
+        future.result(TIMEOUT_S)
 
 
 def _ask_coordinator(question: Callable[[], dict[str, Future[Any]]]) -> Any:
     """Ask one question, again and again while the groups' coordinator is being found or loads."""
-    deadline_s = time.monotonic() + REQUEST_TIMEOUT_S
-    while True:
+
+    def ask() -> Future[Any] | None:
         (future,) = question().values()
-        try:
-            return future.result(REQUEST_TIMEOUT_S)
-        except KafkaException as error:
-            if error.args[0].code() not in NO_COORDINATOR or time.monotonic() > deadline_s:
-                raise
-        time.sleep(0.1)
+        error = future.exception(TIMEOUT_S)
+        is_loading = isinstance(error, KafkaException) and error.args[0].code() in NO_COORDINATOR
+        return None if is_loading else future
+
+    return wait_until(ask, "the group coordinator").result()

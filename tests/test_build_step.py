@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from testing.waiting import TIMEOUT_S
+
 pytestmark = pytest.mark.long
 STEP = Path(__file__).parents[1] / ".ci/step"
 
@@ -30,7 +32,7 @@ def test_only_a_failure_has_more_to_say(script: str, shown: str) -> None:
         env=environment,
         capture_output=True,
         text=True,
-        timeout=10,
+        timeout=TIMEOUT_S,
         check=False,
     )
     assert done.stdout == "Compiling\n"
@@ -49,6 +51,6 @@ def test_an_interrupted_step_shows_no_trace() -> None:
     assert process.stdout is not None
     assert process.stdout.readline() == "Compiling\n"
     os.killpg(process.pid, signal.SIGINT)
-    _, said = process.communicate(timeout=10)
+    _, said = process.communicate(timeout=TIMEOUT_S)
     assert said == "Interrupted: run make again to go on.\n"
     assert process.returncode == 130

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from testing.waiting import TIMEOUT_S
+
 pytestmark = pytest.mark.long
 STAGES = Path(__file__).parents[1] / ".ci/stages"
 SCRIPT = """set -euo pipefail
@@ -31,29 +33,29 @@ def start(limit_s: int, script: str) -> "subprocess.Popen[str]":
             "echo ENDED b: Timeout; echo F; echo FAILED a; echo FAILED b; exit 1",
             "\nFAILED b\nFAILED a\nENDED b: Timeout\n",
         ),
-        ("echo begun; sleep 60", " (not done after 1 s)\nbegun\n"),
+        ("echo begun; sleep 600", " (not done after 5 s)\nbegun\n"),
     ],
 )
 def test_the_last_lines_say_what_has_failed(script: str, told: str) -> None:
-    process = start(1, script)
-    output, errors = process.communicate(timeout=30)
+    process = start(5 if "sleep" in script else 600, script)
+    output, errors = process.communicate(timeout=TIMEOUT_S)
     assert errors == f"=== FAILED: bash -c {script}{told}"
     assert output.endswith("\ncleaned up\n")
     assert process.returncode == 1
 
 
 def test_a_run_that_is_stopped_names_its_stage() -> None:
-    process = start(60, "echo begun; sleep 60")
+    process = start(600, "echo begun; sleep 600")
     assert process.stdout is not None
     while process.stdout.readline() != "begun\n":
         pass
     process.send_signal(signal.SIGTERM)
-    output, errors = process.communicate(timeout=30)
-    assert errors == "=== FAILED: bash -c echo begun; sleep 60\nbegun\n"
+    output, errors = process.communicate(timeout=TIMEOUT_S)
+    assert errors == "=== FAILED: bash -c echo begun; sleep 600\nbegun\n"
     assert output == "cleaned up\n"
 
 
 def test_stages_that_are_done_are_counted() -> None:
-    output, errors = start(60, "echo second").communicate(timeout=30)
+    output, errors = start(600, "echo second").communicate(timeout=TIMEOUT_S)
     assert output.endswith("second\n2 stages\ncleaned up\n")
     assert errors == ""

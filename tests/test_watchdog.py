@@ -7,6 +7,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
+from testing.waiting import TIMEOUT_S
+
+pytestmark = pytest.mark.long
 CONFTEST = """
 from testing import time_limit, watchdog
 
@@ -56,7 +61,7 @@ def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> 
             [*command, tmp_path], stdout=file, stderr=file, start_new_session=True
         )
         try:
-            assert run.wait(120) == 1
+            assert run.wait(TIMEOUT_S) == 1
         finally:
             os.killpg(run.pid, signal.SIGKILL)  # the fork
     output = (tmp_path / "output").read_text()

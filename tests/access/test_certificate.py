@@ -11,6 +11,7 @@ from testing.authority import Authority
 from testing.authority import Identified
 from testing.authority import credentials
 from testing.daemon import KV
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 from tests.access.files import subject
 from tests.workers.processes import Node
@@ -46,7 +47,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, clients: dict[str, Path]) -> 
     with made:
         made.wait_for_workers(1)
         with grpc.secure_channel(f"localhost:{made.port}", credentials(clients["bob"])) as channel:
-            KV(channel).put(PUT, timeout=20)
+            KV(channel).put(PUT, timeout=TIMEOUT_S)
         yield made
 
 
@@ -78,7 +79,7 @@ def test_a_certificate_has_rights_by_its_name(
             kv = KV(channel)
             for call, request, expected in ((kv.put, PUT, writing), (kv.range, RANGE, reading)):
                 try:
-                    call(request, metadata=metadata, timeout=20)
+                    call(request, metadata=metadata, timeout=TIMEOUT_S)
                     seen = OK
                 except grpc.RpcError as error:
                     seen = error.code()

@@ -16,6 +16,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.access import files
 from tests.access.files import bearer
@@ -224,7 +225,7 @@ def test_a_token_from_a_pipe_serves_a_whole_measurement(guarded: Node) -> None:
         input="operator",
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=TIMEOUT_S,
         check=True,
     )
     assert json.loads(done.stdout)["failures"] == {}

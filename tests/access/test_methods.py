@@ -18,6 +18,7 @@ from regatta.access.authorizer import RULES
 from regatta.api.rest import ROUTES
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 
 PAGE = (Path(__file__).parents[2] / "docs/security.md").read_text()
@@ -96,7 +97,9 @@ def filled(request: Message) -> Message:
 
 def is_admitted(channel: grpc.Channel, path: str, request: Message, token: str) -> bool:
     metadata = [("authorization", f"Bearer {token}")] if token else []
-    call = channel.unary_stream(path)(request.SerializeToString(), metadata=metadata, timeout=60)
+    call = channel.unary_stream(path)(
+        request.SerializeToString(), metadata=metadata, timeout=TIMEOUT_S
+    )
     with suppress(grpc.RpcError):
         next(call, None)
     call.cancel()

@@ -17,6 +17,7 @@ from regatta_client import Table
 from regatta_client import Unavailable
 from testing.daemon import Daemon
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 pytestmark = pytest.mark.long
@@ -170,9 +171,9 @@ def test_watches_and_mirrors_miss_nothing_while_nodes_are_restarted(nodes: list[
             node.restart()
         is_over.set()
         for thread in threads:
-            thread.join(60)
+            thread.join(TIMEOUT_S)
             assert not thread.is_alive()
-        mirror.wait_for(table.get(b"last").mod_revision, timeout_s=60)
+        mirror.wait_for(table.get(b"last").mod_revision, timeout_s=TIMEOUT_S)
         assert dict(mirror) == dict(table.items())
     revisions = [revision for revision, _, _ in found[0]]
     assert revisions == sorted(set(revisions))

@@ -16,6 +16,7 @@ from regatta_client import Key
 from regatta_client import KeyNotFound
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 VALUES = [b"value of a", b"value of ab", b"value of b"]
 
@@ -166,4 +167,4 @@ except KeyboardInterrupt:
 def test_ctrl_c_ends_a_program_while_it_begins_a_call(node: Daemon) -> None:
     target = f"localhost:{node.port}", node.certificate.certificate_path
     command = sys.executable, "-c", INTERRUPTED, *target
-    assert subprocess.check_output(command, timeout=60) == b"ended\n"
+    assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"ended\n"

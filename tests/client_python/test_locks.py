@@ -120,9 +120,9 @@ def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> No
     waiter.start()
     time.sleep(0.2)
     db.tables.delete("deleted")
-    waiter.join(30)
+    waiter.join(TIMEOUT_S)
     assert second.is_held
-    assert first.wait_until_lost(30)
+    assert first.wait_until_lost(TIMEOUT_S)
     second.release()
 
 
@@ -143,7 +143,7 @@ def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon, db: Client)
     os.kill(node.process_id, signal.SIGSTOP)
     try:
         begun_s = time.monotonic()
-        assert lock.wait_until_lost(60)
+        assert lock.wait_until_lost(TIMEOUT_S)
         assert time.monotonic() - begun_s < 4  # less than a call may take
     finally:
         os.kill(node.process_id, signal.SIGCONT)
@@ -160,7 +160,7 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
     node.restart()
     with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path) as other:
         other.table("locks").delete("outlasts")
-    waiter.join(30)
+    waiter.join(TIMEOUT_S)
     assert second.is_held
     second.release()
     first.release()  # else it would be renewed beside later tests

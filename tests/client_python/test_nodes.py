@@ -15,6 +15,7 @@ from testing.authority import Identified
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import free_port
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 from tests.client_python.connecting import reaches
 
@@ -152,7 +153,7 @@ def test_a_write_does_not_wait_long_for_a_connection(scheme: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"{scheme}://127.0.0.1:{silent.getsockname()[1]}"
         with pytest.raises(NoConnection, match="it doesn't answer"):
-            reaches(address, timeout_s=30.0)
+            reaches(address, timeout_s=TIMEOUT_S)
 
 
 def test_no_time_at_all_is_a_time_limit_too() -> None:

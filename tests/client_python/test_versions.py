@@ -21,6 +21,7 @@ from regatta_client.records import records_in
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import free_port
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 from tests.client_python.old_node import OldNode
 from tests.client_python.old_node import old_node
@@ -48,7 +49,7 @@ def client(certificate: Certificate, *nodes: OldNode | Daemon, token: str | None
         one.address if isinstance(one, OldNode) else f"https://127.0.0.1:{one.port}"
         for one in nodes
     ]
-    return Client(addresses, ca=certificate.certificate_path, token=token, timeout_s=30)
+    return Client(addresses, ca=certificate.certificate_path, token=token, timeout_s=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("passes_probes", [False, True])
@@ -66,7 +67,9 @@ def test_the_asyncio_client_refuses_a_ttl_and_a_lock_at_an_old_node(
     certificate: Certificate, old: OldNode
 ) -> None:
     async def write() -> None:
-        async with AsyncClient(old.address, ca=certificate.certificate_path, timeout_s=30) as db:
+        async with AsyncClient(
+            old.address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S
+        ) as db:
             with pytest.raises(Unimplemented, match="ttl_ms"):
                 await db.table("table").put("k", "v", ttl_s=60)
             with pytest.raises(Unimplemented, match="ttl_ms"):
@@ -121,7 +124,7 @@ def test_an_unreachable_node_is_reported_if_the_others_lack_the_method(
     certificate: Certificate, old: OldNode, step: int
 ) -> None:
     addresses = [old.address, f"https://127.0.0.1:{free_port()}"][::step]
-    with Client(addresses, ca=certificate.certificate_path, timeout_s=30) as db:
+    with Client(addresses, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as db:
         for call in (db.replication, lambda: db.table("t").increment("k")):
             with pytest.raises(NoConnection):
                 call()

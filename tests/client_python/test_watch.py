@@ -20,6 +20,7 @@ from regatta_client import Table
 from regatta_client import Watch
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from testing.waiting import wait_until_async
 from tests.cluster.filling import FLAGS as SHORT_LOGS
@@ -244,7 +245,7 @@ def test_watches_end_when_they_are_closed(db: Client, table: Table, end) -> None
     for watch in watches:
         end(watch)
     for thread in threads:
-        thread.join(10)
+        thread.join(TIMEOUT_S)
         assert not thread.is_alive()
 
 

@@ -34,7 +34,9 @@ def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
     tokens = f"--tables.token={TOKEN}", f"--maintenance.token={TOKEN}"
     with Daemon(tmp_path, certificate, "--api.reflection-api", *tokens) as daemon:
         with daemon.channel() as channel:
-            KV(channel).put(pb.PutRequest(table=TABLE, key=b"key", value=b"value"), timeout=20)
+            KV(channel).put(
+                pb.PutRequest(table=TABLE, key=b"key", value=b"value"), timeout=TIMEOUT_S
+            )
         yield daemon
 
 
@@ -96,7 +98,7 @@ def run_grpcurl(node: Daemon, case: Case, timeout_s: float) -> subprocess.Comple
         input=request,
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=TIMEOUT_S,
     )
     said = done.stdout + done.stderr
     print(f"\n$ {' '.join(command)} <<<'{shortened(request)}'\n{shortened(said)}")

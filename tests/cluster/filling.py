@@ -13,6 +13,7 @@ from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.nodes import make_nodes
+from testing.waiting import TIMEOUT_S
 
 TABLE = b"table"
 # The logs keep next to nothing.
@@ -33,14 +34,14 @@ def fill(node: Daemon, count: int, size: int, *, tables: int = 1) -> None:
             calls = [
                 stub.put.future(
                     PutRequest(table=table, key=b"%06d" % key, value=b"%d" % key * (size // 6)),
-                    timeout=30,
+                    timeout=TIMEOUT_S,
                 )
                 for key in range(count)
             ]
             for call in calls:
                 call.result()
             gone = DeleteRangeRequest(table=table, key=b"000010", range_end=b"000020")
-            stub.delete_range(gone, timeout=30)
+            stub.delete_range(gone, timeout=TIMEOUT_S)
 
 
 @contextmanager

@@ -7,6 +7,7 @@ from regatta.pb.regatta_pb2 import MemberStatus
 from testing.daemon import Daemon
 from testing.nodes import call_members
 from testing.nodes import make_joining_node
+from testing.waiting import TIMEOUT_S
 
 PATCHED = """\
 import sys
@@ -28,7 +29,7 @@ def command(node: Daemon, *arguments: object) -> subprocess.CompletedProcess[str
         node.asking("members", *arguments),
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=TIMEOUT_S,
         check=False,
     )
 

@@ -11,10 +11,11 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import ResponseHeader
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 TABLE = b"table"
-CALL_S = 10.0
+PUT_ATTEMPT_S = 10.0  # a put that times out is retried
 
 
 def put(node: Daemon, key: bytes, value: bytes = b"value") -> ResponseHeader:
@@ -26,7 +27,7 @@ def put(node: Daemon, key: bytes, value: bytes = b"value") -> ResponseHeader:
             nonlocal header
             try:
                 request = PutRequest(table=TABLE, key=key, value=value)
-                header = KV(channel).put(request, timeout=CALL_S).header
+                header = KV(channel).put(request, timeout=PUT_ATTEMPT_S).header
             except grpc.RpcError as error:
                 if error.code() not in (
                     grpc.StatusCode.UNAVAILABLE,
@@ -48,13 +49,13 @@ def keys(node: Daemon, *, linearizable: bool = False, **metadata: str) -> list[b
     )
     with node.channel() as channel:
         named = [(f"regatta-{name.replace('_', '-')}", value) for name, value in metadata.items()]
-        answer = KV(channel).range(everything, timeout=CALL_S, metadata=named)
+        answer = KV(channel).range(everything, timeout=TIMEOUT_S, metadata=named)
     return [pair.key for pair in answer.kvs]
 
 
 def metrics(node: Daemon) -> dict[str, float]:
     """Return the metrics of a node by their names, with labels if they have any."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=CALL_S) as answer:
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         lines = answer.read().decode().splitlines()
     return {
         name: float(value)
@@ -65,7 +66,7 @@ def metrics(node: Daemon) -> dict[str, float]:
 def readiness(node: Daemon) -> str:
     """Return what /readyz says."""
     try:
-        with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=CALL_S) as answer:
+        with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=TIMEOUT_S) as answer:
             return str(answer.read().decode())
     except HTTPError as error:
         return error.read().decode()

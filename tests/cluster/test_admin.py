@@ -94,7 +94,7 @@ def test_those_who_ask_together_share_an_answer() -> None:
     def make(accept: str) -> tuple[bytes, str]:
         scrapes.append(accept)
         begun.set()
-        assert go_on.wait(10)
+        assert go_on.wait(TIMEOUT_S)
         return b"%d" % len(scrapes), "text/plain"
 
     async def ask() -> str:
@@ -106,12 +106,12 @@ def test_those_who_ask_together_share_an_answer() -> None:
 
     async def scenario() -> None:
         nonlocal port
-        admin = Admin(str, make, 10.0)
+        admin = Admin(str, make, TIMEOUT_S)
         sockets = await bind("127.0.0.1", 0)
         port = sockets[0].getsockname()[1]
         await admin.serve(sockets)
         first = asyncio.create_task(ask())
-        assert await asyncio.to_thread(begun.wait, 10)
+        assert await asyncio.to_thread(begun.wait, TIMEOUT_S)
         others = [asyncio.create_task(ask()) for _ in range(20)]
         await wait_until_async(lambda: len(admin._answering) >= 21)
         go_on.set()
@@ -160,7 +160,7 @@ def test_tls_without_need_is_logged(shared_daemon: Daemon) -> None:
 def test_readiness_tells_that_the_node_is_stopping(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         # A call in flight keeps the node from stopping at once.
-        call = channel.stream_unary("/regatta.v1.KV/Put").future(endless(), timeout=60)
+        call = channel.stream_unary("/regatta.v1.KV/Put").future(endless(), timeout=TIMEOUT_S)
         wait_until(lambda: scrape(daemon)("regatta_api_streams") == 1.0, "the call")
         assert scrape(daemon)("regatta_ready") == 1.0
         os.kill(daemon.process_id, signal.SIGTERM)
@@ -174,7 +174,7 @@ def test_readiness_tells_that_the_node_is_stopping(daemon: Daemon) -> None:
 def endless() -> Iterator[bytes]:
     """A request that does not come to its end."""
     yield b""
-    threading.Event().wait(15)
+    threading.Event().wait(TIMEOUT_S)
 
 
 def tracer_of(process: int) -> int:
@@ -197,22 +197,23 @@ def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
     daemon.command_prefix += ("-e", "trace=flock", "-e", "inject=flock:delay_enter=60000000")
     daemon.launch()
     reasons = set()
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline_s:
+
+    def is_ready() -> bool:
         try:
             answer = fetch(daemon, "/readyz")
         except OSError:
-            time.sleep(0.02)
-            continue
+            return False
         if answer.status == 200:
-            break
+            return True
         health = fetch(daemon, "/healthz")
         assert health.status == 503 or fetch(daemon, "/readyz").status == 200
         assert "regatta_build_info" in fetch(daemon, "/metrics").text
         if not reasons:
             os.kill(tracer_of(daemon.process_id), signal.SIGKILL)
         reasons.add(answer.text)
-    assert answer.status == 200
+        return False
+
+    wait_until(is_ready, lambda: reasons)
     assert "the node is starting\n" in reasons
     assert reasons <= {"the node is starting\n", "the log is being replayed\n"}
 
@@ -236,7 +237,7 @@ def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) 
         try:
             wait_until_traced(daemon.process_id)
             request = PutRequest(table=table.name, key=b"key", value=b"another")
-            write = table.calls.put.future(request, timeout=20)
+            write = table.calls.put.future(request, timeout=TIMEOUT_S)
             answer = readiness(daemon, 503)
             assert answer.body == b"writes are waiting: No space left on device\n"
             assert fetch(daemon, "/healthz").status == 200
@@ -257,12 +258,9 @@ def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) 
 def let_go(process_id: int, tracer: "subprocess.Popen[bytes]") -> None:
     """End the tracer while no thread is in a call that it has changed, which would fail."""
     os.kill(process_id, signal.SIGSTOP)
-    deadline_s = time.monotonic() + 10
-    while not all(state in "tT" for state in thread_states(process_id)):
-        assert time.monotonic() < deadline_s
-        time.sleep(0.01)
+    wait_until(lambda: all(state in "tT" for state in thread_states(process_id)))
     tracer.send_signal(signal.SIGINT)
-    tracer.wait(10)
+    tracer.wait(TIMEOUT_S)
     os.kill(process_id, signal.SIGCONT)
 
 
@@ -274,22 +272,17 @@ def thread_states(process_id: int) -> list[str]:
 
 def wait_until_traced(process_id: int) -> None:
     """Return once every thread of a process has its tracer."""
-    deadline_s = time.monotonic() + 10
-    while True:
-        states = [path.read_text() for path in Path(f"/proc/{process_id}/task").glob("*/status")]
-        if not any("TracerPid:\t0\n" in state for state in states):
-            return
-        assert time.monotonic() < deadline_s
-        time.sleep(0.01)
+    tasks = Path(f"/proc/{process_id}/task")
+    wait_until(
+        lambda: all("TracerPid:\t0\n" not in one.read_text() for one in tasks.glob("*/status"))
+    )
 
 
 def readiness(daemon: Daemon, status: int) -> Answer:
     """Return what /readyz answers once it answers with *status*."""
-    deadline_s = time.monotonic() + 10
-    while (answer := fetch(daemon, "/readyz")).status != status:
-        assert time.monotonic() < deadline_s
-        time.sleep(0.01)
-    return answer
+    return wait_until(
+        lambda: found if (found := fetch(daemon, "/readyz")).status == status else None
+    )
 
 
 @pytest.mark.long
@@ -299,7 +292,7 @@ def test_a_port_that_was_asked_for_and_is_taken_stops_the_start(stopped_daemon: 
         taken.listen()
         stopped_daemon.rest_port = taken.getsockname()[1]
         done = subprocess.run(
-            stopped_daemon.command(), capture_output=True, text=True, timeout=20, check=False
+            stopped_daemon.command(), capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
     assert done.returncode == 1
     problem = f"can't listen on 127.0.0.1:{stopped_daemon.rest_port}: Address already in use"

@@ -15,6 +15,7 @@ from testing.daemon import Daemon
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.members import Patched
 from tests.cluster.members import is_known
@@ -29,7 +30,7 @@ def is_refused(node: Daemon) -> bool:
     request = TxnRequest(table=b"table", success=[write, read, read])
     with node.channel() as channel:
         try:
-            KV(channel).txn(request, timeout=30)
+            KV(channel).txn(request, timeout=TIMEOUT_S)
         except grpc.RpcError as error:
             if "exceeds 4 MiB" not in error.details():
                 raise
@@ -46,7 +47,7 @@ def test_the_lower_bound_waits_until_all_nodes_know_it(tmp_path: Path) -> None:
     with running(nodes):
         with nodes[0].channel() as channel:
             put = PutRequest(table=b"table", key=b"large", value=bytes(2 * MIB))
-            KV(channel).put(put, timeout=30)
+            KV(channel).put(put, timeout=TIMEOUT_S)
         wait_until(lambda: is_known(nodes), "a record of the members")
         assert not any(is_refused(node) for node in nodes)
         older.features = MEMBERS | ANSWER_BOUNDS  # type: ignore[attr-defined]

@@ -40,6 +40,7 @@ from testing.nodes import cluster
 from testing.nodes import hash_of
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.backup_commands import command
 from tests.cluster.backup_commands import run
@@ -57,7 +58,7 @@ def fill(node: Daemon, table: bytes, count: int, size: int) -> None:
         calls = [
             stub.put.future(
                 PutRequest(table=table, key=b"%06d" % key, value=random.randbytes(size)),
-                timeout=60,
+                timeout=TIMEOUT_S,
             )
             for key in range(count)
         ]
@@ -68,7 +69,7 @@ def fill(node: Daemon, table: bytes, count: int, size: int) -> None:
 def pairs_of(node: Daemon, table: bytes) -> Pairs:
     with node.channel() as channel:
         request = RangeRequest(table=table, key=b"\0", range_end=b"\0", linearizable=True)
-        pages = KV(channel).iterate_range(request, timeout=30)
+        pages = KV(channel).iterate_range(request, timeout=TIMEOUT_S)
         return {pair.key: pair.value for page in pages for pair in page.kvs}
 
 
@@ -90,11 +91,11 @@ def writing(node: Daemon, table: bytes, count: int) -> Iterator[list[tuple[int, 
                 key = b"%06d" % chance.randrange(count)
                 if chance.random() < 0.3:
                     gone = DeleteRangeRequest(table=table, key=key)
-                    answer, value = stub.delete_range(gone, timeout=30), b""
+                    answer, value = stub.delete_range(gone, timeout=TIMEOUT_S), b""
                 else:
                     value = b"written %d" % len(writes)
                     put = PutRequest(table=table, key=key, value=value)
-                    answer = stub.put(put, timeout=30)
+                    answer = stub.put(put, timeout=TIMEOUT_S)
                 writes.append((answer.header.revision, key, value))
 
     thread = threading.Thread(target=write)
@@ -135,7 +136,7 @@ def test_all_tables_come_back(stopped_daemon: Daemon, tmp_path: Path, workers: i
     fill(daemon, b"orders", 400, 10)
     with daemon.channel() as channel:
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
-        delete(DeleteTableRequest(name="orders"), timeout=10)
+        delete(DeleteTableRequest(name="orders"), timeout=TIMEOUT_S)
     fill(daemon, b"b\xff", 1, 9)
     code, said = run("restore", daemon, directory)
     assert code == 0, said
@@ -222,7 +223,7 @@ def position(node: Daemon, directory: Path) -> int:
             request_serializer=RestoreMessage.SerializeToString,
             response_deserializer=RestoreResponse.FromString,
         )
-        found: int = call(iter([RestoreMessage(info=info)]), timeout=10).position
+        found: int = call(iter([RestoreMessage(info=info)]), timeout=TIMEOUT_S).position
         return found
 
 
@@ -247,7 +248,7 @@ def test_a_cluster_gets_a_table_in_spite_of_interruptions(tmp_path: Path, daemon
         time.sleep(0.5)
         for node in nodes[1:]:
             node.start()
-        _, said = sending.communicate(timeout=120)
+        _, said = sending.communicate(timeout=TIMEOUT_S)
         assert sending.returncode == 0, said
         assert "going on behind" in said
         wait_until(lambda: {hash_of(node) for node in nodes} == {hash_of(daemon)}, "equal hashes")
@@ -258,7 +259,7 @@ def put_once_led(node: Daemon, key: bytes) -> None:
 
     def written() -> bool:
         try:
-            put(PutRequest(table=b"table", key=key, value=b"1"), timeout=30)
+            put(PutRequest(table=b"table", key=key, value=b"1"), timeout=TIMEOUT_S)
         except grpc.RpcError as error:
             if "nothing was written" not in error.details():
                 raise
@@ -335,7 +336,7 @@ def test_what_goes_wrong_leaves_no_half_table(daemon: Daemon, tmp_path: Path) ->
     assert run("restore", daemon, directory, "--table=table")[0] == 0
     with daemon.channel() as channel:
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
-        delete(DeleteTableRequest(name="other"), timeout=10)
+        delete(DeleteTableRequest(name="other"), timeout=TIMEOUT_S)
     assert run("backup", daemon, directory)[0] == 0
     assert len(os.listdir(directory)) == len(files)
     assert hash_of(daemon) == before
@@ -372,7 +373,7 @@ def test_a_backup_goes_on_with_a_node_that_comes_back(daemon: Daemon, tmp_path: 
     wait_until(lambda: part.exists() and part.stat().st_size > MIB, "a part of the backup")
     daemon.kill_9()
     daemon.start()
-    _, said = taking.communicate(timeout=60)
+    _, said = taking.communicate(timeout=TIMEOUT_S)
     assert taking.returncode == 0, said
     assert b"trying again" in said
     assert sorted(os.listdir(directory)) == ["manifest.json", "table.bak"]
@@ -392,7 +393,7 @@ def test_a_table_that_is_deleted_meanwhile_is_no_damage(daemon: Daemon) -> None:
         chunks = call(BackupRequest(table=b"table"))
         next(chunks)
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
-        delete(DeleteTableRequest(name="table"), timeout=10)
+        delete(DeleteTableRequest(name="table"), timeout=TIMEOUT_S)
         with pytest.raises(grpc.RpcError) as caught:
             list(chunks)
     assert caught.value.code() is grpc.StatusCode.NOT_FOUND
@@ -431,7 +432,7 @@ def test_what_the_service_refuses(daemon: Daemon) -> None:
             ),
         ]:
             with pytest.raises(grpc.RpcError) as caught:
-                call(request, timeout=10)
+                call(request, timeout=TIMEOUT_S)
             assert caught.value.code().name == code
             assert text in caught.value.details()
     assert len(pairs_of(daemon, b"table")) == 1
@@ -449,5 +450,5 @@ def test_a_command_is_stopped_in_the_middle(daemon: Daemon, tmp_path: Path) -> N
     part = directory / "table.bak.part"
     wait_until(part.exists, "a part of the backup")
     taking.send_signal(signal.SIGINT)
-    taking.wait(timeout=30)
+    taking.wait(timeout=TIMEOUT_S)
     assert os.listdir(directory) == []

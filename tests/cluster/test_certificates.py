@@ -35,9 +35,9 @@ from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.long
-CALL_S = 20.0
 LIST = (
     b"POST /v1/tables/list HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n"
     b"content-length: 2\r\n\r\n{}"
@@ -119,10 +119,10 @@ def longest_read_s(node: Daemon, done: threading.Event) -> float:
     longest_s = 0.0
     with node.channel() as channel:
         kv = KV(channel)
-        kv.put(PutRequest(table=b"t", key=b"k", value=b"v"), timeout=CALL_S)
+        kv.put(PutRequest(table=b"t", key=b"k", value=b"v"), timeout=TIMEOUT_S)
         while not done.wait(0.01):
             begin_s = time.monotonic()
-            assert kv.range(RangeRequest(table=b"t", key=b"k"), timeout=CALL_S).count
+            assert kv.range(RangeRequest(table=b"t", key=b"k"), timeout=TIMEOUT_S).count
             longest_s = max(longest_s, time.monotonic() - begin_s)
     return longest_s
 
@@ -132,7 +132,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
     url = f"https://localhost:{node.rest_port}"
 
     def ask(path: str, context: ssl.SSLContext) -> str:
-        with urlopen(Request(f"{url}{path}"), timeout=10, context=context) as answer:
+        with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as answer:
             return str(answer.read().decode())
 
     # Those who say nothing take the place of no one who does.
@@ -145,7 +145,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
     for connection in silent:
         connection.close()
     with pytest.raises(HTTPError, match="400"):
-        urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=10)
+        urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=TIMEOUT_S)
 
 
 def test_commands_show_a_certificate(node: Daemon, authority: Authority) -> None:
@@ -196,14 +196,14 @@ def test_a_new_ca_counts_in_all_processes_without_a_restart(
 def put(node: Daemon, value: bytes) -> None:
     """Write through a node, once it can."""
     with node.channel() as channel:
-        KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=CALL_S)
+        KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=TIMEOUT_S)
 
 
 def read(node: Daemon) -> bytes:
     """Return what was written last, by whatever node."""
     with node.channel() as channel:
         request = RangeRequest(table=b"t", key=b"k", linearizable=True)
-        return bytes(KV(channel).range(request, timeout=CALL_S).kvs[0].value)
+        return bytes(KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value)
 
 
 def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path) -> None:
@@ -214,7 +214,7 @@ def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path)
         node.flags += tuple(node_flags(place))
     with running(nodes):
         put(nodes[0], b"1")
-        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=CALL_S) as answer:
+        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=TIMEOUT_S) as answer:
             assert b"\nregatta_peer_certificate_expiry_timestamp_seconds " in answer.read()
         both = b"".join((ca.directory / "nodes-ca.crt").read_bytes() for ca in (first, second))
         for place in places:
@@ -248,8 +248,8 @@ def test_no_secret_is_shown_anywhere(stopped_daemon: Daemon) -> None:
     node.start()
     with node.channel() as channel:
         status = unary(channel, "regatta.v1.Cluster", "Status", StatusResponse)
-        config = str(status(StatusRequest(config=True), timeout=CALL_S).config)
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=10) as answer:
+        config = str(status(StatusRequest(config=True), timeout=TIMEOUT_S).config)
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         metrics = answer.read().decode()
     processes = [path.read_text() for path in Path("/proc").glob("[0-9]*/cmdline")]
     arguments = "".join(text for text in processes if str(node.directory) in text)

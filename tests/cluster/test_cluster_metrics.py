@@ -15,6 +15,7 @@ from regatta.pb.regatta_pb2 import ResetResponse
 from testing.daemon import KV
 from testing.daemon import unary
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.scrape import scrape
 
@@ -26,10 +27,12 @@ TRANSPORT = "dragonboat_transport_"
 def test_nodes_count_members_copies_and_who_is_gone(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         with nodes[0].channel() as channel:
-            KV(channel).put(PutRequest(table=b"table", key=b"key", value=b"value"), timeout=10)
+            KV(channel).put(
+                PutRequest(table=b"table", key=b"key", value=b"value"), timeout=TIMEOUT_S
+            )
         with nodes[1].channel() as channel:
             reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-            reset(ResetRequest(operation=ResetRequest.NODE), timeout=30)
+            reset(ResetRequest(operation=ResetRequest.NODE), timeout=TIMEOUT_S)
         assert scrape(nodes[1])(f"{TRANSPORT}received_snapshot_total") >= 1
         given = [scrape(node)(f"{TRANSPORT}snapshot_send_success_total") for node in nodes]
         assert given[1] == 0

@@ -12,6 +12,7 @@ from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.filling import writing
 from tests.cluster.scrape import fetch
@@ -42,7 +43,7 @@ def test_a_copy_that_was_changed_is_reported(tmp_path: Path) -> None:
         with nodes[0].channel() as channel:
             for number in range(10):
                 request = PutRequest(table=TABLE, key=b"order-%04d" % number, value=b"paid: 1234")
-                KV(channel).put(request, timeout=30)
+                KV(channel).put(request, timeout=TIMEOUT_S)
         wait_for_comparisons(nodes)
         assert not any(map(differing, nodes))
         assert nodes[1].stop() == 0
@@ -64,7 +65,7 @@ def test_a_copy_that_was_changed_is_reported(tmp_path: Path) -> None:
         # It is trusted again once it has what the others have.
         with nodes[1].channel() as channel:
             reset = unary(channel, "maintenance.v1.Maintenance", "Reset", ResetResponse)
-            reset(ResetRequest(table=TABLE), timeout=60)
+            reset(ResetRequest(table=TABLE), timeout=TIMEOUT_S)
         wait_until(lambda: not differing(nodes[1]), "a comparison that finds nothing")
 
 

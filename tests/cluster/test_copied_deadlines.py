@@ -10,6 +10,7 @@ import pytest
 from regatta_client import Client
 from regatta_client import Pair
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster import filling
 
@@ -22,7 +23,7 @@ TTL_S = 15.0  # of a session, which a busy machine renews in time
 @contextmanager
 def client_of(node: Daemon) -> Iterator[Client]:
     address, ca = f"localhost:{node.port}", node.certificate.certificate_path
-    with Client(address, ca=ca, linearizable=False, timeout_s=30) as client:
+    with Client(address, ca=ca, linearizable=False, timeout_s=TIMEOUT_S) as client:
         yield client
 
 

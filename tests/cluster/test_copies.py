@@ -22,6 +22,7 @@ from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import hash_of
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster import filling
 from tests.cluster.filling import TABLE
@@ -71,7 +72,9 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     def raise_revision(above: int) -> bool:
         with nodes[0].channel() as channel, suppress(grpc.RpcError):
             call = unary(channel, "regatta.v1.Tables", "RaiseRevision", RaiseRevisionResponse)
-            return bool(call(RaiseRevisionRequest(name=TABLE.decode(), above=above), timeout=30))
+            return bool(
+                call(RaiseRevisionRequest(name=TABLE.decode(), above=above), timeout=TIMEOUT_S)
+            )
         return False
 
     nodes[2].start()
@@ -88,10 +91,12 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     for node in nodes[2], nodes[0]:
         with node.channel() as channel:
             stub = KV(channel)
-            written = stub.put(PutRequest(table=TABLE, key=b"last"), timeout=30)
+            written = stub.put(PutRequest(table=TABLE, key=b"last"), timeout=TIMEOUT_S)
             assert written.header.revision > 10**9
             keys = RangeRequest(table=TABLE, key=b"0", range_end=b"1", keys_only=True)
-            found.append({one.key: one.mod_revision for one in stub.range(keys, timeout=30).kvs})
+            found.append(
+                {one.key: one.mod_revision for one in stub.range(keys, timeout=TIMEOUT_S).kvs}
+            )
     assert found[0] == found[1]
     assert max(found[0].values()) > 10**9
 
@@ -106,11 +111,14 @@ def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None
         for node in nodes:
             with node.channel() as channel:
                 reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-                reset(ResetRequest(), timeout=60)
+                reset(ResetRequest(), timeout=TIMEOUT_S)
             wait_until(lambda node=node: count_anew(node) == 4, "a line for each table")
     wait_until(lambda: is_equal(nodes), "equal hashes")
     with nodes[2].channel() as channel:
-        assert KV(channel).range(RangeRequest(table=TABLE, key=b"001000"), timeout=30).count == 1
+        assert (
+            KV(channel).range(RangeRequest(table=TABLE, key=b"001000"), timeout=TIMEOUT_S).count
+            == 1
+        )
     for node in nodes:
         node.kill_9()
     for node in nodes:
@@ -125,10 +133,10 @@ def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
     fill(nodes[0], 10, 10, tables=2)
     with nodes[0].channel() as channel:
         reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-        asked = reset.future(ResetRequest(), timeout=30)
+        asked = reset.future(ResetRequest(), timeout=TIMEOUT_S)
         nodes[0].wait_for_line("is copied from another node")
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
-        delete(DeleteTableRequest(name=TABLE.decode()), timeout=10)
+        delete(DeleteTableRequest(name=TABLE.decode()), timeout=TIMEOUT_S)
         asked.result()
     wait_until(lambda: is_equal(nodes[:2]), "equal hashes")
 
@@ -160,7 +168,7 @@ def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
     nodes[2].launch()
     nodes[2].wait_for_line("group 10001 is copied from another node")
     with nodes[0].channel() as channel:
-        header = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=30).header
+        header = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=TIMEOUT_S).header
     sender, other = nodes[header.raft_leader_id - 1], nodes[2 - header.raft_leader_id]
     sender.kill_9()
     nodes[2].wait_for_line("group 10001 is there as of entry")
@@ -194,11 +202,11 @@ def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
     with nodes[0].channel() as channel:
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
         for number in (0, 3):
-            delete(DeleteTableRequest(name=f"table {number}"), timeout=30)
+            delete(DeleteTableRequest(name=f"table {number}"), timeout=TIMEOUT_S)
     fill(nodes[1], 1000, 1000, tables=7)  # so that no log has any of that
     with nodes[0].channel() as channel:
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
-        delete(DeleteTableRequest(name="table 5"), timeout=30)
+        delete(DeleteTableRequest(name="table 5"), timeout=TIMEOUT_S)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
     wait_until(lambda: tables_of(nodes[2]) == tables_of(nodes[0]), "the same tables")
@@ -209,4 +217,4 @@ def tables_of(node: Daemon) -> list[tuple[str, str]]:
     """Return names and groups."""
     with node.channel() as channel:
         every = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
-        return [(one.name, one.id) for one in every(ListTablesRequest(), timeout=30).tables]
+        return [(one.name, one.id) for one in every(ListTablesRequest(), timeout=TIMEOUT_S).tables]

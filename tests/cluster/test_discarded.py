@@ -2,12 +2,13 @@
 
 import subprocess
 import sys
-import time
 
 import pytest
 
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.tables import ZERO
 from tests.cluster.tables import Table
 from tests.cluster.tables import op_put
@@ -17,7 +18,6 @@ pytestmark = pytest.mark.long
 TABLE_COUNT = 3
 PAIR_COUNT = 45_000  # in each table: several turns' work
 TXN_PAIRS = 5_000
-DISCARD_S_MAX = 15.0
 
 # Other processes read the environment, as one may be open only once in each.
 COUNT_PAIRS = """
@@ -32,7 +32,7 @@ def stored_pair_count(daemon: Daemon) -> int:
     """Return the number of pairs that a daemon has on disk, of tables present and past."""
     (data,) = (path for path in daemon.environments() if "state-machine" in str(path))
     command = [sys.executable, "-c", COUNT_PAIRS, str(data)]
-    return int(subprocess.run(command, check=True, capture_output=True, timeout=30).stdout)
+    return int(subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S).stdout)
 
 
 def test_a_deleted_table_leaves_no_pair_on_disk(daemon: Daemon) -> None:
@@ -46,7 +46,5 @@ def test_a_deleted_table_leaves_no_pair_on_disk(daemon: Daemon) -> None:
             assert table.delete(ZERO, ZERO, count=True).deleted == PAIR_COUNT
             table.put(b"new", b"value")
             assert table.pairs() == {b"new": b"value"}
-    deadline_s = time.monotonic() + DISCARD_S_MAX
-    while stored_pair_count(daemon) > TABLE_COUNT and time.monotonic() < deadline_s:
-        time.sleep(0.1)
+    wait_until(lambda: stored_pair_count(daemon) <= TABLE_COUNT, "the discard")
     assert stored_pair_count(daemon) == TABLE_COUNT

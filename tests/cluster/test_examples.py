@@ -11,6 +11,7 @@ import pytest
 
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.needs import grpcurl_path
 from tests.needs import needs_curl
 
@@ -26,7 +27,7 @@ def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
     with Daemon(tmp_path, certificate, "--api.reflection-api") as daemon:
         command = [sys.executable, str(ROOT / "docs/examples/client.py")]
         command += [f"localhost:{daemon.port}", str(certificate.certificate_path)]
-        subprocess.run(command, check=True, capture_output=True, timeout=60)
+        subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
         yield daemon
 
 
@@ -45,7 +46,7 @@ def test_the_documents_show_what_a_new_node_answers(node: Daemon, document: str)
             ["bash", "-c", here],
             env=os.environ | {"PATH": path},
             capture_output=True,
-            timeout=60,
+            timeout=TIMEOUT_S,
             check=True,
         )
         assert done.stdout.decode().rstrip("\n") == output, command

@@ -125,7 +125,9 @@ def verify_environments(daemon: Daemon) -> None:
 def verify_environment(folder: Path) -> None:
     """Fail unless the environment in *folder* is sound."""
     command = [sys.executable, "-m", "lmdb", "verify", "-e", str(folder)]
-    verifier = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    verifier = subprocess.run(
+        command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+    )
     assert verifier.returncode == 0, f"{folder}:\n{verifier.stdout}{verifier.stderr}"
     assert "verify: OK" in verifier.stdout
 

@@ -21,6 +21,7 @@ from testing.nodes import cluster
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.members import Patched
 from tests.cluster.members import change
@@ -109,7 +110,7 @@ def put_until_gone(channel: grpc.Channel, number: int) -> str:
     pair = PutRequest(table=b"table", key=b"%d" % number, value=b"value")
     while True:
         try:
-            KV(channel).put(pair, timeout=30)
+            KV(channel).put(pair, timeout=TIMEOUT_S)
         except grpc.RpcError as error:
             return str(error.details())
 
@@ -304,7 +305,7 @@ def test_a_drained_node_leads_nothing_until_it_is_taken_back(nodes: list[Daemon]
     for number in range(8):
         with nodes[0].channel() as channel:
             pair = PutRequest(table=b"table %d" % number, key=b"key", value=b"1")
-            KV(channel).put(pair, timeout=30)
+            KV(channel).put(pair, timeout=TIMEOUT_S)
     wait_until(lambda: is_known(nodes), "a record of the members")
 
     def led(node: int) -> int:

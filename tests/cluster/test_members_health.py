@@ -15,6 +15,7 @@ from regatta_client import TableStatus
 from regatta_client.cluster import to_member_status
 from testing.daemon import Daemon
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.members import is_known
 from tests.cluster.node_calls import put
@@ -52,7 +53,7 @@ def test_a_node_that_does_not_answer_is_not_well() -> None:
 def status(node: Daemon, *flags: str) -> subprocess.CompletedProcess[str]:
     """Ask for the health of all nodes."""
     command = node.asking("status", "--all", *flags)
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 
 
 @pytest.mark.long

@@ -18,6 +18,8 @@ from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.scrape import Metrics
 from tests.cluster.scrape import fetch
 from tests.cluster.scrape import scrape
@@ -167,13 +169,11 @@ def test_a_call_that_is_cancelled_is_counted_as_canceled(
         table.put(b"%02d" % number, bytes(1 << 20))
     before = scrape(shared_daemon)
     request = RangeRequest(table=table.name, key=b"\0", range_end=b"\0")
-    answers = table.calls.iterate_range(request, timeout=20)
+    answers = table.calls.iterate_range(request, timeout=TIMEOUT_S)
     next(answers)
     answers.cancel()
-    deadline_s = time.monotonic() + 10
-    while "Canceled" not in (seen := of_calls(before, scrape(shared_daemon), "IterateRange")):
-        assert time.monotonic() < deadline_s
-        time.sleep(0.02)
+    wait_until(lambda: "Canceled" in of_calls(before, scrape(shared_daemon), "IterateRange"))
+    seen = of_calls(before, scrape(shared_daemon), "IterateRange")
     assert (seen[STARTED], seen["Canceled"]) == (1.0, 1.0)
     assert "OK" not in seen
 
@@ -181,7 +181,7 @@ def test_a_call_that_is_cancelled_is_counted_as_canceled(
 def test_a_method_that_is_not_served_is_not_counted(shared_daemon: Daemon) -> None:
     before = scrape(shared_daemon)
     with shared_daemon.channel() as channel, pytest.raises(grpc.RpcError):
-        channel.unary_unary("/regatta.v1.KV/Nonsense")(b"", timeout=10)
+        channel.unary_unary("/regatta.v1.KV/Nonsense")(b"", timeout=TIMEOUT_S)
     assert scrape(shared_daemon).changes_since(before, STARTED) == {}
 
 
@@ -191,7 +191,9 @@ def test_rest_requests_count_by_path_and_status_and_not_as_grpc(shared_daemon: D
     def post(path: str, body: str) -> int:
         url = f"https://localhost:{shared_daemon.port}{path}"
         try:
-            with urllib.request.urlopen(url, body.encode(), timeout=10, context=context) as answer:
+            with urllib.request.urlopen(
+                url, body.encode(), timeout=TIMEOUT_S, context=context
+            ) as answer:
                 return int(answer.status)
         except urllib.error.HTTPError as error:
             return error.code
@@ -223,7 +225,7 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
         before = scrape(daemon)
         request = PutRequest(table=table.name, key=b"key", value=b"another")
         # All at once, so that several share a turn.
-        for call in [KV(channel).put.future(request, timeout=20) for _ in range(50)]:
+        for call in [KV(channel).put.future(request, timeout=TIMEOUT_S) for _ in range(50)]:
             call.result()
         time.sleep(2 * limits.checkpoint_interval_s)
         after = scrape(daemon)
@@ -268,7 +270,7 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
 def test_connections_and_streams_are_those_that_are_open(daemon: Daemon) -> None:
     assert scrape(daemon)("regatta_api_connections") == 0.0
     with daemon.channel() as channel:
-        watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=20)
+        watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=TIMEOUT_S)
         next(watch)
         metrics = scrape(daemon)
         assert metrics("regatta_api_connections") == 1.0
@@ -307,7 +309,9 @@ def test_only_so_many_tables_are_shown(daemon: Daemon) -> None:
         put = KV(channel).put
         requests = [PutRequest(table=b"t%d" % number, key=b"k") for number in range(1005)]
         for first in range(0, len(requests), 200):
-            for call in [put.future(request, timeout=60) for request in requests[first:][:200]]:
+            for call in [
+                put.future(request, timeout=TIMEOUT_S) for request in requests[first:][:200]
+            ]:
                 call.result()
     metrics = scrape(daemon)
     assert metrics("regatta_tables") == 1005.0

@@ -13,8 +13,8 @@ from testing.daemon import Daemon
 from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import set_members
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
-from tests.cluster.node_calls import CALL_S
 from tests.cluster.node_calls import TABLE
 from tests.cluster.node_calls import keys
 from tests.cluster.node_calls import metrics
@@ -102,7 +102,7 @@ def test_a_bound_of_the_node_holds_for_all_its_reads(cluster: Cluster) -> None:
 
     def is_refused() -> bool:
         with far.channel() as channel:
-            error = KV(channel).range.future(request, timeout=CALL_S).exception()
+            error = KV(channel).range.future(request, timeout=TIMEOUT_S).exception()
         return "over 2 s ago" in str(error) and "--api.max-read-age" in str(error)
 
     def are_refused() -> bool:  # whichever process has the connection

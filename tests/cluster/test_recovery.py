@@ -35,6 +35,7 @@ from testing.daemon import Daemon
 from testing.nodes import hash_of
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.filling import fill
 from tests.cluster.members import is_known
@@ -127,7 +128,7 @@ def lose_most(nodes: list[Daemon]) -> Written:
     some = threading.Event()
     writer = threading.Thread(target=write_until_killed, args=(nodes[0], written, some))
     writer.start()
-    assert some.wait(60)
+    assert some.wait(TIMEOUT_S)
     for node in nodes:
         node.process.send_signal(signal.SIGKILL)
     for node in nodes:
@@ -146,7 +147,7 @@ def recover(
         [sys.executable, *program, "recover", *given, *flags],
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=TIMEOUT_S,
     )
 
 
@@ -160,7 +161,7 @@ def members(node: Daemon, *words: str) -> str:
         [sys.executable, "-m", "regatta", "members", *words, *flags],
         capture_output=True,
         text=True,
-        timeout=90,
+        timeout=TIMEOUT_S,
     )
     assert done.returncode == 0, done.stderr
     return done.stdout
@@ -171,7 +172,7 @@ def check_all_there(node: Daemon, written: Written) -> None:
         stub = KV(channel)
         for (table, key), value in written.items():
             request = RangeRequest(table=table, key=key, linearizable=True)
-            (pair,) = stub.range(request, timeout=10).kvs
+            (pair,) = stub.range(request, timeout=TIMEOUT_S).kvs
             assert pair.value == value
 
 
@@ -206,7 +207,9 @@ def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_p
             node.wait_until_serving()
         assert "all tables have followed" in members(survivor, "list", "--wait")
         with added[1].channel() as channel:
-            KV(channel).put(PutRequest(table=TABLES[0], key=b"later", value=b"later"), timeout=10)
+            KV(channel).put(
+                PutRequest(table=TABLES[0], key=b"later", value=b"later"), timeout=TIMEOUT_S
+            )
         wait_until(lambda: len({hash_of(node) for node in (survivor, *added)}) == 1, "equal hashes")
         # Two of the three go on without it, as in any cluster.
         survivor.kill_9()
@@ -289,7 +292,9 @@ def test_changes_of_the_old_members_have_no_effect(
     daemon = Daemon(tmp_path, certificate)
     with daemon:
         with daemon.channel() as channel:
-            KV(channel).put(PutRequest(table=TABLES[0], key=b"before", value=b"1"), timeout=10)
+            KV(channel).put(
+                PutRequest(table=TABLES[0], key=b"before", value=b"1"), timeout=TIMEOUT_S
+            )
         daemon.stop()
         stores = open_stores(tmp_path / "raft", tmp_path / "state-machine-1-1")
         try:
@@ -305,7 +310,9 @@ def test_changes_of_the_old_members_have_no_effect(
             stores.close()
         daemon.start()
         with daemon.channel() as channel:
-            KV(channel).put(PutRequest(table=TABLES[0], key=b"after", value=b"1"), timeout=10)
+            KV(channel).put(
+                PutRequest(table=TABLES[0], key=b"after", value=b"1"), timeout=TIMEOUT_S
+            )
         check_all_there(daemon, {(TABLES[0], b"before"): b"1", (TABLES[0], b"after"): b"1"})
 
 
@@ -328,7 +335,9 @@ def append_change(stores: Stores) -> None:
 
 def is_compacted(node: Daemon, table: str) -> bool:
     """Write more to a table, and return whether a node's log lacks its first entries by now."""
-    with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=30) as db:
+    with Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    ) as db:
         db.table(table).put("more", bytes(100_000))
         try:
             with db.table(table).watch(since=2):
@@ -376,8 +385,8 @@ def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
         with new.channel() as channel:
             stub = KV(channel)
             everything = RangeRequest(table=table, key=b"\0", range_end=b"\0", count_only=True)
-            assert stub.range(everything, timeout=10).count == 0
-            stub.put(PutRequest(table=table, key=b"key", value=b"new"), timeout=10)
+            assert stub.range(everything, timeout=TIMEOUT_S).count == 0
+            stub.put(PutRequest(table=table, key=b"key", value=b"new"), timeout=TIMEOUT_S)
         check_all_there(new, {(table, b"key"): b"new"})
     finally:
         for node in nodes:
@@ -388,7 +397,7 @@ def test_tables_that_only_the_logs_have_are_told(tmp_path: Path, certificate: Ce
     with HastyDaemon(tmp_path, certificate) as daemon:
         with daemon.channel() as channel:
             for table in TABLES:
-                KV(channel).put(PutRequest(table=table, key=b"key", value=b"1"), timeout=10)
+                KV(channel).put(PutRequest(table=table, key=b"key", value=b"1"), timeout=TIMEOUT_S)
         daemon.kill_9()
         before = recover(daemon, "--dry-run").stdout
         assert [line.split()[:2] for line in before.splitlines()[4:7]] == [

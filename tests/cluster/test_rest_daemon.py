@@ -39,7 +39,7 @@ def send_http2(
         command += ["--header", f"{name}: {value}"]
     command.append(f"https://localhost:{daemon.port}{path}")
     output = subprocess.run(
-        command, input=body, check=True, capture_output=True, timeout=2 * TIMEOUT_S
+        command, input=body, check=True, capture_output=True, timeout=TIMEOUT_S
     ).stdout
     head, _, answer = output.partition(b"\r\n\r\n")
     status, *lines = head.decode().split("\r\n")

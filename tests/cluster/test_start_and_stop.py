@@ -4,7 +4,6 @@ import os
 import signal
 import socket
 import subprocess
-import time
 import urllib.request
 from pathlib import Path
 
@@ -60,7 +59,7 @@ def test_systemd_is_told_when_a_node_is_ready_and_when_it_stops(
         stopped_daemon.command_prefix = ("env", f"NOTIFY_SOCKET={name}")
         stopped_daemon.launch()
         assert manager.recv(100) == b"READY=1"
-        with socket.create_connection(("127.0.0.1", stopped_daemon.port), timeout=10):
+        with socket.create_connection(("127.0.0.1", stopped_daemon.port), timeout=TIMEOUT_S):
             pass
         assert stopped_daemon.stop() == 0
         assert manager.recv(100) == b"STOPPING=1"
@@ -73,7 +72,7 @@ def refusal(daemon: Daemon, *flags: str) -> list[str]:
         f"--raft.state-machine-dir={daemon.directory / 'other-data'}",
     ]
     command = [*daemon.command(), "--rest.address=", *directories, *flags]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 1
     return done.stderr.splitlines()[-2:]
 
@@ -84,7 +83,7 @@ def test_the_banner_names_the_port_of_the_metrics(stopped_daemon: Daemon) -> Non
         try:
             assert process.stdout is not None
             url = next(line.split()[1] for line in process.stdout if line.startswith("  metrics "))
-            with urllib.request.urlopen(url, timeout=10) as response:
+            with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
                 assert b"regatta_" in response.read()
         finally:
             process.terminate()
@@ -110,9 +109,7 @@ def test_a_broker_that_cannot_be_reached_is_warned_of_with_the_reason(
     broker = f"127.0.0.1:{free_port()}"
     stopped_daemon.flags = ("--kafka.topics=a", f"--kafka.brokers={broker}")
     stopped_daemon.start()
-    deadline_s = time.monotonic() + 10
-    while "\tWARN\t" not in stopped_daemon.stderr and time.monotonic() < deadline_s:
-        time.sleep(0.02)
+    stopped_daemon.wait_for_line("\tWARN\t")
     stopped_daemon.stop()
     warnings = [line for line in stopped_daemon.stderr.splitlines() if "\tWARN\t" in line]
     assert len(warnings) == 1
@@ -129,5 +126,5 @@ def test_a_node_that_drains_serves_new_clients_and_says_that_it_stops(
     wait_until(lambda: fetch(stopped_daemon, "/readyz").status == 503, "the stop")
     with stopped_daemon.channel() as channel:
         request = PutRequest(table=b"table", key=b"key", value=b"value")
-        assert KV(channel).put(request, timeout=10).header.revision > 0
+        assert KV(channel).put(request, timeout=TIMEOUT_S).header.revision > 0
     assert stopped_daemon.wait_for_end() == 0

@@ -148,7 +148,7 @@ def test_rest_has_the_same(tmp_path: Path, certificate: Certificate) -> None:
         def post(path: str, body: object) -> object:
             url = f"https://localhost:{daemon.port}/v1/tables/{path}"
             command = ["curl", "-sk", url, "-d", json.dumps(body)]
-            done = subprocess.run(command, capture_output=True, check=True, timeout=60)
+            done = subprocess.run(command, capture_output=True, check=True, timeout=TIMEOUT_S)
             return json.loads(done.stdout)
 
         made = post("create", {"name": "users", "config": {"any": ["thing", 1]}})

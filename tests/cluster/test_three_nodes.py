@@ -18,8 +18,8 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
-from tests.cluster.node_calls import CALL_S
 from tests.cluster.node_calls import TABLE
 from tests.cluster.node_calls import keys
 from tests.cluster.node_calls import metrics
@@ -75,7 +75,7 @@ def test_one_node_of_three_alone_takes_no_writes(nodes: list[Daemon]) -> None:
     with nodes[0].channel() as channel:
         for call, request in ((KV(channel).put, write), (KV(channel).range, read)):
             with pytest.raises(grpc.RpcError, match="leads the table: nodes 2, 3 don't") as caught:
-                call(request, timeout=60)
+                call(request, timeout=TIMEOUT_S)
             assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
     assert keys(nodes[0]) == [b"before"]
 
@@ -103,12 +103,12 @@ def test_linearizable_reads_of_a_key_are_never_behind_on_any_node(nodes: list[Da
     request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
     for number in range(1, 101):
         write = PutRequest(table=TABLE, key=b"key", value=b"%d" % number)
-        stubs[number % 3].put(write, timeout=CALL_S)
-        reads = [stub.range.future(request, timeout=CALL_S) for stub in stubs for _ in range(5)]
+        stubs[number % 3].put(write, timeout=TIMEOUT_S)
+        reads = [stub.range.future(request, timeout=TIMEOUT_S) for stub in stubs for _ in range(5)]
         assert {read.result().kvs[0].value for read in reads} == {b"%d" % number}
     missing = RangeRequest(table=TABLE, key=b"none", linearizable=True)
     for stub in stubs:
-        assert not stub.range(missing, timeout=CALL_S).kvs
+        assert not stub.range(missing, timeout=TIMEOUT_S).kvs
     for channel in channels:
         channel.close()
     scraped = [metrics(node) for node in nodes]
@@ -133,7 +133,7 @@ def answered(node: Daemon, request: RangeRequest) -> bytes:
     """Return the value that a node answers, nothing if it can't yet; there must be one."""
     with node.channel() as channel:
         try:
-            return KV(channel).range(request, timeout=CALL_S).kvs[0].value
+            return KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value
         except grpc.RpcError as error:
             if error.code() is not grpc.StatusCode.UNAVAILABLE:
                 raise
@@ -144,9 +144,9 @@ def test_a_cluster_is_reset_by_any_node(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     with nodes[1].channel() as channel:
         reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-        reset(ResetRequest(), timeout=CALL_S)  # this one alone: it has all from the others
+        reset(ResetRequest(), timeout=TIMEOUT_S)  # this one alone: it has all from the others
         assert keys(nodes[1], linearizable=True) == [b"key"]
-        reset(ResetRequest(operation=ResetRequest.CLUSTER), timeout=CALL_S)
+        reset(ResetRequest(operation=ResetRequest.CLUSTER), timeout=TIMEOUT_S)
     for node in nodes:
         assert keys(node, linearizable=True) == []
 
@@ -178,14 +178,11 @@ def test_others_lead_while_the_leaders_disk_is_stuck(nodes: list[Daemon]) -> Non
     leader = put(nodes[0], b"before").raft_leader_id
     stuck = nodes[leader - 1]
     others = [node for node in nodes if node is not stuck]
-    slow = "inject=fdatasync:delay_enter=60000000"
+    slow = "inject=fdatasync:delay_enter=600000000"  # longer than the test may take
     command = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", slow]
     tracer = subprocess.Popen([*command, "-p", str(stuck.process_id)])
     try:
-        begin_s = time.monotonic()
-        while put(others[0], b"after").raft_leader_id == leader:
-            assert time.monotonic() < begin_s + 20
-            time.sleep(0.05)
+        wait_until(lambda: put(others[0], b"after").raft_leader_id != leader, "another leader")
         stuck.wait_for_line("others are to lead")
     finally:
         tracer.kill()
@@ -218,7 +215,7 @@ def test_tables_with_nothing_to_do_sleep_and_wake(nodes: list[Daemon]) -> None:
         with node.channel() as channel:
             stub = KV(channel)
             calls = [
-                stub.put.future(PutRequest(table=table, key=b"k", value=b"v"), timeout=CALL_S)
+                stub.put.future(PutRequest(table=table, key=b"k", value=b"v"), timeout=TIMEOUT_S)
                 for table in tables
             ]
             for call in calls:
@@ -240,4 +237,4 @@ def test_tables_with_nothing_to_do_sleep_and_wake(nodes: list[Daemon]) -> None:
     for table in tables:
         with nodes[1].channel() as channel:
             request = RangeRequest(table=table, key=b"k", linearizable=True)
-            assert KV(channel).range(request, timeout=CALL_S).count == 1
+            assert KV(channel).range(request, timeout=TIMEOUT_S).count == 1

@@ -19,6 +19,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.maintenance import Maintenance
 from tests.cluster.rest import DELETE
 from tests.cluster.rest import PUT
@@ -146,18 +147,16 @@ def test_reset_empties_a_topics_table_too(stopped_daemon: Daemon) -> None:
 
 def wait_for_reason(daemon: Daemon, words: str) -> None:
     """Return once /readyz is 503 for a reason that has these words."""
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline_s:
+
+    def has_reason() -> bool:
         try:
-            answer = fetch(daemon, "/readyz")
-        except OSError:
-            time.sleep(0.05)  # the port is not open yet
-            continue
-        if words in answer.text:
-            assert answer.status == 503
-            return
-        time.sleep(0.05)
-    raise AssertionError(f"{answer.text!r} lacks {words!r}")
+            response = fetch(daemon, "/readyz")
+        except OSError:  # the port is not open yet
+            return False
+        assert words not in response.text or response.status == 503
+        return words in response.text
+
+    wait_until(has_reason, f"{words!r} in /readyz")
 
 
 def is_open(port: int) -> bool:
@@ -209,7 +208,7 @@ def test_a_wrong_property_ends_the_start_before_anything_is_opened(tmp_path: Pat
         f"--raft.state-machine-dir={tmp_path}/state-machine",
         *("--kafka.property=sasl.password=hunter2", "--kafka.property=session.timeout.ms=hunter2"),
     ]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     first, _ = done.stderr.splitlines()
     assert first.startswith("regatta: --kafka.property: ")

@@ -13,6 +13,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import unary
+from testing.waiting import TIMEOUT_S
 from tests.cluster.backup_commands import run
 from tests.cluster.tables import Table
 from tests.cluster.watches import Watch
@@ -73,12 +74,12 @@ def test_a_stop_ends_many_watches_soon(
 def test_a_table_that_is_deleted_ends_its_watches(channel: grpc.Channel, table: Table) -> None:
     with (
         Watch(channel, table.name) as watch,
-        Watch(channel, table.name, state=True, timeout=60) as other,
+        Watch(channel, table.name, state=True, timeout=TIMEOUT_S) as other,
     ):
         known = watch.next()
         other.next()
         delete = unary(channel, "regatta.v1.Tables", "Delete", pb.DeleteTableResponse)
-        delete(pb.DeleteTableRequest(name="table"), timeout=20)
+        delete(pb.DeleteTableRequest(name="table"), timeout=TIMEOUT_S)
         assert (watch.end()[0], other.end()[0]) == ("NOT_FOUND", "NOT_FOUND")
     for _ in range(3):
         table.put(b"new")
@@ -92,7 +93,7 @@ def empty(node: Daemon, _: Path) -> None:
     """Reset all tables."""
     with node.channel() as channel:
         call = unary(channel, "regatta.v1.Maintenance", "Reset", pb.ResetResponse)
-        call(pb.ResetRequest(operation=pb.ResetRequest.CLUSTER), timeout=20)
+        call(pb.ResetRequest(operation=pb.ResetRequest.CLUSTER), timeout=TIMEOUT_S)
 
 
 def restore(node: Daemon, directory: Path) -> None:

@@ -16,6 +16,7 @@ from testing.daemon import unary
 from testing.nodes import make_nodes
 from testing.nodes import running
 from testing.nodes import set_members
+from testing.waiting import TIMEOUT_S
 from tests.cluster.tables import Table
 from tests.cluster.watches import Watch
 from tests.nemesis.follower import Follower
@@ -82,7 +83,7 @@ def test_a_node_that_is_behind_sends_nothing_old(
         watch.until(known)
     with (
         Watch(channels[node - 1], table.name, since_revision=known) as watch,
-        Watch(channels[node - 1], table.name, since_revision=known, timeout=60) as other,
+        Watch(channels[node - 1], table.name, since_revision=known, timeout=TIMEOUT_S) as other,
     ):
         last = table.put(b"last").header.revision
         time.sleep(FAR_S)
@@ -99,7 +100,7 @@ def test_progress_says_how_old_it_is(channels: list[grpc.Channel], network: Netw
     fields = {"progress_interval_ms": 100}
     with (
         Watch(channels[node - 1], table.name, **fields) as watch,
-        Watch(channels[node - 1], table.name, **fields, timeout=60) as other,
+        Watch(channels[node - 1], table.name, **fields, timeout=TIMEOUT_S) as other,
     ):
         for one in (watch, other):
             while not one.next().HasField("lag_ms"):
@@ -139,7 +140,7 @@ def test_a_node_that_takes_its_tables_anew_loses_no_change(channels: list[grpc.C
         calls = [stack.enter_context(watching(one, channels[1], table, 0)) for one in watchers]
         for one, watch in zip(watchers, calls, strict=True):
             one.take(watch.next())
-        asked = reset.future(ResetRequest(), timeout=60)
+        asked = reset.future(ResetRequest(), timeout=TIMEOUT_S)
         for number in range(20):
             put(b"%d" % number, b"%d" % number)
         asked.result()

@@ -10,6 +10,7 @@ import pytest
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 from tests.access.files import subject
 from tests.cluster.watches import Watch
@@ -40,7 +41,7 @@ def channels(tmp_path: Path, file: Path, certificate: Certificate) -> Iterator[l
 
 def put(channel: grpc.Channel, key: bytes) -> int:
     request = PutRequest(table=b"orders", key=key, value=b"value")
-    revision: int = KV(channel).put(request, timeout=20, metadata=OPERATOR).header.revision
+    revision: int = KV(channel).put(request, timeout=TIMEOUT_S, metadata=OPERATOR).header.revision
     return revision
 
 

@@ -6,7 +6,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,6 +14,8 @@ import pytest
 
 from testing.daemon import Certificate
 from testing.daemon import free_port
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.needs import needs_curl
 
 pytestmark = pytest.mark.long
@@ -61,22 +62,22 @@ def daemon(
             stderr=stderr,
         )
     try:
-        deadline_s = time.monotonic() + 20
-        while "serving gRPC and REST on" not in log.read_text():
-            assert process.poll() is None, log.read_text()
-            assert time.monotonic() < deadline_s, log.read_text()
-            time.sleep(0.02)
+        wait_until(
+            lambda: process.poll() is not None or "serving gRPC and REST on" in log.read_text(),
+            log.read_text,
+        )
+        assert "serving gRPC and REST on" in log.read_text()
         yield process, log
         process.send_signal(signal.SIGTERM)
-        assert process.wait(20) == exit_code
+        assert process.wait(TIMEOUT_S) == exit_code
     finally:
         process.kill()
-        process.wait(20)
+        process.wait(TIMEOUT_S)
 
 
 def output(*words: str) -> str:
     """Run a client to its end and return what it printed."""
-    done = subprocess.run(words, capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -89,7 +90,7 @@ def refusal(directory: Path, *flags: str, **variables: str) -> tuple[int, list[s
         env=clean_environment(**variables),
         capture_output=True,
         text=True,
-        timeout=20,
+        timeout=TIMEOUT_S,
         check=False,
     )
     assert done.stdout == ""

@@ -19,6 +19,7 @@ from regatta.node.authority import FOR_CLIENTS
 from regatta.node.authority import FOR_SERVERS
 from regatta.node.authority import Issued
 from regatta.node.authority import issue
+from testing.waiting import TIMEOUT_S
 
 LOG = logging.getLogger("regatta.test")
 
@@ -27,7 +28,7 @@ def cert(directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run the command in a directory."""
     command = [sys.executable, "-m", "regatta", "cert", *arguments]
     return subprocess.run(
-        command, cwd=directory, capture_output=True, text=True, timeout=30, check=False
+        command, cwd=directory, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
     )
 
 

@@ -17,6 +17,7 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 from tests.command.user import failure
 
@@ -101,7 +102,7 @@ def test_a_node_that_ends_meanwhile_is_no_answer(
             assert process.stdout is not None
             process.stdout.read(1)
             node.kill_9()
-            _, said = process.communicate(timeout=10)
+            _, said = process.communicate(timeout=TIMEOUT_S)
         assert process.returncode == NO_ANSWER
         assert said.startswith(b"regatta: the connection broke before the answer came")
 

@@ -16,6 +16,7 @@ from regatta.command.names import COMMANDS
 from regatta.command.names import module_of
 from regatta.config import FLAGS
 from testing.daemon import free_port
+from testing.waiting import TIMEOUT_S
 from tests.command.user import ROOT
 from tests.command.user import User
 
@@ -41,7 +42,7 @@ def demo(tmp_path: Path) -> Iterator[User]:
                 break
         yield found
         process.send_signal(signal.SIGINT)
-        assert process.wait(20) == SUCCESS
+        assert process.wait(TIMEOUT_S) == SUCCESS
     assert list(temporary.iterdir()) == []
 
 

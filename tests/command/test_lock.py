@@ -12,6 +12,7 @@ from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 from tests.command.user import failure
 
@@ -31,7 +32,7 @@ def test_standard_input_goes_to_the_command(user: User) -> None:
 def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
     """The second gets it when the first is killed, after the time to live."""
     pipe = subprocess.PIPE
-    with user.start("lock", "turns", "--ttl=4s", "--", "sh", "-c", "echo first; exec sleep 60",
+    with user.start("lock", "turns", "--ttl=4s", "--", "sh", "-c", "echo first; exec sleep 600",
                     stdout=pipe) as first:  # fmt: skip
         assert first.stdout is not None
         assert first.stdout.readline() == b"first\n"
@@ -48,23 +49,23 @@ def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_signals_go_through_the_command(user: User, number: int) -> None:
     pipe = subprocess.PIPE
-    script = "echo begin; exec sleep 60"
+    script = "echo begin; exec sleep 600"
     with user.start("lock", "signals", "--", "sh", "-c", script, stdout=pipe) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"begin\n"
         process.send_signal(number)
-        assert process.wait(20) == -number
+        assert process.wait(TIMEOUT_S) == -number
 
 
 def test_who_loses_the_lock_is_ended(user: User, users: Table) -> None:
     pipe = subprocess.PIPE
     words = "lock", "lost", f"--table={users.name.decode()}", "--ttl=4s"
-    with user.start(*words, "--", "sh", "-c", "echo begin; exec sleep 60",
+    with user.start(*words, "--", "sh", "-c", "echo begin; exec sleep 600",
                     stdout=pipe, stderr=pipe) as process:  # fmt: skip
         assert process.stdout is not None
         assert process.stdout.readline() == b"begin\n"
         users.delete("lost")
-        _, err = process.communicate(timeout=20)
+        _, err = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == FAILED
     assert err == b"regatta: the lock lost is lost: the command was ended\n"
 

@@ -10,6 +10,7 @@ from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 
 pytestmark = pytest.mark.long
@@ -40,7 +41,7 @@ def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
     with Daemon(place, certificate, *flags) as daemon:
         with daemon.channel() as channel:
             pair = {"key": STORED_KEY.encode(), "value": STORED_VALUE.encode()}
-            KV(channel).put(PutRequest(table=b"users", **pair), timeout=10)
+            KV(channel).put(PutRequest(table=b"users", **pair), timeout=TIMEOUT_S)
         yield daemon
 
 

@@ -7,6 +7,7 @@ import signal
 import pytest
 
 from regatta.command.exits import INTERRUPTED
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 
 pytestmark = pytest.mark.long
@@ -22,7 +23,7 @@ def test_what_is_interrupted_says_so_by_its_exit_code(user: User) -> None:
     with user.start("status", "--watch", "-o", "json", stdout=writing) as process:
         os.read(reading, 1)
         process.send_signal(signal.SIGINT)
-        assert process.wait(10) == INTERRUPTED
+        assert process.wait(TIMEOUT_S) == INTERRUPTED
     os.close(reading)
     os.close(writing)
 

@@ -8,6 +8,7 @@ import pytest
 from regatta import limits
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
+from testing.waiting import wait_until
 from tests.command.reading import times_left
 from tests.command.user import User
 
@@ -38,9 +39,7 @@ def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str
 def test_a_loaded_pair_ends(user: User, table: str) -> None:
     text = b'{"key": "a", "value": "2", "ttl_ms": 300}\n{"key": "ab", "value": "2"}\n'
     assert user.run("load", table, typed=text).code == SUCCESS
-    until_s = time.monotonic() + 20
-    while user.run("get", table, "a").code == SUCCESS:
-        assert time.monotonic() < until_s
+    wait_until(lambda: user.run("get", table, "a").code != SUCCESS, "the expiry")
     assert user.run("scan", table).out == b"ab\t2\nb\t3\n"
 
 

@@ -16,6 +16,7 @@ from regatta_client import Put
 from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 from tests.command.user import failure
 from tests.command.user import variables_of
@@ -109,7 +110,7 @@ def test_it_goes_on_when_a_node_is_restarted(tmp_path: Path, certificate: Certif
 def test_a_closed_pipe_ends_it_without_a_change(user: User, users: Table) -> None:
     with watching(user, users) as watch:
         watch.out.close()
-        assert watch.process.wait(20) == SUCCESS
+        assert watch.process.wait(TIMEOUT_S) == SUCCESS
         assert watch.said() == ""
 
 

@@ -17,6 +17,7 @@ from regatta_client import Put
 from regatta_client import Table
 from regatta_client import Update
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 from tests.command.watching import client_of
 from tests.command.watching import watching
@@ -92,7 +93,7 @@ def test_a_failure_ends_it_if_that_is_wanted(user: User, users: Table) -> None:
     with watching(user, users, "--fail-fast", "--exec", "kill -9 $$") as watch:
         users["a"] = "1"
         assert watch.said() == "the command was ended by signal 9 (Killed)"
-        assert watch.process.wait(20) == FAILED
+        assert watch.process.wait(TIMEOUT_S) == FAILED
 
 
 def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
@@ -107,7 +108,7 @@ def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
         (user.home / "go").touch()
         assert watch.lines(3) == ["1 put a=1", "begin", "1 put b=2"]
         assert watch.said() == f"table not found: {users.name.decode()}"
-        assert watch.process.wait(20) == NOT_FOUND
+        assert watch.process.wait(TIMEOUT_S) == NOT_FOUND
 
 
 def test_changes_that_wait_for_long_are_mentioned(

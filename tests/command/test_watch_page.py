@@ -6,9 +6,8 @@ import shutil
 import sqlite3
 import subprocess
 import sys
-import time
 import urllib.request
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextlib import suppress
 
@@ -17,6 +16,7 @@ import pytest
 from regatta_client import Table
 from testing.daemon import Daemon
 from testing.daemon import free_port
+from testing.waiting import wait_until
 from tests.command.user import ROOT
 from tests.command.user import User
 from tests.command.watching import client_of
@@ -34,14 +34,6 @@ http {
   fastcgi_temp_path 3; uwsgi_temp_path 4; scgi_temp_path 5; include site.conf;
 }
 """
-
-
-def wait_for(expected: object, find: Callable[[], object]) -> None:
-    """Return once *find* returns what is expected; fail after half a minute."""
-    end_s = time.monotonic() + 30
-    while (found := find()) != expected:
-        assert time.monotonic() < end_s, found
-        time.sleep(0.05)
 
 
 @contextmanager
@@ -86,11 +78,11 @@ def test_a_copy_in_another_system_misses_nothing(user: User, node: Daemon) -> No
             users.update(pairs)
             expected = {key: value.encode() for key in pairs}
             with running(command, user):
-                wait_for(expected, copied)
+                wait_until(lambda expected=expected: copied() == expected, copied)
                 users.delete("a")
                 users.delete_range(prefix="d/")
                 users.delete_range(start="c")
-                wait_for(dict(users.items()), copied)
+                wait_until(lambda: copied() == dict(users.items()), copied)
             assert copied().keys() == {b"\0\xff", b"b"}
 
 
@@ -127,6 +119,6 @@ def test_a_web_server_follows_its_configuration(user: User, users: Table) -> Non
         with running(shlex.split(line), user):
             for text in "one", "two":
                 store(text)
-                wait_for(text, answer)
+                wait_until(lambda text=text: answer() == text, answer)
     finally:
         user.shell("nginx -s quit")

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from regatta_client import Client
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.command.user import User
 
 
@@ -30,7 +31,7 @@ class Watching:
     def end(self, number: int = signal.SIGINT) -> tuple[int, bytes, bytes]:
         """Send a signal; return the exit code, and what is left of the output."""
         self.process.send_signal(number)
-        out, err = self.process.communicate(timeout=30)
+        out, err = self.process.communicate(timeout=TIMEOUT_S)
         return self.process.returncode, out, err
 
 

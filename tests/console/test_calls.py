@@ -23,6 +23,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.processes import peak_bytes
+from testing.waiting import TIMEOUT_S
 from tests.cluster.scrape import fetch
 from tests.console.looking import fill
 from tests.console.requests import Answer
@@ -137,7 +138,7 @@ def test_many_who_ask_at_once_take_little_memory(node: Daemon, kv: KV) -> None:
     request = f"POST /console/api/pair HTTP/1.1\r\n{head}\r\n\r\n{body}".encode()
     with ExitStack() as stack:
         connections = [
-            stack.enter_context(socket.create_connection(("127.0.0.1", node.rest_port), 20))
+            stack.enter_context(socket.create_connection(("127.0.0.1", node.rest_port), TIMEOUT_S))
             for _ in range(200)
         ]
         for connection in connections:
@@ -316,7 +317,7 @@ def test_packages_have_the_pages(tmp_path: Path) -> None:
 def test_a_body_that_breaks_off_is_no_fault_of_the_node(node: Daemon) -> None:
     head = "POST /console/api/tables HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n"
     for _ in range(3):
-        with socket.create_connection(("127.0.0.1", node.rest_port), 5) as connection:
+        with socket.create_connection(("127.0.0.1", node.rest_port), TIMEOUT_S) as connection:
             connection.sendall(f"{head}Content-Type: application/json\r\n\r\n{{".encode())
     assert ask(node, "tables").status == 200
     assert "handling a call failed" not in node.stderr

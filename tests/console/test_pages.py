@@ -28,6 +28,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.program import ProgramError
+from testing.waiting import TIMEOUT_S
 from tests.access import files
 from tests.cluster.scrape import fetch
 from tests.console.looking import NO_KEY
@@ -360,7 +361,7 @@ def test_commands_read_the_key(browser: Browser, node: Daemon, tmp_path: Path, k
                 env=environment,
                 capture_output=True,
                 text=True,
-                timeout=60,
+                timeout=TIMEOUT_S,
             )
             assert expected in done.stdout, done.stderr
         page.context.grant_permissions(["clipboard-read", "clipboard-write"])

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +16,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 
 # The quick form leaves out what takes long and what is the same in another place.
 long_form = pytest.mark.skipif(
@@ -24,7 +24,6 @@ long_form = pytest.mark.skipif(
 )
 
 TABLE = b"table"
-CALL_TIMEOUT_S = 20.0
 OK = "OK"
 
 
@@ -98,13 +97,11 @@ class DiskDaemon(Daemon):
     def logged(self, text: str) -> str:
         """Return the message of the last line of the log that has *text* in it."""
         # A thread writes it.
-        deadline_s = time.monotonic() + CALL_TIMEOUT_S
-        while time.monotonic() < deadline_s:
-            lines = [line for line in self.stderr.splitlines() if text in line and "\t" in line]
-            if lines:
-                return lines[-1].split("\t")[-1]
-            time.sleep(0.01)
-        raise AssertionError(f"no line has {text!r}:\n{self.stderr}")
+        lines = wait_until(
+            lambda: [line for line in self.stderr.splitlines() if text in line and "\t" in line],
+            lambda: f"no line has {text!r}:\n{self.stderr}",
+        )
+        return lines[-1].split("\t")[-1]
 
     def has_logged(self, text: str) -> bool:
         """Tell whether a line of the log has *text* in it."""
@@ -132,7 +129,7 @@ class Client:
             self._channel.close()
             self._channel = None
 
-    def put(self, key: bytes, value: bytes, timeout_s: float = CALL_TIMEOUT_S) -> str:
+    def put(self, key: bytes, value: bytes, timeout_s: float = TIMEOUT_S) -> str:
         """Write a pair; return "OK" or "CODE: text"."""
         request = PutRequest(table=TABLE, key=key, value=value)
         told = outcome_of(lambda: self.calls().put(request, timeout=timeout_s))
@@ -146,7 +143,7 @@ class Client:
     def delete(self, key: bytes) -> str:
         """Delete a pair; return "OK" or "CODE: text"."""
         request = DeleteRangeRequest(table=TABLE, key=key)
-        told = outcome_of(lambda: self.calls().delete_range(request, timeout=CALL_TIMEOUT_S))
+        told = outcome_of(lambda: self.calls().delete_range(request, timeout=TIMEOUT_S))
         if told == OK:
             del self.acknowledged[key]
         return told
@@ -154,19 +151,19 @@ class Client:
     def get(self, key: bytes) -> bytes:
         """Return a pair's value."""
         request = RangeRequest(table=TABLE, key=key)
-        answer = self.calls().range(request, timeout=CALL_TIMEOUT_S)
+        answer = self.calls().range(request, timeout=TIMEOUT_S)
         value: bytes = answer.kvs[0].value
         return value
 
     def read(self, key: bytes, range_end: bytes = b"") -> str:
         """Read; return "OK" or "CODE: text"."""
         request = RangeRequest(table=TABLE, key=key, range_end=range_end)
-        return outcome_of(lambda: self.calls().range(request, timeout=CALL_TIMEOUT_S))
+        return outcome_of(lambda: self.calls().range(request, timeout=TIMEOUT_S))
 
     def everything(self) -> dict[bytes, bytes]:
         """Return what the table holds."""
         request = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
-        pages = self.calls().iterate_range(request, timeout=CALL_TIMEOUT_S)
+        pages = self.calls().iterate_range(request, timeout=TIMEOUT_S)
         return {pair.key: pair.value for page in pages for pair in page.kvs}
 
     def survey(self) -> str:
@@ -209,4 +206,4 @@ def free_bytes(directory: Path) -> int:
 
 def run(*command: str | Path) -> None:
     """Run a command that must work."""
-    subprocess.run(command, check=True, capture_output=True, timeout=60)
+    subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)

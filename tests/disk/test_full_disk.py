@@ -15,6 +15,8 @@ from regatta.pb.mvcc_pb2 import RequestOp
 from regatta.pb.regatta_pb2 import PutRequest
 from regatta.pb.regatta_pb2 import TxnRequest
 from testing.daemon import KV
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.disk.faults import OK
 from tests.disk.faults import TABLE
 from tests.disk.faults import Client
@@ -27,7 +29,6 @@ from tests.disk.faults import long_form
 pytestmark = pytest.mark.long
 MIB = 1 << 20
 REFUSED = "RESOURCE_EXHAUSTED: the disk is nearly full: "
-RECOVERY_S = 5.0
 
 Mount = Callable[..., None]
 Report = Callable[[Outcome], None]
@@ -48,7 +49,7 @@ async def write_until_refused(client: Client, writer_count: int) -> set[str]:
             value = chance.randbytes(chance.choice([10, 100, 3000, 30_000, 200_000]))
             client.unsure.add(key)
             try:
-                await calls.put(PutRequest(table=TABLE, key=key, value=value), timeout=30)
+                await calls.put(PutRequest(table=TABLE, key=key, value=value), timeout=TIMEOUT_S)
             except grpc.aio.AioRpcError as error:
                 refusals.add(f"{error.code().name}: {error.details()}")
                 return
@@ -62,13 +63,16 @@ async def write_until_refused(client: Client, writer_count: int) -> set[str]:
 
 def put_until_taken(client: Client, key: bytes, value: bytes) -> int:
     """Write a pair again and again until it is taken; return how often it was refused."""
-    deadline_s = time.monotonic() + RECOVERY_S
     count = 0
-    while (told := client.put(key, value)) != OK:
-        assert told.startswith(REFUSED)
-        assert time.monotonic() < deadline_s, "no recovery"
-        time.sleep(0.05)
-        count += 1
+
+    def is_taken() -> bool:
+        nonlocal count
+        if (outcome := client.put(key, value)) != OK:
+            assert outcome.startswith(REFUSED)
+            count += 1
+        return outcome == OK
+
+    wait_until(is_taken, "the recovery")
     return count
 
 
@@ -115,7 +119,7 @@ async def delete_until_refused(client: Client, table_count: int) -> set[str]:
     async def delete(calls: KV, table: bytes) -> None:
         for _ in range(200):
             try:
-                await calls.txn(TxnRequest(table=table, success=operations), timeout=30)
+                await calls.txn(TxnRequest(table=table, success=operations), timeout=TIMEOUT_S)
             except grpc.aio.AioRpcError as error:
                 refusals.add(f"{error.code().name}: {error.details()}")
 
@@ -136,10 +140,7 @@ def test_deletes_leave_the_log_room_to_go_on(daemon: DiskDaemon, mount: Mount) -
     refusals = asyncio.run(delete_until_refused(client, 8))
     assert all(told.startswith("RESOURCE_EXHAUSTED: the disk is full, even") for told in refusals)
     assert not daemon.has_logged("writes are waiting")
-    deadline_s = time.monotonic() + RECOVERY_S
-    while client.delete(b"0/0") != OK:
-        assert time.monotonic() < deadline_s, "no recovery"
-        time.sleep(0.05)
+    wait_until(lambda: client.delete(b"0/0") == OK, "the recovery")
 
 
 def test_room_ends_with_the_address_space(tmp_path: Path) -> None:

@@ -21,6 +21,7 @@ from regatta.store.checkpoint import restore
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.store.storage import damage
 from tests.store.trees import Trees
 
@@ -36,7 +37,7 @@ def check(*arguments: str | Path, prefix: tuple[str, ...] = ()) -> tuple[int, st
         [*prefix, sys.executable, "-m", "regatta", "check", *arguments],
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=TIMEOUT_S,
     )
     return done.returncode, done.stdout + done.stderr
 
@@ -48,7 +49,9 @@ def fill(daemon: Daemon, first: int, last: int) -> None:
         for number in range(first, last):
             for table in (b"orders", b"users"):
                 value = b"%s-%05d" % (table, number) + bytes(0 if number % 50 else 9000)
-                stub.put(PutRequest(table=table, key=b"%05d" % number, value=value), timeout=10)
+                stub.put(
+                    PutRequest(table=table, key=b"%05d" % number, value=value), timeout=TIMEOUT_S
+                )
 
 
 @pytest.fixture(scope="module")
@@ -107,14 +110,14 @@ def test_a_terminal_is_told_how_far_it_is(directories: Directories) -> None:
     """On a line that is gone in the end; others are told nothing within 10 s."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "regatta", "check", *directories]
-    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=theirs, timeout=60)
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=theirs, timeout=TIMEOUT_S)
     os.close(theirs)
     assert done.returncode == 0
     told = os.read(ours, 65536).decode()
     os.close(ours)
     assert re.search(r"\r\x1b\[K\S+: [\d,]+ of [\d,]+ pages", told)
     assert told.endswith("\r\x1b[K")
-    silent = subprocess.run(command, capture_output=True, timeout=60)
+    silent = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S)
     assert silent.stderr == b""
 
 

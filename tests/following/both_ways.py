@@ -25,12 +25,13 @@ from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import free_port
 from testing.program import Program
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.following.clusters import Site
 from tests.following.clusters import wait_for_state
 from tests.following.clusters import write_anything
 
-NAME, WRITERS, WAIT_S = "table", 32, 120
+NAME, WRITERS = "table", 32
 QUICKLY = "poll-interval=200ms", "reconcile-interval=1s", "lease-interval=1s"
 
 
@@ -50,7 +51,7 @@ def start_original(site: Site, program: str, port: int, *flags: str) -> Client:
     )
     site.stack.callback(running.kill_9)
     return site.stack.enter_context(
-        Client(f"localhost:{port}", ca=site.certificate.certificate_path, timeout_s=60)
+        Client(f"localhost:{port}", ca=site.certificate.certificate_path, timeout_s=TIMEOUT_S)
     )
 
 
@@ -97,10 +98,10 @@ def pairs_of(client: Client) -> dict[bytes, bytes] | None:
 def compare(there: Client, here: Client, step: str) -> None:
     begun_s, expected = time.monotonic(), pairs_of(there)
     assert expected
-    while (found := pairs_of(here)) != expected:
-        if time.monotonic() > begun_s + WAIT_S:
-            raise AssertionError(f"{step}: {len(expected.items() ^ (found or {}).items())} differ")
-        time.sleep(0.1)
+    wait_until(
+        lambda: pairs_of(here) == expected,
+        lambda: f"{step}: {len(expected.items() ^ (pairs_of(here) or {}).items())} differ",
+    )
     size, took_s = sum(map(len, expected.values())), time.monotonic() - begun_s
     print(f"  {step}: {len(expected):,} pairs of {size:,} bytes, equal after {took_s:.1f} s")
 

@@ -19,6 +19,7 @@ from regatta_client import RegattaError
 from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
@@ -55,7 +56,7 @@ class Site:
     def client(self, *nodes: Daemon, **options: object) -> Client:
         addresses = [f"localhost:{node.port}" for node in nodes]
         client = Client(
-            addresses, ca=self.certificate.certificate_path, **{"timeout_s": 30} | options
+            addresses, ca=self.certificate.certificate_path, **{"timeout_s": TIMEOUT_S} | options
         )
         return self.stack.enter_context(client)
 

@@ -20,6 +20,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.mvcc_pb2 import Compare
 from regatta.pb.mvcc_pb2 import KeyValue
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 Pairs = dict[bytes, bytes]
 RELATIONS = operator.eq, operator.gt, operator.lt, operator.ne  # by Compare.CompareResult
@@ -194,7 +195,7 @@ class OriginalFollower:
 
     def call(self, path: str, request, answer) -> Iterator:
         call = self._channel.unary_stream(f"/replication.v1.{path}", None, answer.FromString)
-        return call(request.SerializeToString(), timeout=60, metadata=self._metadata)
+        return call(request.SerializeToString(), timeout=TIMEOUT_S, metadata=self._metadata)
 
     def tables(self) -> list[str]:
         (found,) = self.call("Metadata/Get", pb.MetadataRequest(), pb.MetadataResponse)

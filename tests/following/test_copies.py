@@ -19,6 +19,7 @@ from testing.nodes import call_members
 from testing.nodes import make_joining_node
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.following.clusters import SHORT_LOG
@@ -142,7 +143,9 @@ def test_a_cluster_follows_whichever_of_its_nodes_leads(site: Site) -> None:
     new = make_joining_node(nodes, 4, *flags)
 
     def client_of(node: Daemon) -> Client:
-        return Client(f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=30)
+        return Client(
+            f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+        )
 
     with running(nodes):
         with client_of(nodes[0]) as here, writing(there):

@@ -10,6 +10,7 @@ from regatta_client import FailedPrecondition
 from regatta_client import OutOfRange
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.cluster.scrape import fetch
 from tests.following.clusters import Site
@@ -169,7 +170,7 @@ def test_all_nodes_of_a_promoted_cluster_take_writes_and_let_pairs_expire(site: 
     there.table("table").put("key", "1")
     ca = nodes[0].certificate.certificate_path
     with running(nodes):
-        clients = [Client(f"localhost:{one.port}", ca=ca, timeout_s=30) for one in nodes]
+        clients = [Client(f"localhost:{one.port}", ca=ca, timeout_s=TIMEOUT_S) for one in nodes]
         for client in map(site.stack.enter_context, clients):
             wait_until_equal(there, client, "table")
         clients[0].table("table").put("ends", "1", ttl_s=2)

@@ -6,9 +6,9 @@ import random
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import NamedTuple, Self
@@ -36,7 +36,6 @@ long_form = pytest.mark.skipif(
 )
 is_long = bool(os.environ.get("REGATTA_KAFKA_FAULTS"))
 
-CALL_TIMEOUT_S = 60.0
 
 # A member that was killed keeps its partitions until its session ends.
 SESSION_FLAGS = (
@@ -113,7 +112,7 @@ class TopicDaemon(Daemon):
         everything = RangeRequest(table=name.encode(), key=b"\0", range_end=b"\0")
         with self.channel() as channel:
             try:
-                pages = KV(channel).iterate_range(everything, timeout=CALL_TIMEOUT_S)
+                pages = KV(channel).iterate_range(everything, timeout=TIMEOUT_S)
                 return {pair.key: pair.value for page in pages for pair in page.kvs}
             except grpc.RpcError as error:
                 if error.code() is grpc.StatusCode.NOT_FOUND:
@@ -135,7 +134,9 @@ class TopicDaemon(Daemon):
         """Return the stored positions of a table; the daemon must be down."""
         (data,) = self.directory.glob("state-machine*")
         command = [sys.executable, "-m", "tests.kafka.positions", str(data), table]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run(
+            command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+        )
         assert done.returncode == 0, done.stderr
         return [Stored(*fields) for fields in json.loads(done.stdout)]
 
@@ -151,14 +152,16 @@ class Scene:
     def wait_until_consumed(self, topic: str) -> None:
         """Return once the group has committed every record, which comes after it was applied."""
         ends = self.account.ends(topic)
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while True:
-            found = self.broker.committed(self.daemon.group_id, topic)
-            if all(found.get(partition, -1) >= end for partition, end in ends.items()):
-                return
-            told = f"of {ends} only {found} is committed"
-            assert time.monotonic() < deadline_s, f"{told}:\n{self.daemon.stderr[-5000:]}"
-            time.sleep(0.1)
+        committed = partial(self.broker.committed, self.daemon.group_id, topic)
+
+        def is_consumed() -> bool:
+            found = committed()
+            return all(found.get(partition, -1) >= end for partition, end in ends.items())
+
+        wait_until(
+            is_consumed,
+            lambda: f"of {ends} only {committed()} is committed:\n{self.daemon.stderr[-5000:]}",
+        )
 
     def wait_until_equal(self, topic: str) -> None:
         """Return once the table holds what it must."""

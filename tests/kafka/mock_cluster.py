@@ -8,6 +8,8 @@ from confluent_kafka import Message
 from confluent_kafka import Producer
 from confluent_kafka import TopicPartition
 
+from testing.waiting import TIMEOUT_S
+
 partition_count = 4  # of a topic, which its first record makes
 
 
@@ -16,7 +18,7 @@ class MockCluster:
 
     def __init__(self) -> None:
         self._producer = Producer({"bootstrap.servers": "mock", "test.mock.num.brokers": 1})
-        [broker] = self._producer.list_topics(timeout=10).brokers.values()
+        [broker] = self._producer.list_topics(timeout=TIMEOUT_S).brokers.values()
         self.address = f"{broker.host}:{broker.port}"
 
     def produce(
@@ -55,7 +57,7 @@ class MockCluster:
         found: list[int] = []
 
         def ask(client: Consumer) -> None:
-            [place] = client.committed([TopicPartition(topic, partition)], timeout=10)
+            [place] = client.committed([TopicPartition(topic, partition)], timeout=TIMEOUT_S)
             found.append(place.offset)
 
         with_client(self.address, group, ask)

@@ -7,9 +7,8 @@ from confluent_kafka import Consumer
 from confluent_kafka import KafkaException
 from confluent_kafka import TopicPartition
 
+from testing.waiting import TIMEOUT_S
 from tests.kafka.records import Record
-
-READ_TIMEOUT_S = 20.0
 
 
 def read(
@@ -18,7 +17,7 @@ def read(
     record_count: int,
     partition_count: int = 1,
     properties: Mapping[str, object] | None = None,
-    timeout_s: float = READ_TIMEOUT_S,
+    timeout_s: float = TIMEOUT_S,
 ) -> list[Record]:
     """Return that many records of a topic from its beginning, partition by partition.
 

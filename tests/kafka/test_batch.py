@@ -2,7 +2,6 @@
 
 import random
 import threading
-import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -22,7 +21,7 @@ from regatta.kafka._batch import encode
 from regatta.pb.mvcc_pb2 import Command
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
-from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.kafka.batch_model import UNBOUNDED
 from tests.kafka.batch_model import check_aside
 from tests.kafka.batch_model import command_of
@@ -439,9 +438,9 @@ def test_consumed_records_are_encoded():
     assignment = [Cursor("orders", partition) for partition in range(partition_count)]
     ended, pieces = set(), {cursor.partition: [] for cursor in assignment}
     skips = 0
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while len(ended) < partition_count:
-        assert time.monotonic() < deadline_s, "waited too long"
+
+    def poll() -> bool:
+        nonlocal skips
         polled = encode(consumer.consume(500, 0.2), cursors_of(*assignment), 100_000)
         skips += len(polled.skips)
         for one in polled.events:
@@ -451,6 +450,9 @@ def test_consumed_records_are_encoded():
             assert len(batch.command) <= 100_000
             for piece in command_of(batch).sequence:
                 pieces[piece.source.partition] += operations(piece)
+        return len(ended) == partition_count
+
+    wait_until(poll, "the ends of all partitions")
     consumer.close()
     for partition, found in pieces.items():
         sent = pairs[partition::partition_count]

@@ -26,6 +26,7 @@ from regatta.kafka.client import wait_for_topics
 from regatta.kafka.properties import REMEDIES
 from regatta.kafka.properties import TlsFiles
 from testing.broker import Broker
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 from tests.kafka.consuming import NOBODY
 from tests.kafka.consuming import dotted
@@ -182,7 +183,7 @@ def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
     )
     begin_s = time.monotonic()
     command = [sys.executable, "-c", code]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
     assert time.monotonic() - begin_s < 4
 

@@ -19,6 +19,7 @@ from regatta.kafka.descriptions import id_of
 from regatta.kafka.descriptions import markers_s_of
 from regatta.kafka.descriptions import result_of
 from testing.broker import Broker
+from testing.waiting import TIMEOUT_S
 from tests.kafka.consuming import properties
 from tests.kafka.records import Writer
 
@@ -26,16 +27,16 @@ from tests.kafka.records import Writer
 def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) -> None:
     given = Admin(properties(broker.address))
     broker.create_topic(topic, 3)
-    first = describe(given, [topic], 10.0)[topic]
+    first = describe(given, [topic], TIMEOUT_S)[topic]
     assert len(first.id) == 16
     broker.add_partitions(topic, 4)
-    assert describe(given, [topic, "no-such-topic"], 10.0) == {
+    assert describe(given, [topic, "no-such-topic"], TIMEOUT_S) == {
         topic: first,
         "no-such-topic": Description(),
     }
     broker.delete_topic(topic)
     broker.create_topic(topic, 3)
-    second = describe(given, [topic], 10.0)[topic]
+    second = describe(given, [topic], TIMEOUT_S)[topic]
     assert len(second.id) == 16
     assert second.id != first.id
 
@@ -45,7 +46,7 @@ def test_a_compacted_topic_tells_where_it_ends(broker: Broker, topic: str, write
     broker.create_topic(topic, 2, settings)
     writer.send_all(topic, 1, [(b"key", b"value"), (b"key", None)])
     before_ms = 1000 * time.time()
-    found = describe(Admin(properties(broker.address)), [topic], 10.0)[topic]
+    found = describe(Admin(properties(broker.address)), [topic], TIMEOUT_S)[topic]
     assert (found.markers_s, found.ends) == (7.0, {0: 0, 1: 2})
     assert before_ms - 1 <= found.asked_ms <= 1000 * time.time() + 1
 
@@ -119,5 +120,5 @@ def test_a_compacted_topic_without_a_retention_limit_reports_its_ends(
 ) -> None:
     settings = {"cleanup.policy": "compact", "delete.retention.ms": str(2**63 - 1)}
     broker.create_topic(topic, 1, settings)
-    found = describe(Admin(properties(broker.address)), [topic], 10.0)[topic]
+    found = describe(Admin(properties(broker.address)), [topic], TIMEOUT_S)[topic]
     assert (found.markers_s, found.ends) == (math.inf, {0: 0})

@@ -13,6 +13,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from tests.store.storage import damage
 
 pytestmark = pytest.mark.long
@@ -34,7 +35,7 @@ def data_environment(daemon: Daemon) -> Path:
 
 def put(daemon: Daemon, key: bytes, value: bytes) -> None:
     with daemon.channel() as channel:
-        KV(channel).put(PutRequest(table=b"table", key=key, value=value), timeout=10)
+        KV(channel).put(PutRequest(table=b"table", key=key, value=value), timeout=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("range_end", [b"", b"\0"])
@@ -49,14 +50,16 @@ def test_a_damaged_record_is_data_loss_and_never_served(daemon: Daemon, range_en
     with daemon.channel() as channel:
         calls = KV(channel)
         with pytest.raises(grpc.RpcError) as caught:
-            calls.range(RangeRequest(table=b"table", key=b"bad", range_end=range_end), timeout=10)
+            calls.range(
+                RangeRequest(table=b"table", key=b"bad", range_end=range_end), timeout=TIMEOUT_S
+            )
         assert caught.value.code() == grpc.StatusCode.DATA_LOSS
         assert caught.value.details() == "a stored record is damaged"
-        good = calls.range(RangeRequest(table=b"table", key=b"good"), timeout=10)
+        good = calls.range(RangeRequest(table=b"table", key=b"good"), timeout=TIMEOUT_S)
         assert good.kvs[0].value == b"value"
         # Writing it anew is how it is mended.
         put(daemon, b"bad", b"mended")
-        mended = calls.range(RangeRequest(table=b"table", key=b"bad"), timeout=10)
+        mended = calls.range(RangeRequest(table=b"table", key=b"bad"), timeout=TIMEOUT_S)
         assert mended.kvs[0].value == b"mended"
 
 
@@ -86,7 +89,7 @@ def test_a_failed_sync_stops_the_daemon(daemon: Daemon) -> None:
     }
     assert reasons[caught.value.code()] in str(caught.value.details())
     assert daemon._process is not None
-    assert daemon._process.wait(20) == 1
+    assert daemon._process.wait(TIMEOUT_S) == 1
     daemon._process = None
     lines = [line for line in daemon.stderr.splitlines() if "storage has failed" in line]
     assert lines
@@ -96,7 +99,7 @@ def test_a_failed_sync_stops_the_daemon(daemon: Daemon) -> None:
     daemon.start()
     with daemon.channel() as channel:
         for key in [b"key", *written]:
-            answer = KV(channel).range(RangeRequest(table=b"table", key=key), timeout=10)
+            answer = KV(channel).range(RangeRequest(table=b"table", key=key), timeout=TIMEOUT_S)
             assert answer.kvs[0].value == b"value"
 
 
@@ -108,7 +111,7 @@ def test_a_fresh_daemon_stops_at_once(daemon: Daemon) -> None:
 def test_a_second_daemon_is_told_in_one_line(daemon: Daemon) -> None:
     daemon.start()
     second = Daemon(daemon.directory, daemon.certificate)
-    done = subprocess.run(second.command(), capture_output=True, text=True, timeout=30)
+    done = subprocess.run(second.command(), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert done.returncode == 1
     assert "another regatta is running on" in done.stderr
     assert "Traceback" not in done.stderr

@@ -11,7 +11,6 @@ import os
 import random
 import signal
 import sys
-import time
 from pathlib import Path
 
 import grpc
@@ -20,7 +19,7 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.nodes import set_members
-from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.cluster.requests import send
 from tests.powercut.clients import Client
 
@@ -108,14 +107,15 @@ class ClusterLoad:
         self._stubs[number] = stub
 
     async def _wait_for_writes(self, clients: list[asyncio.Task[None]]) -> None:
-        enough, deadline_s = self._written + self._write_count, time.monotonic() + TIMEOUT_S
-        while self._written < enough:
+        enough = self._written + self._write_count
+
+        def has_enough() -> bool:
             for client in clients:
                 if client.done():
                     client.result()
-            if time.monotonic() > deadline_s:
-                raise TimeoutError("the cluster takes no writes")
-            await asyncio.sleep(0.001)
+            return self._written >= enough
+
+        await wait_until_async(has_enough, "the cluster takes no writes")
 
     async def _write(self) -> None:
         """Be one client after the other."""

@@ -2,11 +2,10 @@
 
 import os
 import re
-import time
 from pathlib import Path
 
 from testing.daemon import Daemon
-from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.raw_http2 import H2
 
 
@@ -24,13 +23,14 @@ class Node(Daemon):
 
     def wait_for_workers(self, count: int, other_than: tuple[int, ...] = ()) -> list[int]:
         """Return the ids of *count* processes that serve, none of them *other_than*."""
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline_s:
-            found = [pid for pid in self.worker_pids if pid not in other_than]
-            if len(found) == count and all(self._is_listening(pid) for pid in found):
-                return found
-            time.sleep(0.02)
-        raise AssertionError(f"{count} workers did not start:\n{self.stderr}")
+        found: list[int] = []
+
+        def all_serve() -> bool:
+            found[:] = [pid for pid in self.worker_pids if pid not in other_than]
+            return len(found) == count and all(map(self._is_listening, found))
+
+        wait_until(all_serve, lambda: f"{count} workers did not start:\n{self.stderr}")
+        return found
 
     def _is_listening(self, pid: int) -> bool:
         # It opens the data before it accepts connections.

@@ -16,6 +16,7 @@ from regatta.workers.confirm import Confirmer
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until_async
 
 pytestmark = pytest.mark.long
@@ -40,7 +41,7 @@ class Read:
 
 def reads_of(node: Daemon) -> int:
     """Return how many reads a node has answered."""
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=10) as answer:
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         lines = answer.read().decode().splitlines()
     begin = 'grpc_server_started_total{grpc_method="Range"'
     return sum(int(float(line.rpartition(" ")[2])) for line in lines if line.startswith(begin))
@@ -51,10 +52,10 @@ def test_reads_see_what_was_written_through_another_node(tmp_path: Path) -> None
         channels = [nodes[2].channel() for _ in range(8)]
         for number in range(200):
             value = b"%d" % number
-            KV(first).put(PutRequest(table=TABLE, key=KEY, value=value), timeout=10)
+            KV(first).put(PutRequest(table=TABLE, key=KEY, value=value), timeout=TIMEOUT_S)
             wanted = RangeRequest(table=TABLE, key=KEY, linearizable=True)
             wanted.keys_only = number % 4 == 1
-            found = KV(channels[number % 8]).range(wanted, timeout=10)
+            found = KV(channels[number % 8]).range(wanted, timeout=TIMEOUT_S)
             assert [pair.value for pair in found.kvs] == [b"" if wanted.keys_only else value]
         for channel in channels:
             channel.close()
@@ -73,7 +74,7 @@ def test_the_node_is_asked_once_for_all_reads_of_a_turn(tmp_path: Path) -> None:
 
     with cluster(tmp_path, 3, "--api.workers=1") as nodes:
         with nodes[1].channel() as channel:
-            KV(channel).put(PutRequest(table=TABLE, key=KEY, value=b"1"), timeout=10)
+            KV(channel).put(PutRequest(table=TABLE, key=KEY, value=b"1"), timeout=TIMEOUT_S)
         before = reads_of(nodes[1])
         assert all(read.told == [None] for read in asyncio.run(confirm(nodes[1])))
         assert reads_of(nodes[1]) == before + 1

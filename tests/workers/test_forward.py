@@ -24,6 +24,7 @@ from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.workers.forward import Forwarder
 from testing.daemon import Certificate
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.raw_http2 import H2
 from tests.cluster.raw_http2 import connected
 from tests.cluster.raw_http2 import frame
@@ -160,10 +161,7 @@ def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) ->
     assert len(new) == 6
     for made in connections:
         made.socket.close()
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while sockets_of(worker) & new:
-        assert time.monotonic() < deadline_s
-        time.sleep(0.01)
+    wait_until(lambda: not sockets_of(worker) & new, "the sockets to close")
     assert put(connection) == "0"
 
 

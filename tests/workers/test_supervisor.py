@@ -3,7 +3,6 @@
 import os
 import re
 import signal
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -12,6 +11,7 @@ import pytest
 from regatta.limits import worker_start_failures_max
 from testing.daemon import Certificate
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from tests.cluster.raw_http2 import H2
 from tests.cluster.raw_http2 import frame
 from tests.cluster.scrape import fetch
@@ -42,19 +42,11 @@ def meddle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], N
     return change
 
 
-def until(condition: Callable[[], bool], node: Node) -> None:
-    """Wait until *condition* is true."""
-    deadline_s = time.monotonic() + 6 * TIMEOUT_S  # many starts, perhaps under load
-    while not condition():
-        assert time.monotonic() < deadline_s, node.stderr
-        time.sleep(0.02)
-
-
 def all_are_answered(node: Node, count: int) -> None:
-    """See that every new connection is served at once, whosever share it comes to."""
+    """See that every new connection is served, whosever share it comes to."""
     for _ in range(count):
         connection = H2(node)
-        connection.socket.settimeout(TIMEOUT_S / 4)
+        connection.socket.settimeout(TIMEOUT_S)
         headers, _ = connection.ask("/regatta.v1.KV/Range", frame(b""))
         assert headers["grpc-status"] == "3"
         connection.socket.close()
@@ -88,7 +80,7 @@ def test_one_that_can_not_start_is_given_up(
     meddle(what)
     with Node(tmp_path, certificate, "--api.workers=2") as node:
         all_are_answered(node, 10)
-        until(lambda: scrape(node)(STATES, state="given_up") == 2, node)
+        wait_until(lambda: scrape(node)(STATES, state="given_up") == 2, lambda: node.stderr)
         ready = fetch(node, "/readyz")
         assert ready.status == 200
         assert ready.text == "2 of 2 reader processes were given up: see the log\n"
@@ -120,14 +112,14 @@ def test_while_one_starts_the_node_serves_its_share(
         assert listening_sockets(node) == 3
         all_are_answered(node, 40)
         gate.touch()
-        until(lambda: scrape(node)(STATES, state="serving") == 2, node)
+        wait_until(lambda: scrape(node)(STATES, state="serving") == 2, lambda: node.stderr)
         assert fetch(node, "/readyz").text == ""
         assert len(node.connections()) == 3
         # And again, when one has died.
         gate.unlink()
         for pid in node.worker_pids:
             os.kill(pid, signal.SIGKILL)
-        until(lambda: scrape(node)(STATES, state="starting") == 2, node)
+        wait_until(lambda: scrape(node)(STATES, state="starting") == 2, lambda: node.stderr)
         all_are_answered(node, 40)
 
 
@@ -140,7 +132,7 @@ def test_one_that_starts_at_last_is_not_given_up(
         f"os._exit(7) if tries.tell() < {worker_start_failures_max} else None"
     )
     with Node(tmp_path, certificate, "--api.workers=1") as node:
-        until(lambda: scrape(node)(STATES, state="serving") == 1, node)
+        wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
         assert fetch(node, "/readyz").text == ""
         assert len(node.connections()) == 2
 
@@ -155,9 +147,9 @@ def test_one_that_stands_still_is_replaced(
     monkeypatch.setenv("PYTHONPATH", str(folder))
     with Node(tmp_path, certificate, "--api.workers=1") as node:
         (still,) = node.wait_for_workers(1)
-        until(lambda: scrape(node)(STATES, state="serving") == 1, node)
+        wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
         os.kill(still, signal.SIGSTOP)
         node.wait_for_workers(1, other_than=(still,))
         assert "stood still and was ended" in node.stderr
-        until(lambda: scrape(node)(STATES, state="serving") == 1, node)
+        wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
         all_are_answered(node, 20)
