@@ -15,7 +15,7 @@ pytestmark = pytest.mark.long
 CONFTEST = """
 from testing import time_limit, watchdog
 
-time_limit.GRACE_S = 1.0
+time_limit.GRACE_S = 3.0
 
 def pytest_configure(config):
     config.pluginmanager.register(watchdog)
@@ -33,7 +33,7 @@ def slow():
 
 def test_before(): pass
 
-@pytest.mark.timeout(0.5)
+@pytest.mark.timeout(3)
 def test_lock():
     mutex, lock = ctypes.create_string_buffer(64), ctypes.PyDLL(None).pthread_mutex_lock
     lock(mutex)
@@ -45,7 +45,7 @@ def test_fault():
         os._exit(0)
     ctypes.string_at(0)
 
-@pytest.mark.timeout(0.5)
+@pytest.mark.timeout(3)
 def test_clean_up(slow): assert False
 
 def test_after(): pass
@@ -70,5 +70,5 @@ def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> 
         ("test_lock", "Timeout", "test_lock"),
         ("test_fault", "Fatal Python error", "test_fault"),
     ]
-    assert "Failed: Timeout (>0.5s) from pytest-timeout" in output
+    assert "Failed: Timeout (>3.0s) from pytest-timeout" in output
     assert re.search("3 failed, 2 passed, 1 error in", output)

@@ -34,13 +34,13 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.daemon import Server
 from testing.program import ProgramError
+from testing.waiting import TIMEOUT_S
 from tests.needs import needs_openssl
 
 # One process compiles the client. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long]
 PAIR_COUNT = 300
 FAMILY = Family(b"key-", PAIR_COUNT, 100)
-TIMEOUT_S = 30.0
 
 SUMMARY = """
 strace: Process 13140 attached with 8 threads

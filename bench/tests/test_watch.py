@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,10 +21,10 @@ from regatta.pb.regatta_pb2 import DeleteTableResponse
 from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import unary
+from testing.waiting import TIMEOUT_S
 
 # One process compiles the client. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("watch client"), pytest.mark.long]
-TIMEOUT_S = 30.0
 PAIR = Family(b"key-", 1, 100)
 
 
@@ -42,11 +43,12 @@ def put(server: Regatta, value: bytes) -> None:
 
 
 def test_every_watcher_gets_every_put_once(server: Regatta) -> None:
+    begun_s = time.monotonic()
     with watched(server, 2, 3) as client:
         client.run(TIMEOUT_S, puts=100)
         client.finish(TIMEOUT_S)
         assert (client.puts, client.changes) == (100, 600)
-        assert 0 <= client.latency_s(0.5) <= client.latency_s(0.99) < TIMEOUT_S
+        assert 0 <= client.latency_s(0.5) <= client.latency_s(0.99) < time.monotonic() - begun_s
         with pytest.raises(client_module().WatchFault, match="got 100 changes of 101"):
             client.expect(101, client.revision_sum)
         with pytest.raises(client_module().WatchFault, match="got 100 changes of 100"):

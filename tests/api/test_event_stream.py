@@ -7,7 +7,6 @@ import re
 import signal
 import subprocess
 import threading
-import time
 from collections.abc import AsyncGenerator, Iterator
 from pathlib import Path
 from typing import Any, ClassVar, NamedTuple
@@ -31,6 +30,7 @@ from testing.daemon import unary
 from testing.waiting import TIMEOUT_S
 from tests.access.files import write_all
 from tests.api.peer import router_of
+from tests.cluster.overrides import override_limits
 from tests.needs import needs_curl
 from tests.workers.processes import Node
 
@@ -291,6 +291,7 @@ def test_a_stopping_node_says_so(
     tmp_path: Path, certificate: Certificate, worker_count: int
 ) -> None:
     node = Node(tmp_path, certificate, f"--api.workers={worker_count}")
+    override_limits(node, stop_grace_s=3600)  # a stop that waits for the streams times out
     with node:
         node.wait_for_workers(worker_count)
         with node.channel() as channel:
@@ -306,9 +307,7 @@ def test_a_stopping_node_says_so(
             put(KV(channel), "t", "k1")
             for one in followers:
                 assert keys_in(one.until("changes")) == ["k1"]
-        begun_s = time.monotonic()
-        node.stop()
-        assert time.monotonic() - begun_s < 15.0  # calls in flight would have 30 s
+        assert node.stop() == 0
         for one in followers:
             assert one.until("reconnect").data["code"] == 14
             assert one.end() == 0

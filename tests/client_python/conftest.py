@@ -11,6 +11,7 @@ from regatta_client import messages
 from testing import fixtures
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from tests.client_python.shared_node import options
 
 certificate = fixtures.certificate
 
@@ -46,7 +47,7 @@ def node(
 @pytest.fixture
 def db(node: Daemon) -> Iterator[Client]:
     """A client of it."""
-    with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path) as client:
+    with Client(**options(node)) as client:
         yield client
 
 

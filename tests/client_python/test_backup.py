@@ -22,6 +22,7 @@ from regatta_client import Watcher
 from regatta_client.blocking import restore
 from regatta_client.frames import place_of
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 
@@ -114,7 +115,7 @@ def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Pat
 
     async def run() -> None:
         address, ca = f"localhost:{node.port}", node.certificate.certificate_path
-        async with AsyncClient(address, ca=ca) as db:
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
             before, name = await db.hash(filled.name), filled.name.decode()
             await db.backup(tmp_path, tables=[name], rewrite=rewritten.append)
             await db.table(name).delete_range(everything=True)
@@ -272,7 +273,7 @@ def test_a_restored_pair_has_the_time_that_it_had_left(
 ) -> None:
     name = table.name.decode()
     table.put("stays", "")
-    table.put("ends", "1", ttl_s=3)
+    table.put("ends", "1", ttl_s=10)
     db.backup(tmp_path, tables=[name])
     time.sleep(1)
     (again,) = db.backup(tmp_path, tables=[name], incremental=True)
@@ -282,6 +283,6 @@ def test_a_restored_pair_has_the_time_that_it_had_left(
     db.restore(tmp_path)
     pair = table.get("ends")
     assert pair is not None
-    assert 0 < pair.deadline_ms - time.time() * 1000 < 2900
+    assert 0 < pair.deadline_ms - time.time() * 1000 < 9900
     wait_until(lambda: not table.exists("ends"))
     assert list(table.keys()) == [b"a", b"ab", b"b", b"stays"]

@@ -121,7 +121,7 @@ def test_what_a_read_has_returned_is_no_value(table: Table) -> None:
 def test_the_client_for_asyncio_has_what_can_be_awaited(node: Daemon) -> None:
     async def use() -> None:
         address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
-        async with AsyncClient(address, ca=ca) as db:
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
             table = db.table("habits")
             await table.update({"a": "1", "b": "2"})
             assert [key async for key in table] == [b"a", b"b"]
@@ -156,7 +156,7 @@ def interrupt(thread, start=threading.Thread.start):
     raise KeyboardInterrupt
 
 try:
-    with Client(sys.argv[1], ca=sys.argv[2]) as db:
+    with Client(sys.argv[1], ca=sys.argv[2], timeout_s=3600) as db:
         threading.Thread.start = interrupt  # gRPC starts one for a stream
         list(db.table("table").scan())
 except KeyboardInterrupt:

@@ -2,8 +2,6 @@
 
 import asyncio
 import math
-import os
-import signal
 import socket
 import threading
 import time
@@ -18,6 +16,7 @@ from regatta_client import FailedPrecondition
 from regatta_client import Key
 from regatta_client import Put
 from regatta_client import Table
+from regatta_client import clock
 from regatta_client.address import parse_address
 from regatta_client.blocking.session import job_keys_min
 from regatta_client.tries import Node
@@ -25,8 +24,11 @@ from regatta_client.tries import Tries
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
+from tests.client_python.shared_node import options
+from tests.client_python.shared_node import stopped
 
 THREADS, STEPS = 8, 50
+HOUR_S = 3600
 
 
 def test_a_put_may_want_a_revision(table: Table) -> None:
@@ -68,8 +70,9 @@ def test_no_step_of_a_counter_is_lost(table: Table) -> None:
         table.increment("a")
 
 
-def test_one_holds_a_lock_at_a_time(db: Client) -> None:
-    first, second = db.lock("one"), db.lock("one", value="the second")
+def test_one_holds_a_lock_at_a_time(db: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("regatta_client.blocking.lock.look_s", 600)  # only the release wakes it
+    first, second = db.lock("one", ttl_s=HOUR_S), db.lock("one", ttl_s=HOUR_S, value="the second")
     with first:
         assert first.is_held
         assert not second.acquire(timeout_s=0.1)
@@ -77,7 +80,7 @@ def test_one_holds_a_lock_at_a_time(db: Client) -> None:
         waiter = threading.Thread(target=second.acquire)
         waiter.start()
         time.sleep(0.2)
-    waiter.join(5)
+    waiter.join(TIMEOUT_S)
     assert second.is_held
     holder = second.holder()
     assert holder is not None
@@ -90,7 +93,7 @@ def test_tokens_rise_and_fence(db: Client, table: Table) -> None:
     locks = db.table("locks")
     tokens = []
     for _ in range(3):
-        with db.lock("fenced") as lock:
+        with db.lock("fenced", ttl_s=HOUR_S) as lock:
             tokens.append(lock.token)
             mine = Key("fenced").create_revision == lock.token
             assert locks.txn(when=mine, then=Put("result", "1")).succeeded
@@ -101,7 +104,7 @@ def test_tokens_rise_and_fence(db: Client, table: Table) -> None:
 def test_a_lock_that_somebody_deletes_is_lost(db: Client) -> None:
     with db.lock("lost", ttl_s=0.9) as lock:
         db.table("locks").delete("lost")
-        assert lock.wait_until_lost(5)
+        assert lock.wait_until_lost(TIMEOUT_S)
         assert not lock.is_held
 
 
@@ -112,8 +115,9 @@ def test_nobody_holds_a_lock_before_its_table_is_there(db: Client) -> None:
         db.election("name", table="missing").wait_for_leader(0.3)
 
 
+@pytest.mark.long
 def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> None:
-    first, second = (db.lock("name", table="deleted", ttl_s=ttl_s) for ttl_s in (6, 60))
+    first, second = (db.lock("name", table="deleted", ttl_s=ttl_s) for ttl_s in (6, HOUR_S))
     db.table("deleted").put("other", "")  # the new table's first token is a lower one
     first.acquire()
     waiter = threading.Thread(target=second.acquire)
@@ -137,28 +141,24 @@ def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
             assert lock.is_held
 
 
-def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon, db: Client) -> None:
-    lock = db.lock("told", ttl_s=1)
-    lock.acquire()
-    os.kill(node.process_id, signal.SIGSTOP)
-    try:
-        begun_s = time.monotonic()
-        assert lock.wait_until_lost(TIMEOUT_S)
-        assert time.monotonic() - begun_s < 4  # less than a call may take
-    finally:
-        os.kill(node.process_id, signal.SIGCONT)
-    lock.release()
+@pytest.mark.long
+def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon) -> None:
+    # The test hangs if the loss is reported only after a call has timed out.
+    with Client(**options(node, HOUR_S)) as db, db.lock("told", ttl_s=1) as lock, stopped(node):
+        assert lock.wait_until_lost()
 
 
 @pytest.mark.long
 def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> None:
-    first, second = db.lock("outlasts", ttl_s=60), db.lock("outlasts")
+    first, second = db.lock("outlasts", ttl_s=HOUR_S), db.lock("outlasts")
     first.acquire()
     waiter = threading.Thread(target=second.acquire)
     waiter.start()
     time.sleep(0.5)
     node.restart()
-    with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path) as other:
+    with Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    ) as other:
         other.table("locks").delete("outlasts")
     waiter.join(TIMEOUT_S)
     assert second.is_held
@@ -194,20 +194,21 @@ def test_a_session_keeps_more_keys_than_one_job_renews(
         assert table.count(prefix="mine") == len(keys)
 
 
+@pytest.mark.usefixtures("frozen_time")
 @pytest.mark.parametrize(("count", "share"), [(1, 1), (2, 1 / 2), (3, 1 / 2), (5, 1 / 3)])
 def test_a_renewal_leaves_time_only_for_as_many_nodes_as_may_be_down(
     count: int, share: float
 ) -> None:
     nodes = [Node(parse_address(f"localhost:{port + 1}")) for port in range(count)]
     tries = Tries(nodes, 3600, is_read=False, is_renewal=True)
-    assert tries.until_s - time.monotonic() == pytest.approx(3600 * share, rel=0.01)
+    assert tries.until_s - clock.monotonic() == pytest.approx(3600 * share)
 
 
 def test_an_election_has_one_leader(node: Daemon) -> None:
     async def run() -> None:
         address, ca = f"localhost:{node.port}", node.certificate.certificate_path
-        async with AsyncClient(address, ca=ca) as client:
-            election = client.election("chief", table="first election")
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as client:
+            election = client.election("chief", table="first election", ttl_s=HOUR_S)
             assert await election.leader() is None
             waiting = asyncio.create_task(election.wait_for_leader(math.inf))
             await asyncio.sleep(0.2)

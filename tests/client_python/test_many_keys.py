@@ -12,6 +12,7 @@ from regatta_client import NotFound
 from regatta_client import ResourceExhausted
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 
 @pytest.mark.parametrize("linearizable", [True, False])
@@ -66,7 +67,7 @@ def test_all_are_read_at_one_moment(node: Daemon) -> None:
 
     async def use() -> None:
         ca = node.certificate.certificate_path
-        async with AsyncClient(f"localhost:{node.port}", ca=ca) as db:
+        async with AsyncClient(f"localhost:{node.port}", ca=ca, timeout_s=TIMEOUT_S) as db:
             table = db.table("moment")
             await table.put_many(dict.fromkeys(keys, ""))
             for _ in range(20):

@@ -3,11 +3,13 @@
 import asyncio
 import gc
 import logging
+import math
 import os
 import signal
 import threading
 import time
 from collections.abc import Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -22,17 +24,21 @@ from regatta_client import NoConnection
 from regatta_client import NotFound
 from regatta_client import Put
 from regatta_client import Table
+from testing import virtual_time
 from testing.daemon import Daemon
 from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
+from tests.client_python.shared_node import stopped
 
 
 @pytest.fixture
 def db(node: Daemon) -> Iterator[Client]:
     """A client that reads what it has written."""
     ca = node.certificate.certificate_path
-    with Client(f"localhost:{node.port}", ca=ca, read_your_writes=True) as client:
+    with Client(
+        f"localhost:{node.port}", ca=ca, read_your_writes=True, timeout_s=TIMEOUT_S
+    ) as client:
         yield client
 
 
@@ -44,12 +50,11 @@ def test_a_mirror_has_all_pairs_and_each_write_of_its_client(table: Table) -> No
         assert mirror["a"] == b"1"
         table.txn(then=[Delete("ab"), Put("c", "2"), Put("c", "3")])
         assert dict(mirror) == {b"a": b"1", b"b": b"value of b", b"c": b"3"}
-        began_s = time.monotonic()
-        for _ in range(10):  # write nothing, so that there is nothing to wait for
+        # These write nothing. If they waited for the mirror, the test would time out.
+        for _ in range(10):
             table.txn(when=Key("a") == "2", then=Put("a", "4"))
             table.txn(then=Delete("none"))
             table.delete("none")
-        assert time.monotonic() - began_s < 10
         table.delete_range(prefix="b")
         table.delete_range(everything=True)
         assert not mirror
@@ -83,13 +88,17 @@ def test_a_mirror_is_read_like_a_dict(table: Table) -> None:
 
 def test_a_mirror_waits_for_a_revision_and_tells_its_age(table: Table, node: Daemon) -> None:
     ca = node.certificate.certificate_path
-    with table.mirror() as mirror, Client(f"localhost:{node.port}", ca=ca) as other:
+    begun_s = time.monotonic()
+    with (
+        table.mirror() as mirror,
+        Client(f"localhost:{node.port}", ca=ca, timeout_s=TIMEOUT_S) as other,
+    ):
         written = other.table(table.name).put("a", "new")
-        mirror.wait_for(written.revision)
+        mirror.wait_for(written.revision, TIMEOUT_S)
         assert mirror["a"] == b"new"
         with pytest.raises(DeadlineExceeded, match=f"not {written.revision + 1}"):
             mirror.wait_for(written.revision + 1, timeout_s=0.01)
-        assert 0 < mirror.age_s < 30
+        assert 0 < mirror.age_s < time.monotonic() - begun_s
         mirror.close()
         age_s = mirror.age_s
         time.sleep(0.1)
@@ -99,16 +108,13 @@ def test_a_mirror_waits_for_a_revision_and_tells_its_age(table: Table, node: Dae
 
 def test_a_mirror_tells_its_age_also_while_changes_come(table: Table) -> None:
     with table.mirror() as mirror:
-        last_s = 0.0
 
-        def is_renewed() -> bool:
-            nonlocal last_s
+        def is_renewed(since_s: float) -> bool:
             table.put("a", "new")
-            before_s, last_s = last_s, mirror.age_s
-            return last_s < before_s
+            return time.monotonic() - mirror.age_s > since_s
 
         for _ in range(2):
-            wait_until(is_renewed, "a sign that the mirror has everything")
+            wait_until(partial(is_renewed, time.monotonic()), "a progress report")
 
 
 def test_a_listener_may_fail_and_write(table: Table, caplog: pytest.LogCaptureFixture) -> None:
@@ -124,13 +130,14 @@ def test_a_listener_may_fail_and_write(table: Table, caplog: pytest.LogCaptureFi
     assert caplog.text.count("ValueError: no more") == 2
 
 
-def test_there_is_no_mirror_of_what_can_not_be_read(db: Client) -> None:
+def test_there_is_no_mirror_of_what_can_not_be_read(db: Client, node: Daemon) -> None:
     with pytest.raises(NotFound, match="table not found"):
         db.table("nowhere").mirror()
-    with Client("http://localhost:1", timeout_s=0.5) as lost, pytest.raises(NoConnection):
-        lost.table("table").mirror()
+    lost = Client("http://localhost:1", timeout_s=TIMEOUT_S)
+    with virtual_time.frozen(), lost, pytest.raises(NoConnection):
+        lost.table("table").mirror(timeout_s=math.inf)
     db.table("table").put("a", "")
-    with pytest.raises(DeadlineExceeded, match="within 0 s"):
+    with stopped(node), pytest.raises(DeadlineExceeded, match="within 0 s"):
         db.table("table").mirror(timeout_s=0)
 
 
@@ -191,7 +198,9 @@ def test_a_forked_process_reads_what_was_there(table: Table) -> None:
 def test_tasks_have_mirrors(node: Daemon) -> None:
     async def main() -> None:
         ca = node.certificate.certificate_path
-        async with AsyncClient(f"localhost:{node.port}", ca=ca, read_your_writes=True) as db:
+        async with AsyncClient(
+            f"localhost:{node.port}", ca=ca, read_your_writes=True, timeout_s=TIMEOUT_S
+        ) as db:
             table = db.table("tasks")
             await table.put("a", "1")
             async with await table.mirror() as mirror:

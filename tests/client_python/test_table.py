@@ -22,6 +22,7 @@ from regatta_client import Put
 from regatta_client import Scan
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 
 def keys(table: Table, **which: str) -> list[bytes]:
@@ -159,7 +160,7 @@ def test_a_client_tells_of_nodes_and_tables(db: Client, node: Daemon, table: Tab
 def test_the_client_for_asyncio_has_the_same_calls(node: Daemon) -> None:
     async def use() -> None:
         address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
-        async with AsyncClient(address, ca=ca, compression="gzip") as db:
+        async with AsyncClient(address, ca=ca, compression="gzip", timeout_s=TIMEOUT_S) as db:
             table = db.table("asyncio")
             await asyncio.gather(*(table.put(f"{number:02}", "x" * 9000) for number in range(50)))
             found = [pair.key async for pair in table.scan()]

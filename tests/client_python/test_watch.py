@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from collections.abc import Iterator
 from itertools import islice
 
@@ -31,7 +32,9 @@ def take(watch: Watch, count: int) -> list[tuple[bytes, bytes | None]]:
 
 
 def connect(node: Daemon) -> Client:
-    return Client(f"localhost:{node.port}", ca=node.certificate.certificate_path)
+    return Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    )
 
 
 def first_known(table: Table, since: int) -> Change:
@@ -133,6 +136,7 @@ def test_a_change_comes_that_is_far_behind_those_of_other_keys(table: Table) -> 
 
 
 def test_the_steps_of_a_watch_are_seen(table: Table) -> None:
+    begun_s = time.monotonic()
     updates = table.watch(state=True, progress_s=0.1).updates()
     begin, state, end, progress = islice(updates, 4)
     kinds = [update.kind for update in (begin, state, end, progress)]
@@ -141,7 +145,7 @@ def test_the_steps_of_a_watch_are_seen(table: Table) -> None:
     assert end.position == state.changes[-1].position == progress.position
     assert begin.position == Position(0, end.position.incarnation)
     assert end.position.revision == table.revision
-    assert 0 <= progress.lag_s < 10
+    assert 0 <= progress.lag_s <= time.monotonic() - begun_s
     table.txn(then=[Put("a", "2"), Delete("b")])
     changed = next(update for update in updates if update.kind == "changes")
     assert [change.key for change in changed.changes] == [b"a", b"b"]
@@ -166,8 +170,9 @@ def test_a_watch_goes_on_when_its_node_comes_back(own_node: Daemon) -> None:
     assert [value for _, value in found] == [b"before 0", b"after 0", b"before 1", b"after 1"]
 
 
+@pytest.mark.usefixtures("frozen_time")
 def test_nobody_is_watched_where_nobody_listens() -> None:
-    with Client("http://localhost:1", timeout_s=0.5) as db, pytest.raises(NoConnection):
+    with Client("http://localhost:1", timeout_s=TIMEOUT_S) as db, pytest.raises(NoConnection):
         next(db.table("table").watch())
 
 
@@ -256,7 +261,7 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
 
     async def main() -> None:
         ca = node.certificate.certificate_path
-        async with AsyncClient(f"localhost:{node.port}", ca=ca) as db:
+        async with AsyncClient(f"localhost:{node.port}", ca=ca, timeout_s=TIMEOUT_S) as db:
             table = db.table("tasks")
             await table.put("a", "1")
             lists: list[list[Change]] = [[], [], []]

@@ -1,6 +1,9 @@
 """Writes enough data that a lagging replica needs a snapshot."""
 
+import os
+import signal
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -86,3 +89,14 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
     finally:
         for node in nodes:
             node.kill_9()
+
+
+def stop_during_copy(nodes: list[Daemon]) -> float:
+    """Stop two nodes while the third is suspended in a copy; return how long that takes."""
+    fill(nodes[0], 6000, 6000)
+    nodes[2].launch()
+    nodes[2].wait_for_line("group 10001 is copied from another node")
+    os.kill(nodes[2].process_id, signal.SIGSTOP)
+    begin_s = time.monotonic()
+    assert [node.stop() for node in nodes[:2]] == [0, 0]
+    return time.monotonic() - begin_s

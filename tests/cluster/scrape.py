@@ -1,7 +1,10 @@
 """Reads the operators' port of a running daemon."""
 
+import contextlib
 import gzip
 import http.client
+import socket
+import time
 from dataclasses import dataclass
 
 from prometheus_client.parser import text_string_to_metric_families
@@ -72,3 +75,20 @@ class Metrics:
 def scrape(daemon: Daemon) -> Metrics:
     """Return the metrics of a daemon now."""
     return Metrics(fetch(daemon, "/metrics").text)
+
+
+def time_out_requests(stopped_daemon: Daemon) -> list[float]:
+    """Send incomplete requests with a read timeout of 0.3 s; return how long each stays open."""
+    open_s = []
+    stopped_daemon.flags = ("--rest.read-timeout=300ms",)
+    stopped_daemon.start()
+    for sent in (b"", b"GET /healthz HTTP/1.1\r\nHost: x\r\n"):
+        begun_s = time.monotonic()
+        with socket.create_connection(
+            ("127.0.0.1", stopped_daemon.rest_port), TIMEOUT_S
+        ) as connection:
+            connection.sendall(sent)
+            with contextlib.suppress(ConnectionResetError):
+                assert connection.recv(1) == b""
+            open_s.append(time.monotonic() - begun_s)
+    return open_s

@@ -9,7 +9,6 @@ import socket
 import ssl
 import subprocess
 import threading
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -31,6 +30,7 @@ from tests.cluster.scrape import Answer
 from tests.cluster.scrape import Metrics
 from tests.cluster.scrape import fetch
 from tests.cluster.scrape import scrape
+from tests.cluster.scrape import time_out_requests
 from tests.cluster.tables import Table
 from tests.needs import needs_tracing
 
@@ -124,18 +124,8 @@ def test_those_who_ask_together_share_an_answer() -> None:
 
 
 @pytest.mark.long
-def test_a_request_that_does_not_come_in_time_ends_the_connection(
-    stopped_daemon: Daemon,
-) -> None:
-    stopped_daemon.flags = ("--rest.read-timeout=300ms",)
-    stopped_daemon.start()
-    for sent in (b"", b"GET /healthz HTTP/1.1\r\nHost: x\r\n"):
-        begun_s = time.monotonic()
-        with socket.create_connection(("127.0.0.1", stopped_daemon.rest_port), 5) as connection:
-            connection.sendall(sent)
-            with contextlib.suppress(ConnectionResetError):
-                assert connection.recv(1) == b""
-            assert 0.2 < time.monotonic() - begun_s < 5.0
+def test_a_request_that_does_not_come_in_time_ends_the_connection(stopped_daemon: Daemon) -> None:
+    assert min(time_out_requests(stopped_daemon)) > 0.2
 
 
 @pytest.mark.long

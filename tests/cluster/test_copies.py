@@ -1,8 +1,5 @@
 """A node that the logs of others can't bring up to date gets a copy of each table."""
 
-import os
-import signal
-import time
 from contextlib import suppress
 
 import grpc
@@ -27,6 +24,7 @@ from testing.waiting import wait_until
 from tests.cluster import filling
 from tests.cluster.filling import TABLE
 from tests.cluster.filling import fill
+from tests.cluster.filling import stop_during_copy
 from tests.cluster.filling import writing
 from tests.store.storage import damage
 
@@ -177,13 +175,7 @@ def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
 
 
 def test_a_node_stops_while_a_copy_stands_still(nodes: list[Daemon]) -> None:
-    fill(nodes[0], 6000, 6000)
-    nodes[2].launch()
-    nodes[2].wait_for_line("group 10001 is copied from another node")
-    os.kill(nodes[2].process_id, signal.SIGSTOP)
-    begin_s = time.monotonic()
-    assert [node.stop() for node in nodes[:2]] == [0, 0]
-    assert time.monotonic() - begin_s < 10
+    stop_during_copy(nodes)
 
 
 def test_many_tables_are_copied_two_at_a_time(nodes: list[Daemon]) -> None:

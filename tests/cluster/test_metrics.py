@@ -105,6 +105,7 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
 def test_native_reads_are_counted_with_their_codes(shared_daemon: Daemon, table: Table) -> None:
     table.put(b"key", b"value")
     before = scrape(shared_daemon)
+    begun_s = time.monotonic()
     for _ in range(23):
         assert table.range(b"key").count == 1
     for _ in range(4):
@@ -120,7 +121,7 @@ def test_native_reads_are_counted_with_their_codes(shared_daemon: Daemon, table:
         name = f"{SECONDS}_{suffix}"
         assert after(name, **labels, **extra) - before(name, **labels, **extra) == 30.0
     spent_s = after(f"{SECONDS}_sum", **labels) - before(f"{SECONDS}_sum", **labels)
-    assert 0 < spent_s < 1.0
+    assert 0 < spent_s < time.monotonic() - begun_s  # the calls ran one at a time
 
 
 def test_reads_that_python_answers_are_counted_with_the_native_ones(

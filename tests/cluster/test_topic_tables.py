@@ -3,10 +3,8 @@
 No broker is behind these tests but where one is said to be.
 """
 
-import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -19,7 +17,6 @@ from testing.daemon import KV
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
-from testing.waiting import wait_until
 from tests.cluster.maintenance import Maintenance
 from tests.cluster.rest import DELETE
 from tests.cluster.rest import PUT
@@ -34,10 +31,13 @@ from tests.cluster.tables import op_delete
 from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
 from tests.cluster.tables import refusal
+from tests.cluster.topic_wait import NOBODY
+from tests.cluster.topic_wait import is_open
+from tests.cluster.topic_wait import stop_during_wait
+from tests.cluster.topic_wait import wait_for_reason
 
 pytestmark = pytest.mark.long
 READ_ONLY = ("INVALID_ARGUMENT", "table is read-only")
-NOBODY = "--kafka.brokers=127.0.0.1:1"
 
 filled, never_made = b"filled", b"never_made"  # both are topics
 
@@ -145,38 +145,8 @@ def test_reset_empties_a_topics_table_too(stopped_daemon: Daemon) -> None:
 # --kafka.check-topics
 
 
-def wait_for_reason(daemon: Daemon, words: str) -> None:
-    """Return once /readyz is 503 for a reason that has these words."""
-
-    def has_reason() -> bool:
-        try:
-            response = fetch(daemon, "/readyz")
-        except OSError:  # the port is not open yet
-            return False
-        assert words not in response.text or response.status == 503
-        return words in response.text
-
-    wait_until(has_reason, f"{words!r} in /readyz")
-
-
-def is_open(port: int) -> bool:
-    with socket.socket() as knocking:
-        return knocking.connect_ex(("127.0.0.1", port)) == 0
-
-
-def test_a_stop_ends_the_wait_for_topics_at_once(stopped_daemon: Daemon) -> None:
-    daemon = stopped_daemon
-    daemon.flags = (NOBODY, "--kafka.topics=a,b", "--kafka.check-topics")
-    daemon.launch()
-    wait_for_reason(daemon, "waiting for a partition of a, b")
-    wait_for_reason(daemon, "Connection refused")
-    assert not is_open(daemon.port)
-    time.sleep(1.0)
-    begin_s = time.monotonic()
-    assert daemon.stop() == 0
-    assert time.monotonic() - begin_s < 2
-    assert "Connection refused" in daemon.stderr
-    assert "Traceback" not in daemon.stderr
+def test_a_stop_ends_the_wait_for_topics(stopped_daemon: Daemon) -> None:
+    stop_during_wait(stopped_daemon)
 
 
 @pytest.mark.smoke

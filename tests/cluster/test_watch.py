@@ -2,6 +2,7 @@
 
 import re
 import threading
+import time
 from collections.abc import Iterator
 
 import grpc
@@ -33,6 +34,7 @@ def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
 
 
 def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: Table) -> None:
+    begun_s = time.monotonic()
     table.put(b"rests")
     with Watch(channel, table.name, key=b"rests", progress_interval_ms=100) as watch:
         begin = watch.next()
@@ -41,7 +43,7 @@ def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: T
         [*earlier, last] = watch.until(revision)
         assert not any(one.changes for one in (*earlier, last))
         assert last.revision == revision
-        assert last.lag_ms < 5000
+        assert last.lag_ms <= 1000 * (time.monotonic() - begun_s)
 
 
 @pytest.mark.smoke

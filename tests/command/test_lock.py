@@ -2,7 +2,6 @@
 
 import signal
 import subprocess
-import time
 
 import pytest
 
@@ -13,6 +12,7 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
 from testing.waiting import TIMEOUT_S
+from tests.command.locking import take_over_lock
 from tests.command.user import User
 from tests.command.user import failure
 
@@ -31,19 +31,7 @@ def test_standard_input_goes_to_the_command(user: User) -> None:
 
 def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
     """The second gets it when the first is killed, after the time to live."""
-    pipe = subprocess.PIPE
-    with user.start("lock", "turns", "--ttl=4s", "--", "sh", "-c", "echo first; exec sleep 600",
-                    stdout=pipe) as first:  # fmt: skip
-        assert first.stdout is not None
-        assert first.stdout.readline() == b"first\n"
-        refused = user.run("lock", "turns", "--wait=0", "--", "true")
-        assert refused.code == CONDITION_FALSE
-        assert " holds the lock turns" in refused.err
-        first.send_signal(signal.SIGKILL)
-        assert first.stdout.read() == b""  # its command has ended, too: nobody renews its lock
-        begun_s = time.monotonic()
-        assert user.run("lock", "turns", "--", "echo", "second") == (SUCCESS, b"second\n", "")
-        assert time.monotonic() - begun_s < 13
+    take_over_lock(user)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])

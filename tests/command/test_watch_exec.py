@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import re
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -18,6 +20,7 @@ from regatta_client import Table
 from regatta_client import Update
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.command.user import User
 from tests.command.watching import client_of
 from tests.command.watching import watching
@@ -112,23 +115,28 @@ def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
 
 
 def test_changes_that_wait_for_long_are_mentioned(
-    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    async def run() -> None:
-        runner = Runner(["sleep", "0.5"], "users", keys_only=False, fails_fast=True)
+    async def run() -> str:
+        script = "touch begun; until test -e go; do sleep 0.02; done"
+        runner = Runner(["sh", "-c", script], "users", keys_only=False, fails_fast=True)
         async with asyncio.TaskGroup() as group:
             group.create_task(runner.run())
-            for key in b"a", b"b":
-                await runner.add(change_of(key))
-                await asyncio.sleep(0.1)
+            await runner.add(change_of(b"a"))
+            await wait_until_async(Path("begun").exists)
+            await runner.add(change_of(b"b"))
+            notice = await wait_until_async(lambda: capfd.readouterr().err)
+            Path("go").touch()
             runner.finish()
+        return notice
 
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("regatta.command.watching.runner.notice_s", 0.3)
-    asyncio.run(run())
-    said = (
-        "regatta: the command has been running for 0 s, and 1 changed key must wait for its end\n"
+    assert re.fullmatch(
+        r"regatta: the command has been running for \d+ s, "
+        r"and 1 changed key must wait for its end\n",
+        asyncio.run(run()),
     )
-    assert capfd.readouterr() == ("", said)
 
 
 def test_signals_reach_the_command(user: User, users: Table) -> None:

@@ -1,6 +1,5 @@
 """Daemons on disks that fail, and the table of what came of it, which the run prints at its end."""
 
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -9,10 +8,11 @@ import pytest
 
 from testing import fixtures
 from testing.daemon import Certificate
+from tests.disk import faults
 from tests.disk.faults import DiskDaemon
 from tests.disk.faults import Outcome
 
-certificate = fixtures.certificate
+certificate, strace = fixtures.certificate, faults.strace
 
 
 @pytest.fixture
@@ -45,19 +45,3 @@ def mount() -> Iterator[Callable[..., None]]:
     yield mount_at
     for path in filter(Path.is_mount, reversed(mounted)):
         subprocess.run(["umount", "--lazy", path], check=True)
-
-
-@pytest.fixture
-def strace() -> Callable[..., tuple[str, ...]]:
-    """Return a function that makes a command's prefix out of injections."""
-    program = shutil.which("strace")
-    if program is None or subprocess.run([program, "-o", "/dev/null", "true"]).returncode != 0:
-        pytest.skip("needs strace, and the right to trace")
-
-    def prefix(*injections: str) -> tuple[str, ...]:
-        calls = ",".join(injection.partition(":")[0] for injection in injections)
-        expressions = [f"trace={calls}", *(f"inject={injection}" for injection in injections)]
-        options = [word for expression in expressions for word in ("-e", expression)]
-        return (program, "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null", *options)
-
-    return prefix

@@ -1,6 +1,7 @@
 """What the tests of disk faults share: a daemon on a disk of its own, a client that keeps count."""
 
 import os
+import shutil
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -207,3 +208,19 @@ def free_bytes(directory: Path) -> int:
 def run(*command: str | Path) -> None:
     """Run a command that must work."""
     subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
+
+
+@pytest.fixture
+def strace() -> Callable[..., tuple[str, ...]]:
+    """Return a function that makes a command's prefix out of injections."""
+    program = shutil.which("strace")
+    if program is None or subprocess.run([program, "-o", "/dev/null", "true"]).returncode != 0:
+        pytest.skip("needs strace, and the right to trace")
+
+    def prefix(*injections: str) -> tuple[str, ...]:
+        calls = ",".join(injection.partition(":")[0] for injection in injections)
+        expressions = [f"trace={calls}", *(f"inject={injection}" for injection in injections)]
+        options = [word for expression in expressions for word in ("-e", expression)]
+        return (program, "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null", *options)
+
+    return prefix

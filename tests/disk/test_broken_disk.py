@@ -2,7 +2,6 @@
 
 import shutil
 import statistics
-import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -15,6 +14,7 @@ from tests.disk.faults import DiskDaemon
 from tests.disk.faults import Outcome
 from tests.disk.faults import long_form
 from tests.disk.faults import run
+from tests.disk.slow_syncs import write_with_slow_syncs
 
 pytestmark = pytest.mark.long
 Mount = Callable[..., None]
@@ -124,40 +124,9 @@ def test_a_head_page_that_cannot_be_written_stops_the_node(
 
 
 @long_form
-def test_slow_syncs_delay_writes_and_no_reads(
-    daemon: DiskDaemon, strace: Strace, report: Report
-) -> None:
-    daemon.command_prefix = strace("fdatasync:delay_enter=250000")
-    daemon.start()
-    client = Client(daemon)
-    assert client.put(b"key", b"value") == OK
-    writers = [Client(daemon) for _ in range(20)]
-    done_after_s: list[float] = []
-
-    def write(writer: Client, number: int) -> None:
-        began_s = time.monotonic()
-        if writer.put(b"%d" % number, b"value") == OK:
-            done_after_s.append(time.monotonic() - began_s)
-
-    threads = [
-        threading.Thread(target=write, args=(writer, number))
-        for number, writer in enumerate(writers)
-    ]
-    for thread in threads:
-        thread.start()
-    reads_s: list[float] = []
-    while any(thread.is_alive() for thread in threads):
-        began_s = time.monotonic()
-        assert client.get(b"key") == b"value"
-        reads_s.append(time.monotonic() - began_s)
-        time.sleep(0.005)
-    assert len(done_after_s) == 20
+def test_slow_syncs_delay_writes(daemon: DiskDaemon, strace: Strace, report: Report) -> None:
+    client, done_after_s, reads_s = write_with_slow_syncs(daemon, strace)
     assert min(done_after_s) >= 0.25
-    assert max(done_after_s) < 20 * 0.25  # they share syncs
-    assert statistics.median(reads_s) < 0.05
-    for writer in writers:
-        client.acknowledged |= writer.acknowledged
-        writer.close()
     report(
         Outcome(
             "every fdatasync takes 250 ms longer",

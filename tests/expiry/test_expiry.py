@@ -1,4 +1,4 @@
-"""Pairs go when their time has passed: not earlier, and not much later."""
+"""Pairs go when their time has passed, and not earlier. test_timing.py checks the lateness."""
 
 import time
 from collections.abc import Iterator
@@ -12,12 +12,13 @@ from regatta_client import Table
 from testing import fixtures
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 pytestmark = pytest.mark.long
 certificate = fixtures.certificate
 TTL_S = 2.0
-late_s_max = 1.0
+LONG_TTL_S = 10.0  # for a pair that must outlast the next calls, also on a busy machine
 
 
 @pytest.fixture(scope="module")
@@ -30,15 +31,14 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 @pytest.fixture
 def table(node: Daemon, request: pytest.FixtureRequest) -> Iterator[Table]:
     """A table that no other test uses."""
-    with Client(f"localhost:{node.port}", ca=node.certificate.certificate_path) as client:
+    with Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    ) as client:
         yield client.table(request.node.name)
 
 
-def time_until_gone(table: Table, key: str) -> float:
-    """Return how long a key is there, of the time that is surely its own."""
-    begun_s = time.monotonic()
-    wait_until(lambda: table.get(key) is None)
-    return time.monotonic() - begun_s
+def wait_until_gone(table: Table, key: str) -> None:
+    wait_until(lambda: table.get(key) is None, f"the expiry of {key}")
 
 
 def deadline_of(table: Table, key: str) -> int:
@@ -49,11 +49,15 @@ def deadline_of(table: Table, key: str) -> int:
 
 
 def test_a_pair_goes_in_time(table: Table) -> None:
-    table.put("b", "2")
-    begun_s = time.monotonic()
+    revision = table.put("b", "2").revision
+    begun_s, begun_ms = time.monotonic(), time.time() * 1000
     table.put("a", "1", ttl_s=TTL_S)
-    assert 0 < deadline_of(table, "a") - time.time() * 1000 <= TTL_S * 1000
-    assert time_until_gone(table, "a") < TTL_S + late_s_max
+    put_ms = time.time() * 1000
+    with table.watch(since=revision) as watch:  # a get might come too late
+        pair = next(iter(watch)).pair
+    assert pair is not None
+    assert begun_ms < pair.deadline_ms <= put_ms + TTL_S * 1000
+    wait_until_gone(table, "a")
     assert time.monotonic() - begun_s > TTL_S
     assert [pair.key for pair in table.scan()] == [b"b"]
 
@@ -67,21 +71,23 @@ def test_watchers_are_told_that_it_has_expired(table: Table) -> None:
 
 def test_who_is_renewed_stays(table: Table) -> None:
     for key in ("a", "b", "c"):
-        table.put(key, "1", ttl_s=TTL_S)
-    until_s = time.monotonic() + TTL_S + late_s_max
-    while time.monotonic() < until_s:
-        assert table.touch("a", TTL_S)
-        assert table.touch_range(start="b", end="c", ttl_s=TTL_S) == 1
-        time.sleep(TTL_S / 8)
+        table.put(key, "1", ttl_s=LONG_TTL_S)
+
+    def renew() -> bool:
+        assert table.touch("a", LONG_TTL_S)
+        assert table.touch_range(start="b", end="c", ttl_s=LONG_TTL_S) == 1
+        return table.get("c") is None
+
+    wait_until(renew, "the expiry of c")
     assert [pair.key for pair in table.scan()] == [b"a", b"b"]
 
 
 def test_a_put_decides_about_the_old_deadline(table: Table) -> None:
     for key in ("a", "b"):
-        table.put(key, "1", ttl_s=TTL_S)
+        table.put(key, "1", ttl_s=LONG_TTL_S)
     table.put("a", "2")
     table.put("b", "2", keep_ttl=True)
-    time_until_gone(table, "b")
+    wait_until_gone(table, "b")
     assert table["a"] == b"2"
 
 
@@ -93,23 +99,23 @@ def test_many_that_end_at_once_all_go(table: Table) -> None:
     for begin in range(0, 3000, 1000):
         keys = list(pairs)[begin : begin + 1000]
         table.txn(then=[Put(key, "1", ttl_s=TTL_S) for key in keys])
-    assert time_until_gone(table, "goes 2999") < TTL_S + 5
+    wait_until_gone(table, "goes 2999")
     assert table.count() == 3000
 
 
 def test_nobody_loses_what_could_not_be_renewed(tmp_path: Path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate) as node:
         address = f"localhost:{node.port}"
-        with Client(address, ca=certificate.certificate_path) as client:
+        with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
             table = client.table("table")
-            table.put("a", "1", ttl_s=4)
+            table.put("a", "1", ttl_s=LONG_TTL_S)
             first_ms = deadline_of(table, "a")
             time.sleep(0.6)
         node.kill_9()
-        time.sleep(6)
+        time.sleep(LONG_TTL_S + 2)
         node.start()
-        with Client(address, ca=certificate.certificate_path) as client:
+        with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
             table = client.table("table")
             wait_until(lambda: deadline_of(table, "a") > first_ms, "the deadline is not moved")
             assert table.touch("a", 1)
-            assert time_until_gone(table, "a") < 8
+            wait_until_gone(table, "a")

@@ -2,6 +2,7 @@
 
 import random
 import signal
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from contextlib import contextmanager
@@ -158,3 +159,9 @@ def problem_of(follower: Client) -> str:
     with suppress(NoConnection):
         return follower.replication().problem
     return "it is not there"
+
+
+def is_current_since(follower: Client, table: str, since_s: float) -> bool:
+    """Return whether the reported lag of a table began after *since_s*, a monotonic time."""
+    elapsed_s = time.monotonic() - since_s
+    return any(one.name == table and one.lag_s < elapsed_s for one in follower.replication().tables)

@@ -2,6 +2,7 @@
 
 import random
 import subprocess
+import time
 from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
@@ -19,6 +20,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import wait_until
 from tests.following.clusters import content
+from tests.following.clusters import is_current_since
 from tests.following.clusters import sites
 from tests.following.clusters import standing_still
 from tests.following.clusters import state_of
@@ -197,7 +199,9 @@ def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
     status = tree.edge.replication()
     (table,) = [one for one in status.tables if one.name == name]
     assert (table.revision, table.waits_for, status.problem) == (revision, "", "")
-    assert 0 <= table.lag_s < 10
+    assert table.lag_s >= 0
+    now_s = time.monotonic()
+    wait_until(lambda: is_current_since(tree.edge, name, now_s), "a newer report of the leader")
     done = subprocess.run(tree.nodes[1].asking("replication", "status"), capture_output=True)
     lines = done.stdout.decode().splitlines()
     assert lines[0].startswith(f"following https://localhost:{tree.nodes[0].port}, as of ")

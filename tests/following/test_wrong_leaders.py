@@ -1,6 +1,7 @@
 """No leader that is empty, older or away deletes or rewinds a follower's table, or stops reads."""
 
 import shutil
+import time
 from pathlib import Path
 
 import pytest
@@ -17,6 +18,7 @@ from tests.following.clusters import SHORT_LOG
 from tests.following.clusters import Site
 from tests.following.clusters import compact_beyond
 from tests.following.clusters import content
+from tests.following.clusters import is_current_since
 from tests.following.clusters import problem_of
 from tests.following.clusters import standing_still
 from tests.following.clusters import wait_for_problem
@@ -211,4 +213,5 @@ def test_who_loses_its_parent_serves_its_children_and_takes_the_next(site: Site)
     there.table("table").put("key", "2")
     second.start()
     wait_until_equal(there, below, "table")
-    wait_until(lambda: below.replication().tables[0].lag_s < 2, "the end of the lag")
+    now_s = time.monotonic()
+    wait_until(lambda: is_current_since(below, "table", now_s), "the end of the lag")

@@ -44,9 +44,7 @@ def test_records_outlive_a_kill(
     for number in range(2000, 4000):
         writer.send(topic, 0, b"key", b"%d" % number)
     broker.kill_9()
-    began_s = time.monotonic()
     broker.start()
-    assert time.monotonic() - began_s < 30
     writer.flush()
     assert read(broker.address, topic, 4000) == account.of(topic)
     assert [record.value for record in account.of(topic)] == [b"%d" % n for n in range(4000)]

@@ -7,7 +7,7 @@ import asyncio
 import datetime
 import subprocess
 import sys
-import time
+import threading
 from pathlib import Path
 
 import pytest
@@ -27,6 +27,7 @@ from regatta.kafka.properties import REMEDIES
 from regatta.kafka.properties import TlsFiles
 from testing.broker import Broker
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from testing.waiting import wait_until_async
 from tests.kafka.consuming import NOBODY
 from tests.kafka.consuming import dotted
@@ -173,7 +174,13 @@ def test_secrets_are_not_in_errors(name: str) -> None:
 
 def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
     code = (
+        "from regatta.kafka import client\n"
         "from regatta.kafka.client import *\n"
+        # A client without brokers has no look-up or connection to wait for.
+        "def without_brokers(properties, **options):\n"
+        "    assert 'bootstrap.servers' not in properties\n"
+        "    return Consumer(properties, **options)\n"
+        "client.Consumer = without_brokers\n"
         "for given in ({'acks': '1'}, {'security.protocol': 'ssl', 'ssl.ca.location': '/no'}):\n"
         "    told = client_properties(['no.such.host.invalid:1'], 'g', 1.0, None, given)\n"
         "    try:\n"
@@ -181,11 +188,9 @@ def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
         "    except StartError as error:\n"
         "        assert 'ssl.ca.location' in str(error)\n"
     )
-    begin_s = time.monotonic()
     command = [sys.executable, "-c", code]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
-    assert time.monotonic() - begin_s < 4
 
 
 @pytest.mark.parametrize(
@@ -273,15 +278,22 @@ def test_a_search_outlives_a_client_without_brokers(
     search = client.TopicSearch(given, ["a"])
     search.ask()
     given["bootstrap.servers"] = cluster.address
-    for _ in range(5):  # each may take twice as long
+
+    def is_found() -> bool:
         search.ask()
-    assert not search.missing
+        return not search.missing
+
+    wait_until(is_found)
 
 
-def test_topics_that_are_there_are_found_at_once(cluster: MockCluster) -> None:
+def test_topics_that_are_there_are_found_at_once(
+    cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "ask_timeout_s_min", TIMEOUT_S)
+    monkeypatch.setattr(client, "ask_interval_s", 3600)  # there is no second request
     cluster.produce("a", [(b"key", b"value")])
     waiting = wait_for_topics(properties(cluster.address), ["a"], lambda text: None)
-    asyncio.run(asyncio.wait_for(waiting, client.ask_interval_s - 1))
+    asyncio.run(asyncio.wait_for(waiting, TIMEOUT_S))
 
 
 def test_waiting_says_why_no_broker_answers() -> None:
@@ -289,27 +301,34 @@ def test_waiting_says_why_no_broker_answers() -> None:
 
     async def scene() -> None:
         waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], told.append))
-        await wait_until_async(lambda: len(told) >= 2)
+        await wait_until_async(lambda: any("Connection refused" in line for line in told))
         waiting.cancel()
 
     asyncio.run(scene())
     assert told[0] == "waiting for a partition of a"
-    assert told[1].startswith("waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to ")
-    assert "Connection refused" in told[1]
+    assert told[-1].startswith("waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to ")
+    assert "Connection refused" in told[-1]
 
 
 def test_waiting_ends_at_once_when_it_is_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
-    # The question is out for longer than the test lasts.
-    monkeypatch.setattr(client, "ask_timeout_s_min", 30.0)
+    has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
+
+    def ask(_: client.TopicSearch) -> None:
+        has_begun.set()
+        may_end.wait(TIMEOUT_S)
+        has_ended.set()
 
     async def scene() -> None:
-        waiting = wait_for_topics(properties(), ["a"], lambda text: None)
-        await asyncio.wait_for(waiting, 0.5)
+        waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], lambda text: None))
+        await wait_until_async(has_begun.is_set)
+        waiting.cancel()
+        await waiting
 
-    begin_s = time.monotonic()
-    with pytest.raises(TimeoutError):
+    monkeypatch.setattr(client.TopicSearch, "ask", ask)
+    with pytest.raises(asyncio.CancelledError):
         asyncio.run(scene())
-    assert time.monotonic() - begin_s < 5
+    assert not has_ended.is_set()
+    may_end.set()
 
 
 def test_waiting_ends_with_a_topic_of_a_real_broker(broker: Broker, topic: str) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from pathlib import Path
+from typing import Any
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING
@@ -10,6 +11,8 @@ from confluent_kafka import TopicPartition
 
 import regatta.kafka.consumer
 from regatta import limits
+from regatta.engine import Engine
+from regatta.errors import RegattaError
 from regatta.kafka.consumer import Consumer
 from regatta.kafka.consumer import next_position
 from testing.daemon import free_port
@@ -140,17 +143,25 @@ def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCl
 def test_writes_that_are_refused_are_tried_until_they_work(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    cluster.produce(TOPIC, numbered(0, 50_000))
+    cluster.produce(TOPIC, numbered(0, 25_000))
+    propose_batch, refusals = Engine.propose_batch, []
+
+    async def record_refusals(*arguments: Any, **options: Any) -> Any:
+        try:
+            return await propose_batch(*arguments, **options)
+        except RegattaError as error:
+            refusals.append(error)
+            raise
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
             await wait_until_async(lambda: position(engine).next > 0)
             with monkeypatch.context() as patch:
                 patch.setattr(limits, "queue_bytes_max", 0)
-                await asyncio.sleep(1.5)
-                stuck_at = position(engine).next
-                await asyncio.sleep(0.2)
-                assert position(engine).next == stuck_at
+                patch.setattr(Engine, "propose_batch", record_refusals)
+                cluster.produce(TOPIC, numbered(25_000, 50_000))
+                await wait_until_async(lambda: len(refusals) >= 2, "a refused retry")
+                assert position(engine).next <= 25_000
             await wait_until_async(lambda: position(engine).next == 50_000)
             assert pairs(engine, TABLE) == dict(numbered(0, 50_000))
             assert position(engine).applied == 50_000

@@ -2,6 +2,8 @@
 
 import os
 import re
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from testing.daemon import Daemon
@@ -90,3 +92,12 @@ def is_worker_of(entry: Path, node: int) -> bool:
     except OSError:
         return False
     return b"regatta.workers.process" in command and int(parent) == node
+
+
+def end_all_processes(node: Node, end: Callable[[Node], object]) -> float:
+    """Stop or kill a node with *end*; return the time until its reader processes have exited."""
+    pids = node.worker_pids
+    begun_s = time.monotonic()
+    assert end(node) in (None, 0)
+    wait_until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in pids), "the readers' exit")
+    return time.monotonic() - begun_s

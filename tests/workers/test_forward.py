@@ -4,7 +4,6 @@ import asyncio
 import json
 import re
 import ssl
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -25,15 +24,18 @@ from regatta.workers.forward import Forwarder
 from testing.daemon import Certificate
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
-from tests.cluster.raw_http2 import H2
 from tests.cluster.raw_http2 import connected
 from tests.cluster.raw_http2 import frame
 from tests.cluster.tables import ZERO
+from tests.workers.forwarding import LONG
+from tests.workers.forwarding import PUT
+from tests.workers.forwarding import TABLE
+from tests.workers.forwarding import begin
+from tests.workers.forwarding import by_the_process
+from tests.workers.forwarding import flush
+from tests.workers.forwarding import put
+from tests.workers.forwarding import put_beside_open_calls
 from tests.workers.processes import Node
-
-TABLE = b"table"
-PUT = PutRequest(table=TABLE, key=b"k", value=b"v").SerializeToString()
-LONG = (b"grpc-timeout", b"99999999H")
 
 
 @pytest.fixture(scope="module")
@@ -46,45 +48,9 @@ def one(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> I
     made.kill_9()
 
 
-def by_the_process(node: Node) -> H2:
-    """Return a new connection that the reader process has."""
-    found = node.connections()
-    found.pop(node.process_id).socket.close()
-    return found.popitem()[1]
-
-
-def put(connection: H2, *more: tuple[bytes, bytes], value: bytes = b"v") -> str:
-    """Write by a connection; return the status."""
-    request = PutRequest(table=TABLE, key=b"k", value=value).SerializeToString()
-    return connection.ask("/regatta.v1.KV/Put", frame(request), more=more)[0]["grpc-status"]
-
-
-def begin(connection: H2, path: bytes, body: bytes, *, end: bool) -> int:
-    """Send a request with a very long time limit, and don't wait for its answer."""
-    headers = [(b":method", b"POST"), (b":scheme", b"https"), (b":authority", b"localhost")]
-    headers += [(b":path", path), (b"content-type", b"application/grpc"), LONG]
-    stream: int = connection.client.send_request(headers)
-    connection.client.send_data(stream, body, end_stream=end)
-    return stream
-
-
-def flush(connection: H2) -> None:
-    """Send what is due."""
-    if data := connection.client.data_to_send():
-        connection.socket.sendall(data)
-
-
 @pytest.mark.long
 def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
-    attacker, other = by_the_process(one), by_the_process(one)
-    for _ in range(1000):
-        begin(attacker, b"/regatta.v1.KV/Put", frame(PUT), end=False)
-    flush(attacker)
-    for _ in range(20):
-        begun_s = time.monotonic()
-        assert put(other) == "0"
-        assert time.monotonic() - begun_s < TIMEOUT_S / 4
-    attacker.socket.close()
+    put_beside_open_calls(one)
 
 
 @pytest.mark.long

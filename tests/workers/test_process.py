@@ -35,6 +35,7 @@ from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
 from tests.needs import needs_curl
 from tests.workers.processes import Node
+from tests.workers.processes import end_all_processes
 
 pytestmark = pytest.mark.long
 
@@ -289,13 +290,7 @@ def test_a_process_that_dies_is_started_again_and_its_counts_stay(node: Node) ->
 
 @pytest.mark.parametrize("end", [Node.kill_9, Node.stop])
 def test_processes_end_with_the_node(node: Node, end: Callable[[Node], object]) -> None:
-    pids = node.worker_pids
-    begun_s = time.monotonic()
-    assert end(node) in (None, 0)
-    while any(Path(f"/proc/{pid}").exists() for pid in pids):
-        assert time.monotonic() < begun_s + TIMEOUT_S
-        time.sleep(0.01)
-    assert time.monotonic() - begun_s < 5
+    end_all_processes(node, end)
     assert "has died" not in node.stderr
     node.start()
     assert len(node.wait_for_workers(2)) == 2

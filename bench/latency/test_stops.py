@@ -1,0 +1,33 @@
+"""Upper bounds on the time that a daemon takes to stop."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from testing.daemon import Certificate
+from testing.daemon import Daemon
+from tests.cluster import filling
+from tests.cluster.filling import stop_during_copy
+from tests.cluster.topic_wait import stop_during_wait
+from tests.workers.processes import Node
+from tests.workers.processes import end_all_processes
+
+nodes = filling.nodes
+
+
+def test_a_stalled_copy_does_not_delay_a_stop(nodes: list[Daemon]) -> None:
+    assert stop_during_copy(nodes) < 10
+
+
+def test_the_wait_for_topics_does_not_delay_a_stop(stopped_daemon: Daemon) -> None:
+    assert stop_during_wait(stopped_daemon) < 2
+
+
+@pytest.mark.parametrize("end", [Node.kill_9, Node.stop])
+def test_reader_processes_exit_soon_after_their_node(
+    tmp_path: Path, certificate: Certificate, end: Callable[[Node], object]
+) -> None:
+    with Node(tmp_path, certificate, "--api.workers=2") as node:
+        node.wait_for_workers(2)
+        assert end_all_processes(node, end) < 5

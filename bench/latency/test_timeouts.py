@@ -1,0 +1,56 @@
+"""Upper bounds on how late timeouts and TTLs take effect in real time."""
+
+import time
+from pathlib import Path
+
+from regatta.kafka.client import Admin
+from regatta.kafka.descriptions import describe
+from regatta_client import Client
+from testing.daemon import Certificate
+from testing.daemon import Daemon
+from testing.waiting import wait_until
+from tests.client_python.recreated import READS
+from tests.client_python.recreated import recreated_tables
+from tests.client_python.shared_node import options
+from tests.cluster.scrape import time_out_requests
+from tests.command.locking import take_over_lock
+from tests.command.user import User
+from tests.command.user import variables_of
+from tests.kafka.consuming import properties
+
+
+def test_a_pair_expires_within_a_second_of_its_deadline(daemon: Daemon) -> None:
+    with Client(**options(daemon)) as client:
+        table = client.table("table")
+        table.put("key", "value", ttl_s=2)
+        begun_s = time.monotonic()
+        wait_until(lambda: table.get("key") is None)
+        assert time.monotonic() - begun_s < 2 + 1
+
+
+def test_the_lock_of_a_killed_command_is_soon_free(daemon: Daemon, tmp_path: Path) -> None:
+    assert take_over_lock(User(tmp_path, variables_of(daemon))) < 13
+
+
+def test_the_read_timeout_replaces_the_default(stopped_daemon: Daemon) -> None:
+    assert max(time_out_requests(stopped_daemon)) < 5
+
+
+def test_a_lost_revision_delays_only_the_first_read(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    timeout_s = 8.0
+    with recreated_tables(tmp_path, certificate, timeout_s) as tables:
+        for name, read in READS.items():
+            begun_s = time.monotonic()
+            assert read(tables[name]) == b"new"
+            assert time.monotonic() - begun_s < timeout_s + 2, name  # a scan has its own timeout
+            begun_s = time.monotonic()
+            assert tables[name]["key"] == b"new"
+            assert time.monotonic() - begun_s < timeout_s / 2, name
+
+
+def test_a_request_to_an_unreachable_broker_times_out() -> None:
+    begun_s = time.monotonic()
+    describe(Admin(properties()), ["a", "b"], 0.5)
+    assert time.monotonic() - begun_s < 5
