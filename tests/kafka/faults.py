@@ -18,7 +18,6 @@ import pytest
 from confluent_kafka import Consumer
 
 from regatta.pb.regatta_pb2 import RangeRequest
-from testing.broker import REQUEST_TIMEOUT_S
 from testing.broker import Broker
 from testing.daemon import KV
 from testing.daemon import Certificate
@@ -299,7 +298,7 @@ class ForeignMember:
         traceback: TracebackType | None,
     ) -> None:
         self._leaves.set()
-        self._thread.join(REQUEST_TIMEOUT_S)
+        self._thread.join(TIMEOUT_S)
 
 
 def records(

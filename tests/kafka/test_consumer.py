@@ -156,16 +156,17 @@ def test_writes_that_are_refused_are_tried_until_they_work(
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
             await wait_until_async(lambda: position(engine).next > 0)
-            with monkeypatch.context() as patch:
-                patch.setattr(limits, "queue_bytes_max", 0)
-                patch.setattr(Engine, "propose_batch", record_refusals)
-                cluster.produce(TOPIC, numbered(25_000, 50_000))
-                await wait_until_async(lambda: len(refusals) >= 2, "a refused retry")
-                assert position(engine).next <= 25_000
+            backlog = engine._driver.backlog
+            backlog.add(0, limits.queue_bytes_max, 0)  # the write queue is full
+            cluster.produce(TOPIC, numbered(25_000, 50_000))
+            await wait_until_async(lambda: len(refusals) >= 2, "a refused retry")
+            assert position(engine).next <= 25_000
+            backlog.add(0, -limits.queue_bytes_max, 0)
             await wait_until_async(lambda: position(engine).next == 50_000)
             assert pairs(engine, TABLE) == dict(numbered(0, 50_000))
             assert position(engine).applied == 50_000
 
+    monkeypatch.setattr(Engine, "propose_batch", record_refusals)
     run(scene)
 
 
