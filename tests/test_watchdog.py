@@ -24,7 +24,7 @@ SUITE = """
 import ctypes, os, time
 import pytest
 
-pytestmark = [pytest.mark.xdist_group("all"), pytest.mark.long]
+pytestmark = pytest.mark.xdist_group("all")
 
 @pytest.fixture
 def slow():
