@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 from collections import Counter
+from collections.abc import Sequence
 from pathlib import Path
 
 import grpc
@@ -21,6 +22,7 @@ from regatta.store.checkpoint import restore
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.cluster.history import DeleteRange
 from tests.cluster.history import History
 from tests.cluster.history import Put
@@ -33,6 +35,7 @@ ROUND_COUNT = int(os.environ.get("REGATTA_KILL_ROUNDS", "3"))
 SEED = os.environ.get("REGATTA_KILL_SEED", "1")
 CLIENT_COUNT = 16
 TABLE = b"crash"
+KINDS = [kind.__name__ for kind in (Put, Txn, DeleteRange)]
 LOAD_S_MAX = 1.0
 START_KILL_SHARE = 0.25  # of the rounds, in which the daemon is killed while it starts, too
 START_KILL_S_MAX = 0.5
@@ -63,9 +66,16 @@ async def write_until_killed(
 
 
 async def load_and_kill(
-    daemon: Daemon, histories: list[History], workloads: list[Workload], load_s: float
+    daemon: Daemon,
+    histories: list[History],
+    workloads: list[Workload],
+    load_s: float,
+    kinds: Sequence[str],
 ) -> Counter[str]:
-    """Write with all clients, kill the daemon after *load_s*; return the acknowledged counts."""
+    """Write with all clients, kill the daemon after *load_s*; return the acknowledged counts.
+
+    The time begins when an operation of each of *kinds* has been acknowledged.
+    """
     crash = Crash()
     totals: Counter[str] = Counter()
     # A connection for every four clients: some share one, some do not.
@@ -78,6 +88,9 @@ async def load_and_kill(
         for number, (history, workload) in enumerate(zip(histories, workloads, strict=True))
     ]
     try:
+        await wait_until_async(
+            lambda: all(totals[kind] for kind in kinds) or any(one.done() for one in clients)
+        )
         await asyncio.wait(clients, timeout=load_s, return_when=asyncio.FIRST_EXCEPTION)
         crash.happened = True
         daemon.kill_9()
@@ -155,7 +168,8 @@ def test_acknowledged_writes_outlive_kill_9(stopped_daemon: Daemon) -> None:
     daemon.start()
     for round_number in range(1, ROUND_COUNT + 1):
         load_s = chance.uniform(0.02, LOAD_S_MAX)
-        written = asyncio.run(load_and_kill(daemon, histories, workloads, load_s))
+        kinds = KINDS if round_number == ROUND_COUNT else ()
+        written = asyncio.run(load_and_kill(daemon, histories, workloads, load_s, kinds))
         totals += written
         totals["kills under load"] += 1
         verify_environments(daemon)
@@ -170,5 +184,5 @@ def test_acknowledged_writes_outlive_kill_9(stopped_daemon: Daemon) -> None:
         print(f"round {round_number}: {written.total()} writes in {load_s:.2f} s, all there")
     print(", ".join(f"{name}: {count}" for name, count in sorted(totals.items())))
     # A round may end before its first answer, all of them may not.
-    assert min(totals[kind.__name__] for kind in (Put, Txn, DeleteRange)) > 0
+    assert min(totals[kind] for kind in KINDS) > 0
     assert daemon.stop() == 0

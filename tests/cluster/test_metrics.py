@@ -229,6 +229,8 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
         for call in [KV(channel).put.future(request, timeout=TIMEOUT_S) for _ in range(50)]:
             call.result()
         time.sleep(2 * limits.checkpoint_interval_s)
+        syncs, data = "regatta_store_sync_seconds_count", {"environment": "data"}
+        wait_until(lambda: scrape(daemon)(syncs, **data) > before(syncs, **data), "a checkpoint")
         after = scrape(daemon)
     for environment in ("log", "data"):
         of = {"environment": environment}

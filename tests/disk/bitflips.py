@@ -26,12 +26,12 @@ from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.store import journal
 from regatta.store.crash import report_name
 from regatta.store.opening import open_stores
+from testing.waiting import TIMEOUT_S
 from tests.replica.nodes import pairs
 from tests.replica.nodes import put
 from tests.replica.nodes import write
 
 SILENT, CRASHED, REFUSED = 3, 4, 5  # exit codes of what starts and reads
-HANGS_AFTER_S = 60
 
 
 class Fate(Enum):
@@ -105,7 +105,7 @@ def in_child(folder: Path, *, reads: bool) -> int:
     """Write to *folder*, or start on it and read, in a process of its own; return its exit code."""
     child = os.fork()
     if child == 0:
-        signal.alarm(HANGS_AFTER_S)
+        signal.alarm(int(TIMEOUT_S))
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
         code = CRASHED
         try:

@@ -29,6 +29,7 @@ from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
+from testing.waiting import TIMEOUT_S
 from tests.store.storage import Applier
 from tests.store.storage import delete
 from tests.store.storage import put
@@ -42,7 +43,6 @@ LARGE, TREE = 0x01, 0x02  # flags of a node
 FREE_LIST, MAIN = 24, 72  # where the records of the trees are in a meta page, after its head
 RECORD = "=IHHQQQQQ"  # of a tree: pad, flags, depth, pages of three kinds, entries, root
 FILE_GROWS_MAX = 64 << 20
-HANGS_AFTER_S = 10
 PAIRS = 4_000
 
 
@@ -346,7 +346,7 @@ def _meet(path: Path, expected: dict[bytes, bytes]) -> Fate:
     size = (path / "data.mdb").stat().st_size
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 30, 1 << 30))
-    signal.alarm(HANGS_AFTER_S)
+    signal.alarm(int(TIMEOUT_S))
     user = None
     try:
         with running(StateMachine, path) as machine:
