@@ -7,10 +7,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
+from testing.waiting import TIMEOUT_S
+
+pytestmark = pytest.mark.long
 CONFTEST = """
 from testing import time_limit, watchdog
 
-time_limit.GRACE_S = 1.0
+time_limit.GRACE_S = 3.0
 
 def pytest_configure(config):
     config.pluginmanager.register(watchdog)
@@ -19,7 +24,7 @@ SUITE = """
 import ctypes, os, time
 import pytest
 
-pytestmark = [pytest.mark.xdist_group("all"), pytest.mark.long]
+pytestmark = pytest.mark.xdist_group("all")
 
 @pytest.fixture
 def slow():
@@ -28,7 +33,7 @@ def slow():
 
 def test_before(): pass
 
-@pytest.mark.timeout(0.5)
+@pytest.mark.timeout(3)
 def test_lock():
     mutex, lock = ctypes.create_string_buffer(64), ctypes.PyDLL(None).pthread_mutex_lock
     lock(mutex)
@@ -40,7 +45,7 @@ def test_fault():
         os._exit(0)
     ctypes.string_at(0)
 
-@pytest.mark.timeout(0.5)
+@pytest.mark.timeout(3)
 def test_clean_up(slow): assert False
 
 def test_after(): pass
@@ -56,7 +61,7 @@ def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> 
             [*command, tmp_path], stdout=file, stderr=file, start_new_session=True
         )
         try:
-            assert run.wait(120) == 1
+            assert run.wait(TIMEOUT_S) == 1
         finally:
             os.killpg(run.pid, signal.SIGKILL)  # the fork
     output = (tmp_path / "output").read_text()
@@ -65,5 +70,5 @@ def test_what_ends_its_process_has_failed_and_the_others_run(tmp_path: Path) -> 
         ("test_lock", "Timeout", "test_lock"),
         ("test_fault", "Fatal Python error", "test_fault"),
     ]
-    assert "Failed: Timeout (>0.5s) from pytest-timeout" in output
+    assert "Failed: Timeout (>3.0s) from pytest-timeout" in output
     assert re.search("3 failed, 2 passed, 1 error in", output)

@@ -16,6 +16,7 @@ from regatta_client import Key
 from regatta_client import KeyNotFound
 from regatta_client import Table
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 
 VALUES = [b"value of a", b"value of ab", b"value of b"]
 
@@ -120,7 +121,7 @@ def test_what_a_read_has_returned_is_no_value(table: Table) -> None:
 def test_the_client_for_asyncio_has_what_can_be_awaited(node: Daemon) -> None:
     async def use() -> None:
         address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
-        async with AsyncClient(address, ca=ca) as db:
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
             table = db.table("habits")
             await table.update({"a": "1", "b": "2"})
             assert [key async for key in table] == [b"a", b"b"]
@@ -155,7 +156,7 @@ def interrupt(thread, start=threading.Thread.start):
     raise KeyboardInterrupt
 
 try:
-    with Client(sys.argv[1], ca=sys.argv[2]) as db:
+    with Client(sys.argv[1], ca=sys.argv[2], timeout_s=3600) as db:
         threading.Thread.start = interrupt  # gRPC starts one for a stream
         list(db.table("table").scan())
 except KeyboardInterrupt:
@@ -166,4 +167,4 @@ except KeyboardInterrupt:
 def test_ctrl_c_ends_a_program_while_it_begins_a_call(node: Daemon) -> None:
     target = f"localhost:{node.port}", node.certificate.certificate_path
     command = sys.executable, "-c", INTERRUPTED, *target
-    assert subprocess.check_output(command, timeout=60) == b"ended\n"
+    assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"ended\n"

@@ -1,6 +1,9 @@
 """Writes enough data that a lagging replica needs a snapshot."""
 
+import os
+import signal
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,6 +16,7 @@ from regatta.pb.regatta_pb2 import PutRequest
 from testing.daemon import KV
 from testing.daemon import Daemon
 from testing.nodes import make_nodes
+from testing.waiting import TIMEOUT_S
 
 TABLE = b"table"
 # The logs keep next to nothing.
@@ -33,14 +37,14 @@ def fill(node: Daemon, count: int, size: int, *, tables: int = 1) -> None:
             calls = [
                 stub.put.future(
                     PutRequest(table=table, key=b"%06d" % key, value=b"%d" % key * (size // 6)),
-                    timeout=30,
+                    timeout=TIMEOUT_S,
                 )
                 for key in range(count)
             ]
             for call in calls:
                 call.result()
             gone = DeleteRangeRequest(table=table, key=b"000010", range_end=b"000020")
-            stub.delete_range(gone, timeout=30)
+            stub.delete_range(gone, timeout=TIMEOUT_S)
 
 
 @contextmanager
@@ -85,3 +89,14 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
     finally:
         for node in nodes:
             node.kill_9()
+
+
+def stop_during_copy(nodes: list[Daemon]) -> float:
+    """Stop two nodes while the third is suspended in a copy; return how long that takes."""
+    fill(nodes[0], 6000, 6000)
+    nodes[2].launch()
+    nodes[2].wait_for_line("group 10001 is copied from another node")
+    os.kill(nodes[2].process_id, signal.SIGSTOP)
+    begin_s = time.monotonic()
+    assert [node.stop() for node in nodes[:2]] == [0, 0]
+    return time.monotonic() - begin_s

@@ -5,11 +5,7 @@ import asyncio
 import shutil
 import socket
 import ssl
-import threading
 import time
-from collections import Counter
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.error import URLError
@@ -27,7 +23,6 @@ from regatta.pb.regatta_pb2 import StatusRequest
 from regatta.pb.regatta_pb2 import StatusResponse
 from regatta_client import Member
 from testing.authority import Authority
-from testing.authority import Identified
 from testing.authority import client_context
 from testing.authority import node_flags
 from testing.daemon import KV
@@ -35,96 +30,17 @@ from testing.daemon import Daemon
 from testing.daemon import unary
 from testing.nodes import make_nodes
 from testing.nodes import running
+from testing.waiting import TIMEOUT_S
+from tests.cluster import handshakes
+from tests.cluster.handshakes import outcome
+from tests.cluster.handshakes import read_during_handshakes
 
 pytestmark = pytest.mark.long
-CALL_S = 20.0
-LIST = (
-    b"POST /v1/tables/list HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n"
-    b"content-length: 2\r\n\r\n{}"
-)
+authority, node = handshakes.authority, handshakes.node
 
 
-@pytest.fixture(scope="module")
-def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
-    made = Authority(tmp_path_factory.mktemp("authority"))
-    made.node("localhost", "127.0.0.1")
-    for name in ("alice", "mallory", "prometheus"):
-        made.client(name)
-    return made
-
-
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iterator[Daemon]:
-    """A node with reader processes, which serves alice, and operators over TLS."""
-    directory = tmp_path_factory.mktemp("node")
-    files = directory / "tls"
-    shutil.copytree(authority.directory / "localhost", files)
-    identified = Identified(
-        files / "server.crt", files / "server.key", authority.directory / "alice"
-    )
-    flags = (f"--api.ca-filename={files / 'ca.crt'}", "--api.allowed-cn=alice", "--api.workers=2")
-    made = Daemon(directory, identified, *flags, f"--rest.ca-filename={files / 'ca.crt'}")
-    made.flags += (f"--rest.address=https://127.0.0.1:{made.rest_port}",)
-    made.start()
-    for number in range(2):
-        made.wait_for_line(f"worker {number} serves")
-    yield made
-    made.kill_9()
-
-
-async def outcome(port: int, context: ssl.SSLContext) -> str:
-    """Return the status of a request on a new connection, or why there is none."""
-    try:
-        reader, writer = await asyncio.open_connection("localhost", port, ssl=context)
-        writer.write(LIST)
-        answer = await reader.read()
-        writer.close()
-        return answer.split(b" ")[1].decode()
-    except ssl.SSLError as error:
-        return str(error.reason)
-
-
-def test_a_storm_of_handshakes_is_sorted_out_and_holds_nobody_up(
-    node: Daemon, authority: Authority
-) -> None:
-    ca = authority.directory / "ca.crt"
-    contexts = {
-        "200": client_context(ca, authority.directory / "alice"),
-        "403": client_context(ca, authority.directory / "mallory"),
-        "TLSV13_ALERT_CERTIFICATE_REQUIRED": client_context(ca),
-    }
-
-    async def storm() -> None:
-        for _ in range(3):
-            asked = [
-                (expected, outcome(node.port, context))
-                for _ in range(50)
-                for expected, context in contexts.items()
-            ]
-            found = await asyncio.gather(*[answer for _, answer in asked])
-            assert Counter(found) == Counter(expected for expected, _ in asked)
-
-    done = threading.Event()
-    with ThreadPoolExecutor() as threads:
-        reading = threads.submit(longest_read_s, node, done)
-        try:
-            asyncio.run(storm())
-        finally:
-            done.set()
-        assert reading.result() < 5
-
-
-def longest_read_s(node: Daemon, done: threading.Event) -> float:
-    """Read until it is *done*, apart from the loop that has its hands full with the storm."""
-    longest_s = 0.0
-    with node.channel() as channel:
-        kv = KV(channel)
-        kv.put(PutRequest(table=b"t", key=b"k", value=b"v"), timeout=CALL_S)
-        while not done.wait(0.01):
-            begin_s = time.monotonic()
-            assert kv.range(RangeRequest(table=b"t", key=b"k"), timeout=CALL_S).count
-            longest_s = max(longest_s, time.monotonic() - begin_s)
-    return longest_s
+def test_a_storm_of_handshakes_is_sorted_out(node: Daemon, authority: Authority) -> None:
+    read_during_handshakes(node, authority)
 
 
 def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> None:
@@ -132,7 +48,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
     url = f"https://localhost:{node.rest_port}"
 
     def ask(path: str, context: ssl.SSLContext) -> str:
-        with urlopen(Request(f"{url}{path}"), timeout=10, context=context) as answer:
+        with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as answer:
             return str(answer.read().decode())
 
     # Those who say nothing take the place of no one who does.
@@ -145,7 +61,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
     for connection in silent:
         connection.close()
     with pytest.raises(HTTPError, match="400"):
-        urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=10)
+        urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=TIMEOUT_S)
 
 
 def test_commands_show_a_certificate(node: Daemon, authority: Authority) -> None:
@@ -196,14 +112,14 @@ def test_a_new_ca_counts_in_all_processes_without_a_restart(
 def put(node: Daemon, value: bytes) -> None:
     """Write through a node, once it can."""
     with node.channel() as channel:
-        KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=CALL_S)
+        KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=TIMEOUT_S)
 
 
 def read(node: Daemon) -> bytes:
     """Return what was written last, by whatever node."""
     with node.channel() as channel:
         request = RangeRequest(table=b"t", key=b"k", linearizable=True)
-        return bytes(KV(channel).range(request, timeout=CALL_S).kvs[0].value)
+        return bytes(KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value)
 
 
 def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path) -> None:
@@ -214,7 +130,7 @@ def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path)
         node.flags += tuple(node_flags(place))
     with running(nodes):
         put(nodes[0], b"1")
-        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=CALL_S) as answer:
+        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=TIMEOUT_S) as answer:
             assert b"\nregatta_peer_certificate_expiry_timestamp_seconds " in answer.read()
         both = b"".join((ca.directory / "nodes-ca.crt").read_bytes() for ca in (first, second))
         for place in places:
@@ -248,8 +164,8 @@ def test_no_secret_is_shown_anywhere(stopped_daemon: Daemon) -> None:
     node.start()
     with node.channel() as channel:
         status = unary(channel, "regatta.v1.Cluster", "Status", StatusResponse)
-        config = str(status(StatusRequest(config=True), timeout=CALL_S).config)
-    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=10) as answer:
+        config = str(status(StatusRequest(config=True), timeout=TIMEOUT_S).config)
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         metrics = answer.read().decode()
     processes = [path.read_text() for path in Path("/proc").glob("[0-9]*/cmdline")]
     arguments = "".join(text for text in processes if str(node.directory) in text)

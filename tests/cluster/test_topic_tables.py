@@ -3,10 +3,8 @@
 No broker is behind these tests but where one is said to be.
 """
 
-import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -33,10 +31,13 @@ from tests.cluster.tables import op_delete
 from tests.cluster.tables import op_put
 from tests.cluster.tables import op_range
 from tests.cluster.tables import refusal
+from tests.cluster.topic_wait import NOBODY
+from tests.cluster.topic_wait import is_open
+from tests.cluster.topic_wait import stop_during_wait
+from tests.cluster.topic_wait import wait_for_reason
 
 pytestmark = pytest.mark.long
 READ_ONLY = ("INVALID_ARGUMENT", "table is read-only")
-NOBODY = "--kafka.brokers=127.0.0.1:1"
 
 filled, never_made = b"filled", b"never_made"  # both are topics
 
@@ -144,40 +145,8 @@ def test_reset_empties_a_topics_table_too(stopped_daemon: Daemon) -> None:
 # --kafka.check-topics
 
 
-def wait_for_reason(daemon: Daemon, words: str) -> None:
-    """Return once /readyz is 503 for a reason that has these words."""
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline_s:
-        try:
-            answer = fetch(daemon, "/readyz")
-        except OSError:
-            time.sleep(0.05)  # the port is not open yet
-            continue
-        if words in answer.text:
-            assert answer.status == 503
-            return
-        time.sleep(0.05)
-    raise AssertionError(f"{answer.text!r} lacks {words!r}")
-
-
-def is_open(port: int) -> bool:
-    with socket.socket() as knocking:
-        return knocking.connect_ex(("127.0.0.1", port)) == 0
-
-
-def test_a_stop_ends_the_wait_for_topics_at_once(stopped_daemon: Daemon) -> None:
-    daemon = stopped_daemon
-    daemon.flags = (NOBODY, "--kafka.topics=a,b", "--kafka.check-topics")
-    daemon.launch()
-    wait_for_reason(daemon, "waiting for a partition of a, b")
-    wait_for_reason(daemon, "Connection refused")
-    assert not is_open(daemon.port)
-    time.sleep(1.0)
-    begin_s = time.monotonic()
-    assert daemon.stop() == 0
-    assert time.monotonic() - begin_s < 2
-    assert "Connection refused" in daemon.stderr
-    assert "Traceback" not in daemon.stderr
+def test_a_stop_ends_the_wait_for_topics(stopped_daemon: Daemon) -> None:
+    stop_during_wait(stopped_daemon)
 
 
 @pytest.mark.smoke
@@ -209,7 +178,7 @@ def test_a_wrong_property_ends_the_start_before_anything_is_opened(tmp_path: Pat
         f"--raft.state-machine-dir={tmp_path}/state-machine",
         *("--kafka.property=sasl.password=hunter2", "--kafka.property=session.timeout.ms=hunter2"),
     ]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert (done.returncode, done.stdout) == (2, "")
     first, _ = done.stderr.splitlines()
     assert first.startswith("regatta: --kafka.property: ")

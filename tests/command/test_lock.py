@@ -2,7 +2,6 @@
 
 import signal
 import subprocess
-import time
 
 import pytest
 
@@ -12,6 +11,8 @@ from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
+from testing.waiting import TIMEOUT_S
+from tests.command.locking import take_over_lock
 from tests.command.user import User
 from tests.command.user import failure
 
@@ -30,41 +31,29 @@ def test_standard_input_goes_to_the_command(user: User) -> None:
 
 def test_two_terminals_have_a_lock_by_turns(user: User) -> None:
     """The second gets it when the first is killed, after the time to live."""
-    pipe = subprocess.PIPE
-    with user.start("lock", "turns", "--ttl=4s", "--", "sh", "-c", "echo first; exec sleep 60",
-                    stdout=pipe) as first:  # fmt: skip
-        assert first.stdout is not None
-        assert first.stdout.readline() == b"first\n"
-        refused = user.run("lock", "turns", "--wait=0", "--", "true")
-        assert refused.code == CONDITION_FALSE
-        assert " holds the lock turns" in refused.err
-        first.send_signal(signal.SIGKILL)
-        assert first.stdout.read() == b""  # its command has ended, too: nobody renews its lock
-        begun_s = time.monotonic()
-        assert user.run("lock", "turns", "--", "echo", "second") == (SUCCESS, b"second\n", "")
-        assert time.monotonic() - begun_s < 13
+    take_over_lock(user)
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_signals_go_through_the_command(user: User, number: int) -> None:
     pipe = subprocess.PIPE
-    script = "echo begin; exec sleep 60"
+    script = "echo begin; exec sleep 600"
     with user.start("lock", "signals", "--", "sh", "-c", script, stdout=pipe) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"begin\n"
         process.send_signal(number)
-        assert process.wait(20) == -number
+        assert process.wait(TIMEOUT_S) == -number
 
 
 def test_who_loses_the_lock_is_ended(user: User, users: Table) -> None:
     pipe = subprocess.PIPE
     words = "lock", "lost", f"--table={users.name.decode()}", "--ttl=4s"
-    with user.start(*words, "--", "sh", "-c", "echo begin; exec sleep 60",
+    with user.start(*words, "--", "sh", "-c", "echo begin; exec sleep 600",
                     stdout=pipe, stderr=pipe) as process:  # fmt: skip
         assert process.stdout is not None
         assert process.stdout.readline() == b"begin\n"
         users.delete("lost")
-        _, err = process.communicate(timeout=20)
+        _, err = process.communicate(timeout=TIMEOUT_S)
     assert process.returncode == FAILED
     assert err == b"regatta: the lock lost is lost: the command was ended\n"
 

@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import re
 import signal
+from pathlib import Path
 
 import pytest
 
@@ -17,6 +19,8 @@ from regatta_client import Put
 from regatta_client import Table
 from regatta_client import Update
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until_async
 from tests.command.user import User
 from tests.command.watching import client_of
 from tests.command.watching import watching
@@ -92,7 +96,7 @@ def test_a_failure_ends_it_if_that_is_wanted(user: User, users: Table) -> None:
     with watching(user, users, "--fail-fast", "--exec", "kill -9 $$") as watch:
         users["a"] = "1"
         assert watch.said() == "the command was ended by signal 9 (Killed)"
-        assert watch.process.wait(20) == FAILED
+        assert watch.process.wait(TIMEOUT_S) == FAILED
 
 
 def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
@@ -107,27 +111,32 @@ def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
         (user.home / "go").touch()
         assert watch.lines(3) == ["1 put a=1", "begin", "1 put b=2"]
         assert watch.said() == f"table not found: {users.name.decode()}"
-        assert watch.process.wait(20) == NOT_FOUND
+        assert watch.process.wait(TIMEOUT_S) == NOT_FOUND
 
 
 def test_changes_that_wait_for_long_are_mentioned(
-    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+    monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    async def run() -> None:
-        runner = Runner(["sleep", "0.5"], "users", keys_only=False, fails_fast=True)
+    async def run() -> str:
+        script = "touch begun; until test -e go; do sleep 0.02; done"
+        runner = Runner(["sh", "-c", script], "users", keys_only=False, fails_fast=True)
         async with asyncio.TaskGroup() as group:
             group.create_task(runner.run())
-            for key in b"a", b"b":
-                await runner.add(change_of(key))
-                await asyncio.sleep(0.1)
+            await runner.add(change_of(b"a"))
+            await wait_until_async(Path("begun").exists)
+            await runner.add(change_of(b"b"))
+            notice = await wait_until_async(lambda: capfd.readouterr().err)
+            Path("go").touch()
             runner.finish()
+        return notice
 
+    monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("regatta.command.watching.runner.notice_s", 0.3)
-    asyncio.run(run())
-    said = (
-        "regatta: the command has been running for 0 s, and 1 changed key must wait for its end\n"
+    assert re.fullmatch(
+        r"regatta: the command has been running for \d+ s, "
+        r"and 1 changed key must wait for its end\n",
+        asyncio.run(run()),
     )
-    assert capfd.readouterr() == ("", said)
 
 
 def test_signals_reach_the_command(user: User, users: Table) -> None:

@@ -2,6 +2,7 @@
 
 import random
 import signal
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 from contextlib import contextmanager
@@ -19,6 +20,7 @@ from regatta_client import RegattaError
 from regatta_client import Table
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 
 SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
@@ -55,7 +57,7 @@ class Site:
     def client(self, *nodes: Daemon, **options: object) -> Client:
         addresses = [f"localhost:{node.port}" for node in nodes]
         client = Client(
-            addresses, ca=self.certificate.certificate_path, **{"timeout_s": 30} | options
+            addresses, ca=self.certificate.certificate_path, **{"timeout_s": TIMEOUT_S} | options
         )
         return self.stack.enter_context(client)
 
@@ -157,3 +159,9 @@ def problem_of(follower: Client) -> str:
     with suppress(NoConnection):
         return follower.replication().problem
     return "it is not there"
+
+
+def is_current_since(follower: Client, table: str, since_s: float) -> bool:
+    """Return whether the reported lag of a table began after *since_s*, a monotonic time."""
+    elapsed_s = time.monotonic() - since_s
+    return any(one.name == table and one.lag_s < elapsed_s for one in follower.replication().tables)
