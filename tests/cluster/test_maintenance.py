@@ -135,7 +135,6 @@ def test_reset_empties_every_table(
         assert Table(calls, name).pairs() == {}
 
 
-@pytest.mark.long
 @pytest.mark.smoke
 def test_reset_with_a_table_empties_only_that_table(maintenance: Maintenance, calls: KV) -> None:
     assert refusal(maintenance.reset, table=b"")[0] == "INVALID_ARGUMENT"
@@ -158,6 +157,7 @@ def test_tables_take_writes_after_a_reset(maintenance: Maintenance, calls: KV) -
     assert maintenance.hash() == hash_of(FILLED)
 
 
+@pytest.mark.long
 def test_a_reset_outlives_a_kill(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         fill(KV(channel))

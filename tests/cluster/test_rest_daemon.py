@@ -13,6 +13,7 @@ from regatta.api.rest import USE_POST
 from regatta.limits import MIB
 from testing.daemon import KV
 from testing.daemon import Daemon
+from testing.selection import mostly_long
 from testing.waiting import TIMEOUT_S
 from tests.cluster.rest import DELETE
 from tests.cluster.rest import PUT
@@ -49,7 +50,7 @@ def send_http2(
     return Answer(int(number), found, answer)
 
 
-@pytest.fixture(params=["HTTP/1.1", "HTTP/2"])
+@pytest.fixture(params=mostly_long(["HTTP/1.1", "HTTP/2"]))
 def client(request: pytest.FixtureRequest, shared_daemon: Daemon) -> Client:
     """The routes over each version of HTTP."""
     if request.param == "HTTP/1.1":

@@ -19,5 +19,6 @@ def echo() -> ModuleType:
 def no_stream_is_left() -> Iterator[None]:
     before = live_streams()
     yield
-    gc.collect()
+    if live_streams() != before:  # a collection takes longer than most tests
+        gc.collect()
     assert live_streams() == before
