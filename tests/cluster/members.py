@@ -48,7 +48,7 @@ def is_known(nodes: list[Daemon]) -> bool:
 
 
 def put_in_place(nodes: list[Daemon], asked: Daemon, old: int, new: int) -> Daemon:
-    """Replace a node by a new one, and return that; *asked* is told."""
+    """Replace a node through the member *asked*, and return the new node."""
     made = make_joining_node(nodes, new)
     made.launch()
     nodes.append(made)

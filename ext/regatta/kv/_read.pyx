@@ -377,7 +377,7 @@ cdef class ReadHandler(NativeHandler):
         """Answer the call once the leader has confirmed that this node has the newest data."""
         cdef SessionRead read = self.session_read(group, message)
         read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
-                                       else reply.timeout_ns)
+                                         else reply.timeout_ns)
         self.confirm(group, read)
         read.streams, read.stream = <Streams>reply.streams, reply.stream
         reply.slot = &read.stream
