@@ -22,6 +22,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
 from Cython.Build import cythonize
 from setuptools import Distribution, Extension
 from setuptools.command.build_ext import build_ext
@@ -33,6 +34,14 @@ from testing.waiting import TIMEOUT_S
 ROOT = Path(__file__).parents[1]
 SELECTOR = "REGATTA_MUTANT"  # the number of the active mutant, from 1; 0 selects none
 STEPS = 5_000  # per seed of the Raft simulation; the known seeds depend on it
+# Stops at the first failing example, without shrinking it.
+PYTEST = """
+import sys, pytest
+from hypothesis import Phase, settings
+settings.register_profile("first", phases=[Phase.generate], database=None)
+settings.load_profile("first")
+sys.exit(pytest.main(["-q", "-p", "no:cacheprovider", "-o", "pythonpath=", sys.argv[1]]))
+"""
 
 
 class Patch(NamedTuple):
@@ -144,6 +153,21 @@ def simulation_detector(module: str) -> Detector:
         return done.stdout.strip()
 
     return detect
+
+
+def pytest_detector(*tests: str) -> Detector:
+    """Return a detector that reports the first of *tests* that fails."""
+    return lambda prefix, _seeds, _steps: next((test for test in tests if fails(prefix, test)), "")
+
+
+def fails(prefix: Sequence[str], test: str) -> bool:
+    """Return whether a test fails. Raises ProgramError if it could not be run."""
+    command = [*prefix, sys.executable, "-c", PYTEST, test]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S)
+    failed = done.returncode == pytest.ExitCode.TESTS_FAILED and "1 failed" in done.stdout
+    if done.returncode and not failed:
+        raise ProgramError(f"{test} could not be run:\n{done.stdout}{done.stderr}")
+    return failed
 
 
 def main(sets: Sequence[MutantSet], arguments: Sequence[str] | None = None) -> int:

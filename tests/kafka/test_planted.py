@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
+from testing.mutation import fails
 from tests.kafka.faults import is_long
 from tests.kafka.planted import IGNORES_POSITIONS
 from tests.kafka.planted import KAFKA
 from tests.kafka.planted import RULE_TESTS
 from tests.kafka.planted import STALE_BATCH_TEST
-from tests.kafka.planted import fails
 
 # One process compiles the copy. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("kafka-mutant"), pytest.mark.long]

@@ -62,6 +62,26 @@ def test_a_leader_counts_itself_only_once_its_entry_is_durable():
     assert core.committed == 2
 
 
+def test_a_replaced_entry_being_stored_does_not_make_the_new_one_stable():
+    def store(ready):
+        storage.append(ready.entries)
+        for response in ready.messages[-1].responses:
+            if response.to == 1:
+                core.step(response)
+
+    core, storage = single(async_storage_writes=True)
+    old, new = Entry(index=1, term=1, data=b"old"), Entry(index=1, term=2, data=b"new")
+    core.step(Message(MessageType.APP, sender=2, to=1, term=1, entries=[old]))
+    core.step(Message(MessageType.HEARTBEAT, sender=3, to=1, term=2))
+    first = core.ready()
+    core.step(Message(MessageType.APP, sender=3, to=1, term=2, commit=1, entries=[new]))
+    second = core.ready()
+    store(first)
+    assert not core.has_ready()
+    store(second)
+    assert [entry.data for entry in core.ready().committed_entries] == [b"new"]
+
+
 def test_committed_entries_wait_until_they_are_stable_here():
     core, storage = single(async_storage_writes=True)
     entries = [Entry(1, 1, data=b"x")]
