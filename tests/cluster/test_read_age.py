@@ -42,7 +42,8 @@ class Cluster:
 @pytest.fixture(params=[()])
 def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """The parameter are further flags of all nodes."""
-    nodes = make_nodes(tmp_path, 3, *request.param)
+    # A round trip to a far node may take longer than the short election timeout.
+    nodes = make_nodes(tmp_path, 3, *request.param, short_elections=False)
     network = Network({number: node.raft_port for number, node in enumerate(nodes, 1)})
     set_members(nodes, network.port)
     try:
@@ -76,7 +77,7 @@ def test_a_node_that_is_cut_off_answers_only_what_may_be_old(cluster: Cluster) -
     others = ", ".join(map(str, cluster.others))
     assert f"no node leads the table: nodes {others} don't answer; ask another node" in told
     assert keys(cluster.leader, max_age="0.1") == [b"new", b"old"]
-    assert metrics(cluster.leader)[AGE] < 1
+    assert metrics(cluster.leader)[AGE] < metrics(far)[AGE]
     cluster.network.heal()
     wait_until(lambda: metrics(far)[AGE] == 0, "the node to catch up")
     assert keys(far, max_age="0.1") == [b"new", b"old"]
@@ -86,9 +87,7 @@ def test_a_node_that_is_cut_off_answers_only_what_may_be_old(cluster: Cluster) -
     "cluster",
     [
         pytest.param(("--api.max-read-age=2s",), id="one process"),
-        pytest.param(
-            ("--api.max-read-age=2s", "--api.workers=1"), id="two processes", marks=pytest.mark.long
-        ),
+        pytest.param(("--api.max-read-age=2s", "--api.workers=1"), id="two processes"),
     ],
     indirect=True,
 )

@@ -127,6 +127,7 @@ class Writer:
                 "queue.buffering.max.messages": 1_000_000,
                 "linger.ms": 5,
                 "message.timeout.ms": int(TIMEOUT_S * 1000),
+                "transaction.timeout.ms": int(TIMEOUT_S * 1000),  # librdkafka refuses less
                 "reconnect.backoff.max.ms": 500,
                 "log_level": 0,
                 **(properties or {}),

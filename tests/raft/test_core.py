@@ -82,6 +82,16 @@ def test_a_replaced_entry_being_stored_does_not_make_the_new_one_stable():
     assert [entry.data for entry in core.ready().committed_entries] == [b"new"]
 
 
+def test_entries_that_replace_the_end_of_a_pending_write_are_stored_too():
+    core, _ = single(async_storage_writes=True)
+    old = [Entry(index=index, term=1) for index in (1, 2, 3)]
+    core.step(Message(MessageType.APP, sender=2, to=1, term=1, entries=old))
+    assert len(core.ready().entries) == 3
+    new = [Entry(index=2, term=2)]
+    core.step(Message(MessageType.APP, sender=3, to=1, term=2, index=1, log_term=1, entries=new))
+    assert [(entry.index, entry.term) for entry in core.ready().entries] == [(2, 2)]
+
+
 def test_committed_entries_wait_until_they_are_stable_here():
     core, storage = single(async_storage_writes=True)
     entries = [Entry(1, 1, data=b"x")]

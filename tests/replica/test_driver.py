@@ -140,6 +140,16 @@ def test_a_node_that_wrote_nothing_closes(tmp_path: Path) -> None:
         asyncio.run(run())
 
 
+def test_a_write_after_the_stop_is_refused(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            group = await engine.tables.for_write(TABLE)
+        with pytest.raises(Unavailable, match="the node is stopping"):
+            propose(engine, group, put(b"key"))
+
+    asyncio.run(run())
+
+
 def test_close_finishes_what_was_proposed(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:

@@ -11,14 +11,19 @@ import pytest
 
 from regatta.errors import StartError
 from regatta.raft import Entry
+from regatta.raft import HardState
 from regatta.store import RaftLog
 from regatta.store import ReadSnapshot
 from regatta.store import StateMachine
+from regatta.store._copy import CopyState
 from regatta.store._env import Environment
+from regatta.store._raftlog import GroupState
 from regatta.store.opening import Stores
 from regatta.store.opening import mark
 from regatta.store.opening import open_stores
 from regatta.store.opening import prepare
+from regatta.store.opening import reset_log_to_copy
+from tests.store.storage import GROUP
 from tests.store.storage import Applier
 from tests.store.storage import delete
 from tests.store.storage import put
@@ -311,3 +316,28 @@ def test_a_first_start_that_was_cut_short_is_made_anew(tmp_path: Path) -> None:
     (unfinished / "data.mdb").write_bytes(bytes(8192))
     open_stores(tmp_path / "log", tmp_path / "data").close()
     assert not unfinished.exists()
+
+
+@pytest.mark.parametrize(
+    ("index", "term", "expected", "last_index"),
+    [
+        pytest.param(2, 1, GroupState(1, 7), 3, id="the log has the last entry of the copy"),
+        pytest.param(2, 2, GroupState(2, 0, 2, 2, 2), 2, id="the log has a conflicting entry"),
+        pytest.param(9, 1, GroupState(1, 7, 9, 9, 1), 9, id="the log ends before the copy"),
+    ],
+)
+def test_a_start_resets_the_log_to_a_copy_that_was_installed_before_a_crash(
+    log_dir: Path, index: int, term: int, expected: GroupState, last_index: int
+) -> None:
+    with running(RaftLog, log_dir) as log:
+        group = log.group(GROUP)
+        group.set_hard_state(HardState(term=1, vote=7))
+        group.append([Entry(index=number, term=1) for number in (1, 2, 3)])
+        settle(log)
+    environment = Environment(log_dir, checkpointed=True)
+    RaftLog(environment, -1).replay()
+    for _ in range(2):  # the next start may crash, too
+        reset_log_to_copy(environment, CopyState(GROUP, index, term, True, bytes(16), 0, b""))
+        log = RaftLog(environment, -1)
+        assert (log.states()[GROUP], log.last_index(GROUP) or index) == (expected, last_index)
+    environment.close()
