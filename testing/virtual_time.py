@@ -18,6 +18,7 @@ from unittest.mock import patch
 
 import regatta_client.clock
 from regatta import clock
+from regatta.net._protocol import Connection
 
 START_NS = 100_000 * 10**9
 BUSY_PAUSE_S = 0.0005
@@ -46,7 +47,9 @@ def frozen() -> Iterator[None]:
 
 def run(main: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine on virtual time, and return its result."""
-    with frozen(), asyncio.Runner(loop_factory=VirtualLoop) as runner:
+    # uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
+    buffered = patch("asyncio.protocols.BufferedProtocol", (asyncio.BufferedProtocol, Connection))
+    with frozen(), buffered, asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
 
 
@@ -70,6 +73,10 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         self._job_count += 1
         job.add_done_callback(self._end_job)
         return job
+
+    async def shutdown_default_executor(self, timeout: float | None = None) -> None:
+        """Wait for the executor's threads without a timeout, which would pass in virtual time."""
+        await super().shutdown_default_executor()
 
     def _end_job(self, _job: object) -> None:
         self._job_count -= 1

@@ -16,10 +16,10 @@ from tests.http2.coding import MIB
 from tests.http2.coding import PATHS
 from tests.http2.coding import SLOW_ZSTD
 from tests.http2.coding import encoded_by
+from tests.http2.coding import pack
 from tests.http2.coding import settle
 from tests.http2.coding import wide_peer
 from tests.http2.echo_handler import load_echo
-from tests.http2.packing import pack
 
 
 @pytest.fixture

@@ -103,6 +103,7 @@ async def test_grpcurl_describes_what_is_served(grpcurl, symbol, line):
         assert line in await grpcurl(node.address, "describe", symbol)
 
 
+@pytest.mark.long
 async def test_grpcurl_reads_what_it_put(grpcurl):
     async with running() as node:
         pair = {"table": "dGFibGVfMQ==", "key": "a2V5XzE="}

@@ -1,7 +1,6 @@
 """What the tests of disk faults share: a daemon on a disk of its own, a client that keeps count."""
 
 import os
-import shutil
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,6 +17,7 @@ from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
+from tests.needs import can_trace
 
 # The quick form leaves out what takes long and what is the same in another place.
 long_form = pytest.mark.skipif(
@@ -213,14 +213,13 @@ def run(*command: str | Path) -> None:
 @pytest.fixture
 def strace() -> Callable[..., tuple[str, ...]]:
     """Return a function that makes a command's prefix out of injections."""
-    program = shutil.which("strace")
-    if program is None or subprocess.run([program, "-o", "/dev/null", "true"]).returncode != 0:
+    if not can_trace():
         pytest.skip("needs strace, and the right to trace")
 
     def prefix(*injections: str) -> tuple[str, ...]:
         calls = ",".join(injection.partition(":")[0] for injection in injections)
         expressions = [f"trace={calls}", *(f"inject={injection}" for injection in injections)]
         options = [word for expression in expressions for word in ("-e", expression)]
-        return (program, "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null", *options)
+        return ("strace", "-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null", *options)
 
     return prefix

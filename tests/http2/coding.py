@@ -1,6 +1,9 @@
 """A client that sends compressed messages, and messages that are costly to decompress."""
 
+import gzip
 from types import ModuleType
+
+import cramjam
 
 from regatta.errors import RegattaError
 from regatta.http2 import Call
@@ -22,6 +25,17 @@ SLOW_ZSTD = [
     MAGIC + b"\0\x88\1\0\0",
     MAGIC + b"\0\x58" + bytes(3 * 20_000) + b"\1\0\0",
 ]
+
+
+def pack(coding: str, message: bytes) -> bytes:
+    match coding:
+        case "gzip":
+            return gzip.compress(message)
+        case "snappy":
+            return bytes(cramjam.snappy.compress(message))
+        case "zstd":
+            return bytes(cramjam.zstd.compress(message))
+    return message
 
 
 def encoded_by(coding: str | bytes, path: bytes = b"/test/Echo") -> list[tuple[bytes, bytes]]:

@@ -29,10 +29,10 @@ from tests.http2.coding import PATHS
 from tests.http2.coding import SKIPPED
 from tests.http2.coding import SLOW_ZSTD
 from tests.http2.coding import encoded_by
+from tests.http2.coding import pack
 from tests.http2.coding import reflect
 from tests.http2.coding import settle
 from tests.http2.coding import wide_peer
-from tests.http2.packing import pack
 
 PACKED_BYTES_MIN = 4096
 PACKED_BYTES_MAX = 512 << 10  # in an iteration of the event loop

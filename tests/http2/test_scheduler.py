@@ -11,7 +11,7 @@ from regatta.http2 import Session
 from testing.h2peer import Peer
 from testing.h2peer import frame
 from testing.h2peer import request_headers
-from tests.http2.packing import pack
+from tests.http2.coding import pack
 
 ECHO, CALL = b"/test/Echo", b"/test/Call"
 BYTES = 60_000

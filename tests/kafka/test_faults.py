@@ -6,9 +6,7 @@ long forms, REGATTA_KAFKA_KILLS for more kills.
 
 import os
 import random
-import shutil
 import signal
-import subprocess
 import time
 from collections.abc import Callable
 
@@ -37,6 +35,7 @@ from tests.kafka.records import KEY_BYTES_MAX
 from tests.kafka.records import VALUE_BYTES_MAX
 from tests.kafka.records import Account
 from tests.kafka.records import Writer
+from tests.needs import can_trace
 
 DaemonOf = Callable[..., TopicDaemon]
 Report = Callable[[Outcome], None]
@@ -226,12 +225,11 @@ def test_without_the_check_of_the_position_records_are_doubled(
 
 def slow(daemon: TopicDaemon) -> TopicDaemon:
     """Make every sync of the daemon's data a second longer, when it has started."""
-    strace = shutil.which("strace")
-    if strace is None or subprocess.run([strace, "-o", "/dev/null", "true"]).returncode != 0:
+    if not can_trace():
         pytest.skip("needs strace, and the right to trace")
     delay = "inject=fdatasync:delay_enter=1000000:when=5+"  # of each thread
     options = ("-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null")
-    daemon.command_prefix = (strace, *options, "-e", "trace=fdatasync", "-e", delay)
+    daemon.command_prefix = ("strace", *options, "-e", "trace=fdatasync", "-e", delay)
     return daemon
 
 

@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
 
 import uvloop
 from cryptography import x509
@@ -23,7 +22,6 @@ from regatta.net import Bounds
 from regatta.net import Hosts
 from regatta.net import Listener
 from regatta.net import listen
-from regatta.net._protocol import Connection
 from regatta.net.listener import DEFAULT_BOUNDS
 from testing import virtual_time
 from testing.waiting import TIMEOUT_S
@@ -113,9 +111,7 @@ async def node(
 
 def run_on_virtual_time(scenario: Coroutine[Any, Any, None]) -> None:
     """Run a scenario whose clients are on the same event loop or in its executor."""
-    # uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
-    with patch("asyncio.protocols.BufferedProtocol", (asyncio.BufferedProtocol, Connection)):
-        virtual_time.run(asyncio.wait_for(scenario, TIMEOUT_S))
+    virtual_time.run(asyncio.wait_for(scenario, TIMEOUT_S))
 
 
 class PatientLoop(uvloop.Loop):
