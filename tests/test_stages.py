@@ -55,6 +55,23 @@ def test_a_run_that_is_stopped_names_its_stage() -> None:
     assert output == "cleaned up\n"
 
 
+@pytest.mark.parametrize("status", [0, 3])
+def test_a_background_stage_runs_beside_others_and_is_reported_last(tmp_path, status) -> None:
+    script = f"""set -euo pipefail
+        finally() {{ :; }}
+        . "$0"
+        mkfifo pipe
+        start_stage 600 sh -c 'echo one >pipe; echo two; exit {status}'
+        stage 600 cat pipe
+        end_stage"""
+    command = ["bash", "-c", script, STAGES]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=TIMEOUT_S)
+    name = f"sh -c echo one >pipe; echo two; exit {status}"
+    assert done.stdout == f"=== cat pipe\none\n=== {name}\ntwo\n"
+    assert done.stderr == (f"=== FAILED: {name}\ntwo\n" if status else "")
+    assert done.returncode == bool(status)
+
+
 def test_stages_that_are_done_are_counted() -> None:
     output, errors = start(600, "echo second").communicate(timeout=TIMEOUT_S)
     assert output.endswith("second\n2 stages\ncleaned up\n")

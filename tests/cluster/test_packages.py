@@ -25,8 +25,7 @@ WHEELS = list((ROOT / "dist").glob("regatta_kv-*.whl"))
 ARCHIVES = list((ROOT / "dist").glob("regatta_kv-*.tar.gz"))
 ONE_FILE = ROOT / "dist/regatta.pyz"
 ELSEWHERE = ("env", "--chdir=/", "--unset=PYTHONPATH")
-# What is optimised takes twice as long to compile, and is installed no better.
-QUICK_COMPILER = '#!/bin/sh\nexec cc "$@" -O0 -g0 -fno-lto\n'
+QUICK_COMPILER = ROOT / ".ci/cc-unoptimized"
 CALLS = """
 import sys
 from regatta_client import Client
@@ -94,22 +93,21 @@ def one_file(directory: Path) -> Path:
 
 
 def archive(directory: Path) -> Path:
-    """Compile the source archive, and return the command."""
+    """Compile the source archive with the newest Cython that it allows, and return the command."""
     return compiled(directory, *ARCHIVES)
 
 
 def clone(directory: Path) -> Path:
     """Compile what is committed, with C sources that pip fetches, and return the command."""
-    return compiled(directory, f"git+file://{ROOT}")
+    # With the checkout's version of Cython, its cache spares the translation to C.
+    pinned = f"--build-constraint={ROOT}/requirements-build.in"
+    return compiled(directory, pinned, f"git+file://{ROOT}")
 
 
-def compiled(directory: Path, what: str | Path) -> Path:
+def compiled(directory: Path, *what: str | Path) -> Path:
     """Install what has to be compiled, and return its command."""
-    compiler = directory / "cc"
-    compiler.write_text(QUICK_COMPILER)
-    compiler.chmod(0o755)
     # pip would keep the slow build, and install it when asked for the same once more.
-    return pip_install(directory, "--no-cache-dir", what, CC=str(compiler)) / "regatta"
+    return pip_install(directory, "--no-cache-dir", *what, CC=str(QUICK_COMPILER)) / "regatta"
 
 
 @pytest.mark.parametrize(
