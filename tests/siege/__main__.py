@@ -137,6 +137,8 @@ def besiege(daemon: Daemon, names: Sequence[str], seconds: float) -> Outcome:
                     process.kill()
                 raise SystemExit(f"the daemon has died:\n{daemon.stderr[-2000:]}")
             most = max(most, own_mib(daemon))
+    if failed := [name for name, one in zip(names, running, strict=True) if one.returncode]:
+        raise SystemExit(f"these attacks failed to run: {', '.join(failed)}")
     return Outcome(*reports, before, most)
 
 
