@@ -3,6 +3,7 @@
 import gc
 import os
 import shlex
+import shutil
 import subprocess
 import sys
 import sysconfig
@@ -103,8 +104,7 @@ def translated(sources, shared):
                           extra_compile_args=COMPILE, extra_link_args=LINK)
                 for name, source in sources.items()]  # fmt: skip
     return cythonize(patterns, include_path=["ext"], build_dir=C_FOLDER,
-                     force=ANNOTATE or "--force" in sys.argv,
-                     cache=cache_folder(),
+                     force=ANNOTATE, cache=cache_folder(),
                      annotate=ANNOTATE, compiler_directives=DIRECTIVES, nthreads=os.cpu_count(),
                      emit_linenums=PROFILE == "sanitize",
                      shared_utility_qualified_name=shared)  # fmt: skip
@@ -115,6 +115,8 @@ def extensions():
 
     A .py file whose types stand in a .pxd file is compiled as well.
     """
+    if "--force" in sys.argv and C_FOLDER:  # Cython's own `force` would bypass its cache
+        shutil.rmtree(C_FOLDER, ignore_errors=True)
     sources = {"*": "ext/regatta/**/*.pyx"}
     for contract in Path("ext").glob("regatta/**/*.pxd"):
         typed = contract.relative_to("ext").with_suffix(".py")
