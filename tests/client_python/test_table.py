@@ -178,3 +178,23 @@ def test_the_client_for_asyncio_has_the_same_calls(node: Daemon) -> None:
             assert (await db.status()).tables["asyncio"].applied_index == table.revision
 
     asyncio.run(use())
+
+
+def test_the_client_for_asyncio_reads_a_table_in_pages(
+    node: Daemon, table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("regatta_client.aio.table.page_pairs", 2)
+    pairs = {b"key %d" % number: b"value %d" % number for number in range(5)}
+    table.delete_range(everything=True)
+    table.txn(then=[Put(key, value) for key, value in pairs.items()])
+
+    async def read() -> None:
+        address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
+            same = db.table(table.name)
+            assert [key async for key in same.keys()] == list(pairs)  # noqa: SIM118
+            assert [value async for value in same.values()] == list(pairs.values())
+            assert [item async for item in same.items()] == list(pairs.items())
+            assert await same.count(start="key 2") == 3
+
+    asyncio.run(read())
