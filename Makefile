@@ -51,11 +51,10 @@ run-client: .venv/.built ## writes four pairs to it and reads them back
 # (testing/watchdog.py).
 WORKERS := 5
 TOGETHER = -n$(WORKERS) --dist=loadgroup --max-worker-restart=8
-QUICK := -m "smoke or not long" --hypothesis-profile=quick
 # Tests that are named in ARGS run in full, even if they are long.
 test: WORKERS := 3
 test: .venv/.built .venv/.requirements-dev ## runs the deterministic tests and the smoke tests; ARGS="-k words" chooses
-	.venv/bin/python -m pytest $(TOGETHER) $(if $(filter -k tests/% bench/%,$(ARGS)),,$(QUICK)) $(ARGS)
+	.venv/bin/python -m pytest $(TOGETHER) -p testing.selection --quick $(ARGS)
 
 test-long: .venv/.built .venv/.requirements-dev ## runs the other tests and, without ARGS, long-checks
 	.venv/bin/python -m pytest $(TOGETHER) -m "long and not smoke or hypothesis" $(ARGS)

@@ -1,5 +1,6 @@
-"""Divides the cases of a test between `make test` and `make test-long`."""
+"""Divides the tests between `make test` and `make test-long`. It is also a pytest plugin."""
 
+import re
 from collections.abc import Iterable
 
 import pytest
@@ -7,6 +8,36 @@ from hypothesis import settings
 
 FULL_EXAMPLES = 100  # Hypothesis's default
 QUICK_EXAMPLES = 15
+QUICK_MARKS = "smoke or not long"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the option of `make test`."""
+    text = "leave out long tests and most property examples, unless other arguments choose tests"
+    parser.addoption("--quick", action="store_true", help=text)
+
+
+@pytest.hookimpl(tryfirst=True)  # before Hypothesis loads its profile
+def pytest_configure(config: pytest.Config) -> None:
+    """Apply --quick."""
+    options = config.option
+    if not options.quick:
+        return
+    options.last_failed_no_failures = "none"  # or --lf would start all long tests
+    if not _are_tests_chosen(config):
+        excluded = f" and ({options.markexpr})" if options.markexpr else ""
+        options.markexpr = f"({QUICK_MARKS}){excluded}"
+        options.hypothesis_profile = options.hypothesis_profile or "quick"
+
+
+def _are_tests_chosen(config: pytest.Config) -> bool:
+    """Return whether the arguments ask for certain tests. Leaving some out does not count."""
+    expressions = (config.option.keyword, config.option.markexpr)
+    return (
+        config.args_source is pytest.Config.ArgsSource.ARGS
+        or config.option.lf
+        or any(each and not re.match(r"[\s(]*not\b", each) for each in expressions)
+    )
 
 
 def register_profiles() -> None:
