@@ -2,13 +2,14 @@
 
 `run()` is asyncio.run() with a clock that stands still while there is work to do, and then jumps to
 the next timer. An hour passes in milliseconds, and a busy machine causes no timeout. Work includes
-ready sockets, executor jobs, and the threads that the test has started, such as a node's storage
-threads. It does not include other processes, which keep the real time.
+ready sockets, executor jobs, and threads that began within `run()` and are not asleep, such as a
+node's storage threads. It does not include other processes. tests/README.md has the limits.
 """
 
 import asyncio
 import math
 import selectors
+import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine, Iterator
@@ -20,7 +21,10 @@ import regatta_client.clock
 from regatta import clock
 from regatta.net._protocol import Connection
 
+__all__ = ["advance", "frozen", "run"]
+
 START_NS = 100_000 * 10**9
+YEARS_MAX = 100
 BUSY_PAUSE_S = 0.0005
 
 Result = TypeVar("Result")
@@ -28,13 +32,23 @@ Result = TypeVar("Result")
 
 def advance(seconds: float) -> None:
     """Move the virtual time forward; only within `frozen()`."""
+    if not _is_frozen():
+        raise RuntimeError("the clock is running: use the fixture frozen_time, or frozen()")
+    if seconds < 0:
+        raise ValueError(f"the clock can't go back: {seconds} s")
+    if clock.monotonic() + seconds > YEARS_MAX * 365 * 86_400:
+        raise TimeoutError(f"{YEARS_MAX} years of virtual time have passed: a wait has no end")
     clock.set_virtual(clock.monotonic_ns() + math.ceil(seconds * 1e9))
+
+
+def _is_frozen() -> bool:
+    return regatta_client.clock.sleep is advance
 
 
 @contextmanager
 def frozen() -> Iterator[None]:
     """Stop the clock of the server's and the client's modules, until `advance()` moves it."""
-    if regatta_client.clock.sleep is advance:  # it is stopped already
+    if _is_frozen():
         yield
         return
     clock.set_virtual(START_NS)
@@ -50,7 +64,13 @@ def run(main: Coroutine[Any, Any, Result]) -> Result:
     # uvloop recognizes a buffered protocol by its methods, but asyncio calls isinstance().
     buffered = patch("asyncio.protocols.BufferedProtocol", (asyncio.BufferedProtocol, Connection))
     with frozen(), buffered, asyncio.Runner(loop_factory=VirtualLoop) as runner:
-        return runner.run(main)
+        try:
+            return runner.run(main)
+        except BaseException:
+            # After a hang, the traceback only shows the event loop.
+            for task in asyncio.all_tasks(runner.get_loop()):
+                task.print_stack(file=sys.stderr)
+            raise
 
 
 class VirtualLoop(asyncio.SelectorEventLoop):
@@ -65,10 +85,16 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         """Return the virtual time."""
         return clock.monotonic()
 
+    def call_at(self, when: float, *args: Any, **options: Any) -> asyncio.TimerHandle:
+        """Schedule a timer. After 194 days, asyncio would never run one for the present moment."""
+        if when == self.time():
+            when = math.nextafter(when, 0)
+        return super().call_at(when, *args, **options)
+
     def run_in_executor(
         self, executor: Any, func: Callable[..., Result], *args: Any
     ) -> asyncio.Future[Result]:
-        """Run a job in a thread; no time passes until it has returned."""
+        """Run a job in a thread; no time passes until it has returned or is cancelled."""
         job = super().run_in_executor(executor, func, *args)
         self._job_count += 1
         job.add_done_callback(self._end_job)
@@ -101,7 +127,8 @@ class JumpingSelector(selectors.DefaultSelector):
             if ready := super().select(BUSY_PAUSE_S):
                 return ready
         if not (ready := super().select(0)):
-            advance(timeout)
+            # Pass the deadline, as real time does. Rounding must not leave a remainder to wait for.
+            advance(timeout + 4 * math.ulp(clock.monotonic() + timeout))
         return ready
 
 

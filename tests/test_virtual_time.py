@@ -1,6 +1,7 @@
 """Virtual time jumps to the next timer, and stands still while there is work to do."""
 
 import asyncio
+import math
 import socket
 import threading
 import time
@@ -53,3 +54,35 @@ def test_no_time_passes_while_a_job_or_a_thread_works() -> None:
                 assert await asyncio.get_running_loop().sock_recv(receiver, 4) == b"done"
 
     virtual_time.run(run())
+
+
+@pytest.mark.parametrize("earlier_days", [0, 195, 3650])
+@pytest.mark.parametrize("seconds", [0, 1e-7, 0.1, 0.7, 2.2, 86_400.1])
+def test_a_sleep_is_never_too_short(earlier_days: int, seconds: float) -> None:
+    async def run() -> None:
+        virtual_time.advance(earlier_days * 86_400)
+        loop, begun_s = asyncio.get_running_loop(), clock.monotonic()
+        timer = loop.create_future()
+        loop.call_later(seconds, timer.set_result, None)
+        await timer
+        assert seconds <= clock.monotonic() - begun_s < seconds + 1e-6
+
+    virtual_time.run(run())
+
+
+def test_an_endless_wait_fails_and_shows_the_task(capsys, monkeypatch) -> None:
+    async def wait_forever() -> None:
+        await asyncio.sleep(math.inf)
+
+    monkeypatch.setattr(virtual_time, "YEARS_MAX", 1)
+    with pytest.raises(TimeoutError, match="a wait has no end"):
+        virtual_time.run(wait_forever())
+    assert "in wait_forever" in capsys.readouterr().err
+
+
+def test_only_a_stopped_clock_can_be_advanced_and_only_forward() -> None:
+    with pytest.raises(RuntimeError, match="frozen_time"):
+        virtual_time.advance(5)
+    assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
+    with virtual_time.frozen(), pytest.raises(ValueError, match="can't go back"):
+        virtual_time.advance(-5)
