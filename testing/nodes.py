@@ -22,7 +22,8 @@ def make_nodes(
 ) -> list[Daemon]:
     """Return so many nodes that know each other, not started, with their files in *directory*.
 
-    Benchmarks turn *short_elections* off, to measure the default timeout.
+    Benchmarks and fault runs turn *short_elections* off. It also halves the time for which a call
+    waits for a leader, which is then too short for a repeated election on a busy machine.
     """
     if short_elections:
         flags = (SHORT_ELECTIONS, *flags)

@@ -216,7 +216,8 @@ def main() -> int:
     os.environ.update(ALLOCATOR)
     topic = Topic()
     with tempfile.TemporaryDirectory(prefix="regatta-soak-") as name:
-        nodes = make_nodes(Path(name), 3, "--api.reflection-api", *short_log, *topic.flags)
+        flags = ("--api.reflection-api", *short_log, *topic.flags)
+        nodes = make_nodes(Path(name), 3, *flags, short_elections=False)
         try:
             with running(nodes):
                 is_flat = asyncio.run(soak(nodes, topic, arguments.seconds, arguments.seed))
