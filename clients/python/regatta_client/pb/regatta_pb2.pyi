@@ -174,7 +174,7 @@ class IncrementResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., value: _Optional[int] = ...) -> None: ...
 
 class WatchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms")
+    __slots__ = ("table", "key", "range_end", "linearizable", "keys_only", "since_revision", "incarnation", "state", "newest_only", "progress_interval_ms", "resume_token")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
@@ -185,6 +185,7 @@ class WatchRequest(_message.Message):
     STATE_FIELD_NUMBER: _ClassVar[int]
     NEWEST_ONLY_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_INTERVAL_MS_FIELD_NUMBER: _ClassVar[int]
+    RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
@@ -195,10 +196,11 @@ class WatchRequest(_message.Message):
     state: bool
     newest_only: bool
     progress_interval_ms: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ...) -> None: ...
+    resume_token: str
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., linearizable: _Optional[bool] = ..., keys_only: _Optional[bool] = ..., since_revision: _Optional[int] = ..., incarnation: _Optional[bytes] = ..., state: _Optional[bool] = ..., newest_only: _Optional[bool] = ..., progress_interval_ms: _Optional[int] = ..., resume_token: _Optional[str] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
-    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms")
+    __slots__ = ("revision", "changes", "more", "state_begin", "state_end", "pairs", "incarnation", "lag_ms", "resume_token", "clock_ms")
     REVISION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
@@ -207,6 +209,8 @@ class WatchResponse(_message.Message):
     PAIRS_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     LAG_MS_FIELD_NUMBER: _ClassVar[int]
+    RESUME_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_MS_FIELD_NUMBER: _ClassVar[int]
     revision: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     more: bool
@@ -215,7 +219,9 @@ class WatchResponse(_message.Message):
     pairs: _containers.RepeatedCompositeFieldContainer[_mvcc_pb2.KeyValue]
     incarnation: bytes
     lag_ms: int
-    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ...) -> None: ...
+    resume_token: str
+    clock_ms: int
+    def __init__(self, revision: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., more: _Optional[bool] = ..., state_begin: _Optional[bool] = ..., state_end: _Optional[bool] = ..., pairs: _Optional[_Iterable[_Union[_mvcc_pb2.KeyValue, _Mapping]]] = ..., incarnation: _Optional[bytes] = ..., lag_ms: _Optional[int] = ..., resume_token: _Optional[str] = ..., clock_ms: _Optional[int] = ...) -> None: ...
 
 class Change(_message.Message):
     __slots__ = ("put", "deleted", "range_end", "revision", "expired")
