@@ -75,6 +75,7 @@ def test_one_holds_a_lock_at_a_time(db: Client, monkeypatch: pytest.MonkeyPatch)
     first, second = db.lock("one", ttl_s=HOUR_S), db.lock("one", ttl_s=HOUR_S, value="the second")
     with first:
         assert first.is_held
+        assert second.remaining_s == 0 < first.remaining_s < HOUR_S
         assert not second.acquire(timeout_s=0.1)
         assert second.token == 0
         waiter = threading.Thread(target=second.acquire)

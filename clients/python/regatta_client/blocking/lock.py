@@ -47,6 +47,14 @@ class Lock:
         """Whether this program surely holds the lock at this moment."""
         return self.token > 0 and not self._session.is_lost
 
+    @property
+    def remaining_s(self) -> float:
+        """For how many more seconds the lock is certainly held; 0 if it is not held.
+
+        The time counts from the start of the last successful renewal.
+        """
+        return self._session.remaining_s
+
     def acquire(self, timeout_s: float = math.inf) -> bool:
         """Wait until this program holds the lock; return false if that takes longer.
 

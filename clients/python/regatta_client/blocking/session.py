@@ -54,6 +54,13 @@ class Session:
         self._lost = self._lost or any(one.until_s <= now_s for one in self._kept)
         return self._lost
 
+    @property
+    def remaining_s(self) -> float:
+        """For how many more seconds all keys certainly exist; 0 without keys, or if one is lost."""
+        if self.is_lost or not self._kept:
+            return 0.0
+        return max(min(one.until_s for one in self._kept) - clock.monotonic(), 0.0)
+
     def put(self, table: Table, key: Text, value: Text) -> bool:
         """Store a pair and keep it alive, unless the key is there; tell whether it was stored."""
         return self.take(table, key, value) == 0
