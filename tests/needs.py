@@ -38,6 +38,7 @@ PACKAGES = {
     "fish": (shutil.which("fish"), "fish"),
     "zsh": (shutil.which("zsh"), "zsh"),
     "nginx": (shutil.which("nginx"), "nginx"),
+    "haproxy": (shutil.which("haproxy"), "haproxy"),
     "Chromium": (browser_path(), "chromium"),
     "npm": (shutil.which("npm"), "npm"),
     "systemd": (shutil.which("systemd-analyze"), "systemd"),
