@@ -23,7 +23,7 @@ CHANGES = (
     (r"\bAsync(?=[A-Z])", ""),
     (r" +__aiter__ = .*\n", ""),
     (r"__a(?=(enter|exit|iter|next)__)", "__"),
-    (r"\banext\(", "next("),
+    (r"\ba(?=(next|close)\()", ""),
     (r"\bStopAsync", "Stop"),
     (r"\bgrpc\.aio\b", "grpc"),
     (r"\bregatta_client\.aio\b", "regatta_client.blocking"),

@@ -1,4 +1,4 @@
-"""Unary gRPC calls on the client's side of an HTTP/2 connection."""
+"""gRPC calls on the client's side of an HTTP/2 connection."""
 cimport cython
 from libc.stdint cimport int32_t
 
@@ -17,6 +17,7 @@ cdef class Call:
     cdef readonly bytes answer, reason
     cdef readonly bint is_refused
     cdef public object waiter
+    cdef readonly object messages   # of a streaming call; else None
     cdef double deadline_s      # for the owner of the session
 
 
@@ -36,6 +37,7 @@ cdef class Session:
     cdef int end(self, Call call, int code, bytes reason) except -1
     cdef int reset(self, Call call, int code, bytes reason) except -1
     cdef int check_received(self, Call call) except -1
+    cdef int take_messages(self, Call call) except -1
     cdef int complete(self, Call call) except -1
     cdef int deliver_all(self) except -1
     # Tell the owner of a call that it has ended. This may begin other calls.

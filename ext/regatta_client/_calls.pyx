@@ -1,4 +1,4 @@
-"""Unary gRPC calls on the client's side of an HTTP/2 connection, with libnghttp2.
+"""gRPC calls on the client's side of an HTTP/2 connection, with libnghttp2.
 
 It has no socket and no clock, and one thread at a time may use a session. It imports nothing of the
 server, which need not be installed.
@@ -9,7 +9,7 @@ from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.math cimport ceil
 from libc.stdint cimport INT32_MAX, int32_t, uint8_t, uint32_t, uint64_t
 from libc.stdio cimport snprintf
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memmove
 
 from regatta.http2._nghttp2_h cimport *
 from regatta.wire._buffer cimport Buffer, buffer_append, buffer_free
@@ -165,6 +165,8 @@ cdef class Session:
     cdef int check_received(self, Call call) except -1:
         """End a call as soon as its data is not the beginning of one message."""
         cdef size_t size
+        if call.messages is not None:
+            self.take_messages(call)
         if call.received.size < PREFIX_BYTES:
             return 0
         size = message_size(call.received.data)
@@ -175,6 +177,21 @@ cdef class Session:
                 b"Received message larger than max (%d vs. %d)" % (size, self.answer_bytes_max)))
         return 0
 
+    cdef int take_messages(self, Call call) except -1:
+        """Move the complete messages of a streaming call out of its buffer."""
+        cdef uint8_t *data = call.received.data
+        cdef size_t left = call.received.size, size
+        while left >= PREFIX_BYTES and data[0] == 0:
+            size = message_size(data)
+            if size > left - PREFIX_BYTES:
+                break
+            call.messages.append(PyBytes_FromStringAndSize(<char *>data + PREFIX_BYTES, size))
+            data, left = data + PREFIX_BYTES + size, left - PREFIX_BYTES - size
+        if left < call.received.size:
+            memmove(call.received.data, data, left)
+            call.received.size = left
+        return 0
+
     cdef int complete(self, Call call) except -1:
         """End a call whose response has ended."""
         cdef Buffer *received = &call.received
@@ -183,6 +200,8 @@ cdef class Session:
         if code == NO_STATUS:
             code = BY_HTTP_STATUS.get(call.http_status, UNKNOWN)
             reason = b"Received http2 header with status: %d" % call.http_status
+        elif call.messages is not None:
+            pass                # a stream may end after any number of messages
         elif code == OK and (received.size < PREFIX_BYTES
                              or received.size < PREFIX_BYTES + message_size(received.data)):
             code, reason = INTERNAL, b"the answer has no complete message"

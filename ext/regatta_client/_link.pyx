@@ -7,11 +7,13 @@ from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
 from regatta_client._calls cimport Call, Session
 
-from select import POLLIN, POLLOUT, poll
+import select
+from collections import deque
 from socket import SHUT_RDWR
 
 from regatta_client import settings
 from regatta_client.errors import CLOSED, CODES, OUT_OF_TIME
+from regatta_client.green import READABLE, WRITABLE, SelectPoller
 
 cdef extern from "<sys/socket.h>" nogil:
     enum: MSG_NOSIGNAL
@@ -25,6 +27,7 @@ cdef enum:
 
 cdef int CANCELLED = CODES.index("CANCELLED"), DEADLINE_EXCEEDED = CODES.index("DEADLINE_EXCEEDED")
 cdef bytes WAS_CLOSED = CLOSED.encode(), TIMED_OUT = OUT_OF_TIME.encode()
+cdef dict SELECT = vars(select)
 
 # For all links, since it is copied before the GIL is released.
 cdef char[RECEIVED_BYTES_MAX] RECEIVED
@@ -42,7 +45,7 @@ cdef class Link:
 
     cdef readonly Session session
     cdef readonly int descriptor
-    cdef object socket, tls, poller
+    cdef object socket, tls, poller, poller_type
     cdef bytes unsent           # what the socket has not taken completely, or None
     cdef Py_ssize_t sent_bytes  # of that
     cdef int gathered_count     # calls that have begun since the last send()
@@ -58,8 +61,6 @@ cdef class Link:
         self.heard_s, self.asked_s, self.pinged_s = now_s(), INFINITY, INFINITY
         self.keepalive_s, self.silent_s_max = settings.keepalive_s, settings.silent_s_max
         self.keepalive_timeout_s = settings.keepalive_timeout_s
-        self.poller = poll()        # Python's handles signals, and gevent replaces it
-        self.poller.register(self.descriptor, POLLIN)
 
     @property
     def has_unsent(self):
@@ -86,6 +87,11 @@ cdef class Link:
         self.gathered_count += 1
         if self.gathered_count == GATHERED_MAX:
             self.send()
+        return call
+
+    def begin_stream(self, str path, bytes request):
+        cdef Call call = self.session.begin(path, request, 0, ())
+        call.messages, call.deadline_s = deque(), INFINITY
         return call
 
     def exchange(self, str path, bytes request, double timeout_s, object needs):
@@ -168,11 +174,16 @@ cdef class Link:
 
     cpdef object wait(self, double timeout_s):
         cdef bint is_writing = self.unsent is not None
+        # Python's poll handles signals. gevent replaces it and eventlet removes it, at any time.
+        poller_type = SELECT.get("poll", SelectPoller)
+        if poller_type is not self.poller_type:
+            self.poller, self.poller_type = poller_type(), poller_type
+            self.poller.register(self.descriptor, READABLE)
         if is_writing:
-            self.poller.modify(self.descriptor, POLLIN | POLLOUT)
+            self.poller.modify(self.descriptor, READABLE | WRITABLE)
         ready = self.poller.poll(max(timeout_s, 0) * 1000)
         if is_writing:
-            self.poller.modify(self.descriptor, POLLIN)
+            self.poller.modify(self.descriptor, READABLE)
         if ready:
             self.receive()
 

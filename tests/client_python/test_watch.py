@@ -4,7 +4,6 @@ import asyncio
 import threading
 import time
 from collections.abc import Iterator
-from concurrent.futures import Future
 from itertools import islice
 
 import pytest
@@ -20,7 +19,6 @@ from regatta_client import Position
 from regatta_client import Put
 from regatta_client import Table
 from regatta_client import Watch
-from regatta_client.endless import EndlessCall
 from testing.daemon import Certificate
 from testing.daemon import Daemon
 from testing.waiting import TIMEOUT_S
@@ -283,10 +281,3 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
         assert len(lists[0]) == 1
 
     asyncio.run(main())
-
-
-def test_a_call_that_begins_after_its_watch_was_closed_is_cancelled() -> None:
-    watch, call = EndlessCall(silent_s_max=TIMEOUT_S), Future()
-    watch.end()
-    watch.begin(call, None)
-    assert call.cancelled()

@@ -1,4 +1,5 @@
 import asyncio
+from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import final
 
@@ -6,7 +7,7 @@ from typing_extensions import disjoint_base
 
 @final
 class Call:
-    """A unary call, and its result once it has ended."""
+    """A call, and its result once it has ended."""
 
     waiter: asyncio.Future[None] | None
     """Gets its result when the call ends."""
@@ -17,6 +18,9 @@ class Call:
     @property
     def answer(self) -> bytes | None:
         """The message, if the call has succeeded."""
+    @property
+    def messages(self) -> deque[bytes]:
+        """The messages that a streaming call has received. Unary calls have None."""
     @property
     def reason(self) -> bytes:
         """Why it has failed, with percent escapes."""

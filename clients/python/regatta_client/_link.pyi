@@ -31,6 +31,8 @@ class Link:
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:
         """Begin a call, which expire() ends after that time. It may wait for the next send()."""
+    def begin_stream(self, path: str, request: bytes) -> Call:
+        """Begin a call without a time limit, whose responses are a stream."""
     def exchange(
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:

@@ -1,12 +1,15 @@
 """The same as `background`, for programs with asyncio: others need not load it."""
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import contextmanager
 from typing import Any
 
 
 class AsyncBackground:
     """A task beside others."""
+
+    restarts_after_fork = False  # a child has no event loop
 
     def __init__(self) -> None:
         self._changed = asyncio.Event()
@@ -16,9 +19,29 @@ class AsyncBackground:
         """Begin with *job*."""
         self._task = asyncio.create_task(job())
 
+    @contextmanager
+    def as_current(self) -> Iterator[None]:
+        """Count the code in this block as the job."""
+        task, self._task = self._task, asyncio.current_task()
+        try:
+            yield
+        finally:
+            self._task = task
+
     def is_current(self) -> bool:
-        """Tell whether the job is what calls this."""
+        """Return whether the caller is the job."""
         return asyncio.current_task() is self._task
+
+    @staticmethod
+    def check_callback(name: str, callback: object) -> None:
+        """Raise TypeError if the job can't run a callback."""
+        if callback is not None and not callable(callback):
+            raise TypeError(f"`{name}` must be a function")
+
+    async def finish(self, result: object) -> None:
+        """Run the coroutine that a callback has returned, if any."""
+        if isinstance(result, Coroutine):
+            await result
 
     def notify(self) -> None:
         """Have those look again who wait."""

@@ -177,6 +177,9 @@ class AsyncDirect:
             return await self.call(path, request, until_s, needs, is_new=False)
         raise error_of_call(call, self._url)
 
+    async def listen(self, path: str, request: bytes, until_s: float) -> None:
+        """Leave a watch to gRPC, where all share a connection and each has its own flow control."""
+
     def close(self) -> None:
         """Close all links, which cancels their calls."""
         loop, links = asyncio.get_running_loop(), [*self._links.values(), *self._retired]

@@ -1,24 +1,56 @@
 """Work beside the program, and others that wait for what it does."""
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from types import CoroutineType
+
+# Unlike the identity of a thread, this stays the same when gevent patches the program.
+_current: ContextVar["Background | None"] = ContextVar("background", default=None)
 
 
 class Background:
     """A thread that doesn't keep the program from ending."""
 
+    restarts_after_fork = True  # a child can start the job again
+
     def __init__(self) -> None:
         self._changed = threading.Condition()
-        self._thread: threading.Thread | None = None
 
     def start(self, job: Callable[[], None]) -> None:
         """Begin with *job*."""
-        self._thread = threading.Thread(target=job, name="regatta-background", daemon=True)
-        self._thread.start()
+        run = self.as_current()(job)
+        threading.Thread(target=run, name="regatta-background", daemon=True).start()
+
+    @contextmanager
+    def as_current(self) -> Iterator[None]:
+        """Count the code in this block as the job."""
+        token = _current.set(self)
+        try:
+            yield
+        finally:
+            _current.reset(token)
 
     def is_current(self) -> bool:
-        """Tell whether the job is what calls this."""
-        return threading.current_thread() is self._thread
+        """Return whether the caller is the job."""
+        return _current.get() is self
+
+    @staticmethod
+    def check_callback(name: str, callback: object) -> None:
+        """Raise TypeError if the job can't run a callback."""
+        if callback is None:
+            return
+        import inspect  # slow to load
+
+        if not callable(callback) or inspect.iscoroutinefunction(callback):
+            raise TypeError(f"`{name}` must be a function; an `async def` needs AsyncClient")
+
+    def finish(self, result: object) -> None:
+        """Raise TypeError if a callback has returned a coroutine, which would never run."""
+        if isinstance(result, CoroutineType):
+            result.close()
+            raise TypeError("the callback has returned a coroutine, which needs AsyncClient")
 
     def notify(self) -> None:
         """Have those look again who wait."""

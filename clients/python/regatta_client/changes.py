@@ -66,41 +66,18 @@ class Update(NamedTuple):
     error: RegattaError | None = None
 
 
-class Cursor:
-    """Keeps a request such that it goes on after the responses that were read."""
-
-    def __init__(self, request: WatchRequest) -> None:
-        self.request = request
-        self.is_in_state = False
-
-    @property
-    def position(self) -> Position:
-        """How far the responses go that were read."""
-        return Position(self.request.since_revision, self.request.incarnation)
-
-    def note(self, response: WatchResponse) -> None:
-        """Take note of a response that was read."""
-        if response.incarnation:
-            self.request.incarnation = response.incarnation
-        if response.state_begin:
-            self.is_in_state, self.request.since_revision = True, 0
-        if response.state_end:
-            self.is_in_state = False
-        if not self.is_in_state:
-            self.request.since_revision = response.revision - response.more
-
-
 class Reader:
-    """Makes updates of responses."""
+    """Converts responses to updates, and keeps the request at the position to resume from."""
 
     def __init__(self, request: WatchRequest) -> None:
-        self._cursor = Cursor(request)
+        self._request = request
+        self._is_in_state = False
         self._begun: list[Any] = []  # changes of a revision that has more of them
 
     @property
     def position(self) -> Position:
         """How far the updates go."""
-        return self._cursor.position
+        return Position(self._request.since_revision, self._request.incarnation)
 
     def interrupt(self, error: RegattaError) -> Update:
         """Return the update for a call that has failed."""
@@ -110,11 +87,11 @@ class Reader:
     def read(self, response: WatchResponse) -> Iterator[Update]:
         """Yield what a response says."""
         before = self.position
-        self._cursor.note(response)
+        self._advance(response)
         after = self.position
         if response.state_begin:
             yield Update("state-begin", after)
-        elif self._cursor.is_in_state or response.state_end:
+        elif self._is_in_state or response.state_end:
             changes = [to_change(one, before) for one in response.changes]
             changes += [to_put(pair, before) for pair in response.pairs]
             if changes:
@@ -128,6 +105,16 @@ class Reader:
         else:
             lag_s = response.lag_ms / 1000 if response.HasField("lag_ms") else None
             yield Update("progress", after, lag_s=lag_s)
+
+    def _advance(self, response: WatchResponse) -> None:
+        if response.incarnation:
+            self._request.incarnation = response.incarnation
+        if response.state_begin:
+            self._is_in_state, self._request.since_revision, self._begun = True, 0, []
+        if response.state_end:
+            self._is_in_state = False
+        if not self._is_in_state:
+            self._request.since_revision = response.revision - response.more
 
     def _revisions(
         self, response: WatchResponse, before: Position, after: Position

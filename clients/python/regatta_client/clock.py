@@ -3,4 +3,8 @@
 import time
 
 monotonic = time.monotonic
-sleep = time.sleep
+
+
+def sleep(seconds: float) -> None:
+    """Sleep as `time.sleep` does now: gevent may replace it after this module was loaded."""
+    time.sleep(seconds)

@@ -10,10 +10,12 @@ from regatta_client.dialer import Dialer
 from regatta_client.errors import OUT_OF_TIME
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import error_of_call
+from regatta_client.link_stream import LinkStream
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
 
 idle_max = 64  # links that are kept for later calls
+streams_max = 128  # on links of their own; further ones share a connection of gRPC
 
 
 class Direct:
@@ -23,6 +25,7 @@ class Direct:
         self._url, self._dialer = address.url, Dialer(settings, address)
         self._links: set[Link] = set()
         self._idle: list[Link] = []  # the last one was used last
+        self._streaming: set[Link] = set()
         self._dials: list[Dial] = []  # whose callers have given up
 
     def call(
@@ -51,6 +54,25 @@ class Direct:
         if call.is_refused and is_new:
             return self.call(path, request, until_s, needs, is_new=False)
         raise error_of_call(call, self._url)
+
+    def listen(self, path: str, request: bytes, until_s: float) -> LinkStream | None:
+        """Begin a streaming call, or return None if gRPC has to. Raises RegattaError."""
+        if len(self._streaming) >= streams_max:
+            return None
+        link = self._take() or self._open(until_s)
+        if link is None:
+            return None
+        self._streaming.add(link)
+        return LinkStream(link, path, request, self._url, self._take_back)
+
+    def _take_back(self, link: Link, *, is_lost: bool) -> None:
+        self._streaming.discard(link)
+        if is_lost:
+            self._drop_idle()  # they lead to the same node
+        if is_lost or link.session.is_leaving or link.has_unsent or len(self._idle) >= idle_max:
+            self._drop(link)
+        else:
+            self._idle.append(link)
 
     def close(self) -> None:
         """Close all links, which cancels the calls of other threads."""

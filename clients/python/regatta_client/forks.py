@@ -1,8 +1,13 @@
-"""Has clients begin anew in a process that was forked from theirs."""
+"""Lets clients reconnect in a process that was forked from theirs."""
 
 import os
+import sys
+import threading  # noqa: F401  # registers its own handler first, so that ours may start threads
 import weakref
-from typing import Protocol
+from collections.abc import Callable
+from functools import partial
+from types import ModuleType
+from typing import Any, Protocol
 
 
 class Forked(Protocol):
@@ -14,6 +19,11 @@ class Forked(Protocol):
 
 inherited: list[object] = []  # channels of gRPC, which may hang in a child when they are freed
 _told: weakref.WeakSet[Forked] = weakref.WeakSet()
+_process_id = os.getpid()
+# Whether uWSGI is yet to fork its workers. It does so without Python's preparations, so a thread
+# that holds the GIL at that moment would block the worker for ever.
+is_preloading = False
+_after_preloading: list[Callable[[], object]] = []
 
 
 def tell(holder: Forked) -> None:
@@ -21,10 +31,47 @@ def tell(holder: Forked) -> None:
     _told.add(holder)
 
 
+def after_preloading(job: Callable[[], object]) -> None:
+    """Have *job* called in each worker of uWSGI, before it serves requests."""
+    _after_preloading.append(job)
+
+
 def _tell_all() -> None:
-    for holder in list(_told):
-        holder.after_fork()
+    global _process_id
+    if _process_id != os.getpid():
+        _process_id = os.getpid()
+        for holder in list(_told):
+            holder.after_fork()
+
+
+def _start_worker(other_hook: Callable[[], object] | None) -> None:
+    """Do what is due after uWSGI's fork. Without a master, the first worker was not forked."""
+    global is_preloading
+    _tell_all()
+    is_preloading = False
+    while _after_preloading:
+        _after_preloading.pop(0)()
+    if other_hook is not None:
+        other_hook()
+
+
+class _Uwsgi(ModuleType):
+    """The module `uwsgi`, which has only one hook: whoever sets it later must not remove ours."""
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        is_hook = name == "post_fork_hook"
+        super().__setattr__(name, partial(_start_worker, value) if is_hook else value)
+
+
+def _hook_into_uwsgi(uwsgi: Any) -> None:
+    global is_preloading
+    is_spooler = hasattr(uwsgi, "i_am_the_spooler") and uwsgi.i_am_the_spooler()
+    if not (uwsgi.worker_id() or uwsgi.mule_id() or is_spooler):
+        is_preloading, uwsgi.__class__ = True, _Uwsgi
+        uwsgi.post_fork_hook = getattr(uwsgi, "post_fork_hook", None)
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_tell_all)
+if hasattr(sys.modules.get("uwsgi"), "worker_id"):
+    _hook_into_uwsgi(sys.modules["uwsgi"])

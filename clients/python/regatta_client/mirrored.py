@@ -1,47 +1,55 @@
-"""The pairs that a mirror holds, and how the responses of its watch change them."""
+"""The contents of a mirror, and how the responses of its watch change them."""
 
 import math
 import sys
-from collections.abc import Callable, ItemsView, Iterator, KeysView, Mapping, ValuesView
+from collections import deque
+from collections.abc import Callable, ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
+from itertools import chain
 from operator import attrgetter
 from typing import TypeVar, overload
 
 from regatta_client import clock
 from regatta_client.arguments import Text
 from regatta_client.arguments import to_bytes
-from regatta_client.changes import Cursor
+from regatta_client.changes import Position
+from regatta_client.draft import Changes
+from regatta_client.draft import Draft
+from regatta_client.draft import list_differences
+from regatta_client.draft import steps_at_once
 from regatta_client.errors import KeyNotFound
-from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest
 from regatta_client.pb.regatta_pb2 import WatchResponse
-from regatta_client.sorted_pairs import SortedPairs
+from regatta_client.sorted_keys import SortedKeys
 from regatta_client.values import ZERO
 
 Default = TypeVar("Default")
 # Called with a key and its new value, or None if it was deleted.
 Listener = Callable[[bytes, bytes | None], object]
 
-KEY_AND_VALUE = attrgetter("key", "value")
-steps_at_once = 1000  # until others get their turn
+POSITION, BY_KEY = attrgetter("_position"), attrgetter("_by_key")
+deleted_in_place_max = 20_000  # more keys are deleted in a copy, if they are a tenth of all
 
 
 class Mirrored(Mapping[bytes, bytes]):
     """A copy of a table or of a range, which one thread or task keeps up to date.
 
-    Reads take no lock: they use `_by_key`, which is replaced as a whole when a state has come.
+    Reads take no lock. Contents and position change together in _publish(), which runs no
+    bytecode in between, so neither another thread nor a fork can see a part of the change.
     """
 
-    def __init__(self, request: WatchRequest, on_change: Listener | None) -> None:
-        self.error: RegattaError | None = None  # why it doesn't follow at the moment
+    def __init__(self, *, has_listener: bool) -> None:
         self._by_key: dict[bytes, bytes] = {}
-        self._pairs = SortedPairs()
-        self._coming: SortedPairs | None = None  # a state that is not complete
-        self._cursor = Cursor(request)
-        self._on_change = on_change
-        self._is_complete = False
-        self._revision = 0
+        self._position = Position(0)
+        self._unreported: Changes = deque()  # applied, but not yet passed to the listener
+        self._has_listener = has_listener
+        self._reports_load = False  # the listener gets the first state, too
+        self._keys: SortedKeys | None = None  # of _by_key; None while a draft changes them
         self._current_s = -math.inf  # it has everything that was written before
-        self._state_begun_s = 0.0
+        # What the current call has sent, and readers don't see yet.
+        self._incarnation = b""
+        self._state: Draft | None = None
+        self._incomplete: list[WatchResponse] = []
+        self._call_begun_s = clock.monotonic()
 
     # Reads.
 
@@ -90,10 +98,21 @@ class Mirrored(Mapping[bytes, bytes]):
         """Return all pairs as they are now."""
         return self._by_key.copy().items()
 
+    def snapshot(self) -> tuple[int, dict[bytes, bytes]]:
+        """Return a revision, and a copy of the contents at exactly that revision."""
+        # No bytecode runs between the two steps, as in _publish().
+        position, contents = chain(map(POSITION, [self]), map(dict.copy, map(BY_KEY, [self])))
+        return position.revision, contents  # type: ignore[union-attr,return-value]
+
     @property
     def revision(self) -> int:
-        """The revision of the table up to which the mirror has everything."""
-        return self._revision
+        """The revision of the table whose contents the mirror has; 0 until it is loaded."""
+        return self._position.revision
+
+    @property
+    def is_loaded(self) -> bool:
+        """Whether the mirror has received the table. Until then it is empty."""
+        return self._position.revision > 0
 
     @property
     def age_s(self) -> float:
@@ -102,81 +121,95 @@ class Mirrored(Mapping[bytes, bytes]):
 
     # Changes. Others get their turn whenever one of these yields.
 
+    def _rewind(self, request: WatchRequest) -> None:
+        """Drop what readers don't see yet, and have *request* resume from what they see.
+
+        Even an interrupted state resumes from there, so that no node sends an older one.
+        """
+        request.since_revision, request.incarnation = self._position
+        self._state, self._incomplete, self._call_begun_s = None, [], clock.monotonic()
+
     def _apply(self, response: WatchResponse) -> Iterator[None]:
-        """Change the pairs as a response says."""
-        now_s, self.error = clock.monotonic(), None
+        """Apply a response, or hold it back until the state or the revision is complete."""
+        now_s = clock.monotonic()
+        self._incarnation = response.incarnation or self._incarnation
+        position = Position(response.revision, self._incarnation)
         if response.state_begin:
-            self._coming, self._state_begun_s = SortedPairs(), now_s
-        if response.changes:
-            yield from self._change(response)
-        if response.pairs and self._coming is not None:
-            self._coming.extend(dict(map(KEY_AND_VALUE, response.pairs)))
-        self._cursor.note(response)
-        if response.state_end:
-            yield from self._replace()
-        elif self._coming is None:
-            self._revision = self._cursor.position.revision
-        if response.HasField("lag_ms"):
-            self._current_s = now_s - response.lag_ms / 1000
+            self._state, self._incomplete = Draft({}, SortedKeys(), lists_changes=False), []
+        if (state := self._state) is not None:
+            yield from state.add(response)
+            if response.state_end:
+                yield from self._replace(state, position)
+        elif response.more:
+            self._incomplete.append(response)
+        elif response.changes or self._incomplete:
+            responses, self._incomplete = [*self._incomplete, response], []
+            yield from self._change(responses, position)
+        else:
+            self._position = position
+        if response.HasField("lag_ms") and self._state is None and not self._incomplete:
+            self._current_s = max(self._current_s, now_s - response.lag_ms / 1000)
 
-    def _change(self, response: WatchResponse) -> Iterator[None]:
-        pairs, tell = self._pairs, self._tell
-        if self._coming is not None:
-            pairs, tell = self._coming, ignore
-        for number, change in enumerate(response.changes, 1):
-            put = change.put
-            if key := put.key:  # which is empty in a delete
-                value = put.value
-                pairs.put(key, value)
-                tell(key, value)
-            else:
-                for keys in pairs.delete(change.deleted, change.range_end):
-                    for key in keys:
-                        tell(key, None)
-                    yield
-            if number % steps_at_once == 0:
+    def _change(self, responses: list[WatchResponse], position: Position) -> Iterator[None]:
+        """Apply responses in one step.
+
+        They may leave out overwritten changes, so only their end is a state of the table.
+        """
+        by_key, keys, self._keys = self._by_key, self._keys, None
+        if keys is None:  # this process was forked in the middle of a change
+            keys = SortedKeys()
+            keys.extend(sorted(by_key))
+        draft = Draft(by_key, keys, lists_changes=self._has_listener)
+        for response in responses:
+            yield from draft.add(response)
+        if len(draft.deleted) > max(deleted_in_place_max, len(by_key) // 10):
+            by_key = by_key.copy()
+            while draft.deleted:
+                for _ in range(min(steps_at_once, len(draft.deleted))):
+                    del by_key[draft.deleted.pop()]
                 yield
+        old = self._by_key
+        self._publish(by_key, position, draft.changes, draft.deleted, draft.written)
+        self._keys = keys
+        if old is not by_key:
+            del draft  # it refers to the old dict
+            yield from free(old)
 
-    def _replace(self) -> Iterator[None]:
-        """Have readers see the state that has come, all at once, and free the one before."""
-        old, new = self._pairs, self._coming
-        assert new is not None
-        self._pairs, self._coming, self._by_key = new, None, new.by_key
-        self._revision, self._current_s = self._cursor.position.revision, self._state_begun_s
-        if self._is_complete and self._on_change:
-            yield from self._tell_differences(old.by_key, new.by_key)
-        self._is_complete = True
-        # A reader may be about to look into the old dict: then another reference to it is there.
-        while sys.getrefcount(old.by_key) > 2:
+    def _replace(self, state: Draft, position: Position) -> Iterator[None]:
+        """Publish a complete state, and free the previous one."""
+        old, old_keys, changes = self._by_key, self._keys, Changes()
+        if self._has_listener and (self.is_loaded or self._reports_load):
+            yield from list_differences(old, state.written, changes)
+        self._keys = self._state = None
+        self._publish(state.written, position, changes)
+        self._keys = state.keys
+        self._current_s = max(self._current_s, self._call_begun_s)  # the call is linearizable
+        if old_keys is not None:
+            yield from (None for _ in old_keys.delete(b"", ZERO))
+        yield from free(old)
+
+    def _publish(
+        self,
+        by_key: dict[bytes, bytes],
+        position: Position,
+        changes: Changes,
+        deleted: Iterable[bytes] = (),
+        written: Mapping[bytes, bytes] | None = None,
+    ) -> None:
+        """Change *by_key* and make it the contents, all in one call of C code."""
+        names, values = ("_by_key", "_position", "_unreported"), (by_key, position, changes)
+        steps = chain(
+            map(by_key.pop, deleted),
+            map(by_key.update, [written or {}]),
+            map(setattr, [self] * 3, names, values),
+        )
+        deque(steps, maxlen=0)
+
+
+def free(old: dict[bytes, bytes]) -> Iterator[None]:
+    """Empty a dict in steps, unless a reader is about to look into it."""
+    if sys.getrefcount(old) <= 3:  # the caller's reference, this function's, and the argument
+        while len(old) > steps_at_once:
+            for _ in range(steps_at_once):
+                old.popitem()
             yield
-        for _ in old.delete(b"", ZERO):
-            yield
-
-    # Calls of the listener.
-
-    def _tell(self, key: bytes, value: bytes | None) -> None:
-        if self._on_change is None:
-            return
-        try:
-            self._on_change(key, value)
-        except Exception:
-            import logging  # rarely needed, and slow to load
-
-            log = logging.getLogger("regatta_client")
-            log.exception("a mirror's on_change has failed for %r", key)
-
-    def _tell_differences(self, old: dict[bytes, bytes], new: dict[bytes, bytes]) -> Iterator[None]:
-        for number, key in enumerate(old, 1):
-            if key not in new:
-                self._tell(key, None)
-            if number % steps_at_once == 0:
-                yield
-        for number, (key, value) in enumerate(new.items(), 1):
-            if old.get(key) != value:
-                self._tell(key, value)
-            if number % steps_at_once == 0:
-                yield
-
-
-def ignore(key: bytes, value: bytes | None) -> None:
-    """Take no note of a change: readers don't see it yet."""

@@ -16,8 +16,8 @@ class Revisions:
         forks.tell(self)
 
     def after_fork(self) -> None:
-        """Leave the mirrors to the parent of this process, which alone keeps them up to date."""
-        self._mirrors, self._lock = [], threading.Lock()
+        """Replace the lock, which a thread of the parent may have held."""
+        self._lock = threading.Lock()
 
     def newest(self, table: bytes) -> int:
         """Return the newest one, 0 before the first write."""

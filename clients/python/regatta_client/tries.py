@@ -11,7 +11,6 @@ from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import NoConnection
 from regatta_client.errors import RegattaError
-from regatta_client.errors import ResourceExhausted
 from regatta_client.errors import RevisionMissing
 from regatta_client.errors import Unavailable
 from regatta_client.errors import Unimplemented
@@ -22,11 +21,9 @@ from regatta_client.settings import endless_s
 avoid_s = 10.0  # a node that has not answered is asked after the others for so long
 rounds_max = 5  # in which every node is tried
 first_wait_s = 0.1  # at most, after the first round; then twice as long each time
-longest_wait_s = 5.0  # at most, between the tries of an endless call
 
-# What ends an endless call, and has it go on at another node.
+# Errors after which a watch resumes at another node.
 PASSING = (Unavailable, DeadlineExceeded, Cancelled)
-FULL = ResourceExhausted  # likewise, unless no node has answered yet
 
 
 class Node:
@@ -114,50 +111,6 @@ class Tries:
             self.node = self._nodes[self._failed % len(self._nodes)]
             if self.node not in self._lacking:
                 return
-
-
-class EndlessTries:
-    """The tries of a call that goes on at another node whenever one ends it."""
-
-    def __init__(self, nodes: Sequence[Node], timeout_s: float) -> None:
-        """*timeout_s* limits the time until the first answer. *nodes* are asked in their order."""
-        self._nodes = nodes
-        self._deadline_s = clock.monotonic() + timeout_s
-        self._answered_s = math.inf  # when the first answer of the present try came
-        self._tried = 0
-        self._failed = 0  # since a try that has lasted
-        self._has_begun = False
-        self._lacking_count = 0  # consecutive tries at nodes without the method
-
-    @property
-    def node(self) -> Node:
-        """The node to ask now."""
-        return self._nodes[self._tried % len(self._nodes)]
-
-    def note_answer(self) -> None:
-        """Take note of an answer: the node works."""
-        if self._answered_s == math.inf:
-            self._has_begun, self._answered_s = True, clock.monotonic()
-
-    def error(self, failure: Any) -> RegattaError:
-        """Return why a try has ended, and go to the next node. Raises it if no try mends that."""
-        error, now_s = error_at(self.node, failure), clock.monotonic()
-        passes = isinstance(error, PASSING) or (self._has_begun and isinstance(error, FULL))
-        self._lacking_count = self._lacking_count + 1 if isinstance(error, Unimplemented) else 0
-        passes = passes or 0 < self._lacking_count < len(self._nodes)
-        if not passes or not (self._has_begun or now_s < self._deadline_s):
-            raise error from None
-        self.node.avoided_until_s = now_s + avoid_s
-        self._tried += 1
-        has_lasted = now_s - self._answered_s > longest_wait_s
-        self._failed = 1 if has_lasted else self._failed + 1
-        self._answered_s = math.inf
-        return error
-
-    def wait_s(self) -> float:
-        """Return how long to wait until the next try."""
-        rounds = self._failed // len(self._nodes)
-        return jitter(min(first_wait_s * 2**rounds, longest_wait_s))
 
 
 def error_at(node: Node, failure: Any) -> RegattaError:

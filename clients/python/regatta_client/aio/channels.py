@@ -1,29 +1,30 @@
-"""Calls through gRPC's library: all streams, and unary calls for which there is no link."""
+"""Calls through gRPC's library: scans, backups, and other calls for which there is no link."""
 
 import asyncio
 import os
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
 
 from regatta_client.address import Address
 from regatta_client.aio.probe import require
+from regatta_client.async_streams import AsyncGrpcStream
 from regatta_client.connection import Connection
-from regatta_client.endless import EndlessCall
-from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import RegattaError
-from regatta_client.errors import Unavailable
 from regatta_client.errors import error_of
 from regatta_client.features import Feature
+from regatta_client.green import adapt_grpc
+from regatta_client.green import refuse_eventlet
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
-from regatta_client.tries import EndlessTries
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
+from regatta_client.tries import error_at
 from regatta_client.trust import system_roots
 
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
@@ -90,59 +91,12 @@ class AsyncChannels:
                 call.cancel()  # the caller may not want the rest
             await asyncio.sleep(wait_s)
 
-    async def follow(
-        self,
-        tries: EndlessTries,
-        path: str,
-        request: Message,
-        answer: type[Answer],
-        endless: EndlessCall,
-    ) -> AsyncIterator[Answer | RegattaError]:
-        """Yield what a node answers, and in between why it goes on at the next one."""
-        while not endless.is_over:
-            try:
-                async for found in self._listen(path, request, answer, endless, tries.node):
-                    tries.note_answer()
-                    yield found
-                failure: object = Unavailable("the node has ended the call")
-            except (grpc.RpcError, DeadlineExceeded) as error:
-                failure = error
-            if not endless.is_over:
-                yield tries.error(failure)
-                await asyncio.sleep(tries.wait_s())
-
-    async def _listen(
-        self,
-        path: str,
-        request: Message,
-        answer: type[Answer],
-        endless: EndlessCall,
-        node: Node,
-    ) -> AsyncIterator[Answer]:
-        """Yield what one node answers. Raises DeadlineExceeded if it is silent."""
+    def listen(self, node: Node, path: str, request: bytes) -> AsyncGrpcStream:
+        """Begin a call without a time limit, whose responses are a stream."""
         connection = self._connection(node)
-        method = connection.method("unary_stream", path, answer)
-        call = method(request, metadata=self._metadata)
-        endless.begin(call, connection.loop)
-        try:
-            with connection.waiting():
-                endless.wait()
-                async for found in call:
-                    endless.note_answer()
-                    connection.note_answer()
-                    yield found
-                    endless.wait()
-        except (grpc.RpcError, asyncio.CancelledError):
-            if endless.is_silent:
-                connection.is_lost = True
-                raise DeadlineExceeded(
-                    f"nothing new came for {endless.silent_s_max:g} s", node.address.url
-                ) from None
-            if not endless.is_over:
-                raise
-        finally:
-            endless.note_answer()
-            call.cancel()
+        refuse_eventlet(connection, "a watch, a mirror or waiting for a lock")
+        call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
+        return AsyncGrpcStream(call, connection, partial(error_at, node))
 
     async def upload(
         self,
@@ -156,6 +110,7 @@ class AsyncChannels:
         while True:
             await self._find_node(tries, feature)
             connection = self._connection(tries.node)
+            refuse_eventlet(connection, "a restore")
             method = connection.method("stream_unary", path, answer)
             try:
                 with connection.waiting():
@@ -201,7 +156,7 @@ class AsyncChannels:
     def _open(self, node: Node, *, may_share: bool) -> grpc.aio.Channel:
         # Else gRPC would take a connection that is there.
         options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
-        return open_channel(self._settings, node.address, options)
+        return open_channel(self._settings, node.address, [*options, *adapt_grpc()])
 
 
 def open_channel(

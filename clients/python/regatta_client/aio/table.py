@@ -271,7 +271,7 @@ class AsyncTable:
             newest_only=newest_only,
             progress_interval_ms=to_milliseconds("progress_s", progress_s),
         )
-        return AsyncWatch(self._nodes, request, progress_s + settings.timeout_s)
+        return AsyncWatch(self._nodes, request, settings.timeout_s)
 
     async def mirror(
         self,
@@ -280,12 +280,17 @@ class AsyncTable:
         start: Text | None = None,
         end: Text | None = None,
         on_change: Listener | None = None,
+        required: bool = True,
         timeout_s: float = scan_timeout_s,
     ) -> AsyncMirror:
         """Return a copy of the table, or of a range as scan() takes it, that follows all changes.
 
         It is a read-only mapping in memory, and complete when it is returned. *on_change* is called
         with the key and the new value for each change after that, or with None for a delete.
+
+        Unless the table is *required*, a missing table, unreachable nodes and the end of
+        *timeout_s* are no errors: the mirror is empty until `is_loaded`, and *on_change* is called
+        for the first contents as well.
         """
         from regatta_client.aio.mirror import AsyncMirror  # it loads protobuf
 
@@ -300,7 +305,7 @@ class AsyncTable:
             newest_only=True,
         )
         mirror = AsyncMirror(self._nodes, request, on_change, self._settings)
-        await mirror.start(timeout_s)
+        await mirror.start(timeout_s, required=required)
         self._revisions.add_mirror(mirror)
         return mirror
 

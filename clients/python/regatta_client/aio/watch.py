@@ -1,42 +1,53 @@
 """Watches of a table: its changes as they happen."""
 
+import math
 from collections import deque
-from collections.abc import AsyncIterator
 from types import TracebackType
 from typing import Self
 
+from regatta_client import clock
 from regatta_client.aio.nodes import AsyncNodes
+from regatta_client.aio.watch_call import AsyncWatchCall
+from regatta_client.arguments import check_seconds
 from regatta_client.changes import Change
 from regatta_client.changes import Position
 from regatta_client.changes import Reader
 from regatta_client.changes import Update
-from regatta_client.endless import EndlessCall
+from regatta_client.errors import Cancelled
 from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
-
-WATCH = "/regatta.v1.Watch/Watch"
 
 
 class AsyncWatch:
     """Yields changes of a table, each once and in the order of their revisions.
 
     It begins with a loop over it, or with its `async with` block, which starts once no later change
-    will be missed. It goes on at the next node when one fails, and ends with the loop or the block.
+    will be missed. It resumes at the next node when one fails, and ends with the loop or the block.
+    A wait that is cancelled or times out loses nothing.
     """
 
-    def __init__(self, nodes: AsyncNodes, request: WatchRequest, silent_s_max: float) -> None:
-        self._call = EndlessCall(silent_s_max)
-        self._updates = read_updates(nodes, request, self._call)
-        self._begun: deque[Update] = deque()  # that came before the block
+    def __init__(self, nodes: AsyncNodes, request: WatchRequest, timeout_s: float) -> None:
+        self._call = AsyncWatchCall(nodes, request, timeout_s)
+        self._reader = Reader(request)
+        self._updates: deque[Update] = deque()
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
         self._has_pairs = request.since_revision > 0  # the caller knows some
 
-    async def updates(self) -> AsyncIterator[Update]:
-        """Yield all changes of a revision together, and also what else happens."""
-        while (update := await self._step()) is not None:
-            yield update
+    def updates(self) -> "AsyncUpdates":
+        """Yield all changes of a revision together, and the state marks, progress and failures."""
+        return AsyncUpdates(self)
+
+    async def next_update(self, timeout_s: float = math.inf) -> Update | None:
+        """Return the next of updates(), or None after *timeout_s*.
+
+        Raises Cancelled once the watch or its client is closed.
+        """
+        check_seconds("timeout_s", timeout_s)
+        update = await self._step(clock.monotonic() + timeout_s)
+        if update is None and self._call.is_closed:
+            raise Cancelled("the watch or its client was closed")
+        return update
 
     def __aiter__(self) -> Self:
         return self
@@ -44,10 +55,10 @@ class AsyncWatch:
     async def __anext__(self) -> Change:
         """Return the next change.
 
-        When the pairs of the table are sent anew, they begin with a delete of all that were known.
+        When the state is sent again, it begins with a delete of all selected keys.
         """
-        while self._call.is_over or not self._changes:
-            update = await self._step()
+        while self._call.is_closed or not self._changes:
+            update = await self._step(math.inf)
             if update is None:
                 raise StopAsyncIteration
             if update.kind == "state-begin" and self._has_pairs:
@@ -56,18 +67,29 @@ class AsyncWatch:
             self._changes.extend(update.changes)
         return self._changes.popleft()
 
-    async def _step(self) -> Update | None:
-        """Return what comes next, or None at the end."""
-        return self._begun.popleft() if self._begun else await anext(self._updates, None)
+    async def _step(self, until_s: float) -> Update | None:
+        """Return the next update, or None at *until_s* or after close()."""
+        while not self._updates:
+            if not await self._receive(until_s):
+                return None
+        return None if self._call.is_closed else self._updates.popleft()
+
+    async def _receive(self, until_s: float) -> bool:
+        """Queue the updates of one response. Return false if none has arrived."""
+        found = await self._call.read(until_s)
+        if isinstance(found, RegattaError):
+            self._updates.append(self._reader.interrupt(found))
+        elif found is not None:
+            self._updates.extend(self._reader.read(found))
+        return found is not None
 
     def close(self) -> None:
-        """End the call, from any thread; a loop over it ends, too."""
-        self._call.end()
+        """End the watch, from any thread; a loop over it ends, too."""
+        self._call.close()
 
     async def __aenter__(self) -> Self:
-        async for update in self._updates:
-            self._begun.append(update)
-            if update.kind != "interrupted":
+        while all(update.kind == "interrupted" for update in self._updates):
+            if not await self._receive(math.inf):
                 break
         return self
 
@@ -80,18 +102,24 @@ class AsyncWatch:
         self.close()
 
 
-async def read_updates(
-    nodes: AsyncNodes, request: WatchRequest, call: EndlessCall
-) -> AsyncIterator[Update]:
-    """Yield what a watch tells, whichever node it is that does."""
-    reader = Reader(request)
-    with nodes.endless.running(call):
-        async for response in nodes.follow(WATCH, request, WatchResponse, call):
-            if isinstance(response, RegattaError):
-                yield reader.interrupt(response)
-            else:
-                for update in reader.read(response):
-                    yield update
+class AsyncUpdates:
+    """Iterates over the updates of a watch. Unlike a generator, it outlasts a cancelled wait."""
+
+    def __init__(self, watch: AsyncWatch) -> None:
+        self._watch: AsyncWatch | None = watch
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Update:
+        update = None if self._watch is None else await self._watch._step(math.inf)
+        if update is None:
+            raise StopAsyncIteration
+        return update
+
+    async def aclose(self) -> None:
+        """End the iteration, but not the watch."""
+        self._watch = None
 
 
 def deleted(key: bytes, range_end: bytes, position: Position) -> Change:

@@ -1,32 +1,39 @@
 # Made from aio/mirror.py by `make python-client`: change that.
 """Mirrors: copies of tables in the memory of the program."""
 
-from collections.abc import Iterable
+import math
+from collections.abc import Callable, Iterable
+from functools import partial
 from types import TracebackType
 from typing import Self
 
 from regatta_client import clock
+from regatta_client import forks
+from regatta_client.arguments import check_seconds
 from regatta_client.background import Background
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.blocking.watch import WATCH
-from regatta_client.endless import EndlessCall
+from regatta_client.blocking.watch_call import WatchCall
+from regatta_client.draft import steps_at_once
+from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NotFound
 from regatta_client.errors import RegattaError
 from regatta_client.mirrored import Listener
 from regatta_client.mirrored import Mirrored
 from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
 from regatta_client.settings import Settings
-from regatta_client.tries import jitter
-from regatta_client.tries import longest_wait_s
+from regatta_client.tries import PASSING
 from regatta_client.values import Range
 from regatta_client.values import overlap
 
-progress_s = 1.0  # between signs of life, which tell how old the mirror is
+progress_s = 1.0  # between progress reports, which give the mirror's age
+fork_delay_s = 0.05  # a child may be about to close all its files, or to run another program
+ABSENT = (NotFound, *PASSING)  # errors despite which a mirror that is not required starts
+FORKED = "a mirror of the asyncio client stops at a fork: use the blocking client's mirror"
 
 
 class Mirror(Mirrored):
-    """A read-only mapping with the pairs of a table or of a range, which follows their changes.
+    """A read-only mapping with the contents of a table or of a range, which follows their changes.
 
     Reads look into the memory of the program, never at a node, and any thread may read.
     """
@@ -38,79 +45,184 @@ class Mirror(Mirrored):
         on_change: Listener | None,
         settings: Settings,
     ) -> None:
+        super().__init__(has_listener=on_change is not None)
+        Background.check_callback("on_change", on_change)
         request.progress_interval_ms = int(progress_s * 1000)
-        super().__init__(request, on_change)
         self.table = request.table
-        self._nodes, self._settings = nodes, settings
-        self._call = EndlessCall(progress_s + settings.timeout_s)
+        self.error: RegattaError | None = None  # why it doesn't follow the table at the moment
+        self._nodes, self._settings, self._on_change = nodes, settings, on_change
+        self._reported_revision = 0  # up to which on_change has returned
+        self._has_stopped = False  # following the table, after `error` was set
         self._background = Background()
+        # Before uWSGI forks, no thread may run: then the mirror only advances in waits.
+        self._is_paused = forks.is_preloading and self._background.restarts_after_fork
+        self._call = self._new_call(request)
 
-    def start(self, timeout_s: float) -> None:
-        """Begin to follow the table, and return once all pairs are there. Raises RegattaError."""
-        self._background.start(self._follow)
-        is_there = self._background.wait_for(
-            lambda: self._is_complete or self._call.is_over, timeout_s
-        )
-        if not self._is_complete:
+    def start(self, timeout_s: float, *, required: bool = True) -> None:
+        """Begin to follow the table, and return once it is loaded. Raises RegattaError.
+
+        Unless it is *required*, return as well if the table or all nodes are missing.
+        """
+        call = self._call
+        call.is_persistent = self._reports_load = not required
+        if self._is_paused:
+            forks.after_preloading(self._resume)
+        else:
+            self._background.start(partial(self._run, call))
+
+        def has_failed() -> bool:
+            return self._has_stopped or (not required and call.has_tried_all and bool(self.error))
+
+        try:
+            has_ended = self._wait(lambda: self._has(1) or has_failed(), timeout_s)
+            error = self.error if has_ended else None
+            if not self.is_loaded and (required or (error and not isinstance(error, ABSENT))):
+                raise error or DeadlineExceeded(f"the mirror was not loaded within {timeout_s:g} s")
+        except BaseException:
             self.close()
-            late = DeadlineExceeded(f"the pairs have not come within {timeout_s:g} s")
-            raise self.error if is_there and self.error else late
+            raise
+
+    def wait_until_loaded(self, timeout_s: float = math.inf) -> bool:
+        """Wait until the mirror is loaded, at most for *timeout_s*; return whether it is."""
+        check_seconds("timeout_s", timeout_s)
+        self._wait(lambda: self._has(1) or self.is_closed, timeout_s)
+        return self.is_loaded
 
     def wait_for(self, revision: int, timeout_s: float = 5.0) -> None:
         """Return once the mirror has a revision of the table. Raises DeadlineExceeded."""
-        if not self._background.wait_for(lambda: self._revision >= revision, timeout_s):
+        if not self._wait(partial(self._has, revision), timeout_s):
             raise DeadlineExceeded(
-                f"the mirror has revision {self._revision} after {timeout_s:g} s, not {revision}"
+                f"the mirror has revision {self._reported_revision} after {timeout_s:g} s, "
+                f"not {revision}"
             )
 
     def wait_for_write(self, ranges: Iterable[Range], revision: int) -> None:
         """Return once the mirror has a write of its client to *ranges*, or after the time limit."""
-        request = self._cursor.request
-        own = request.key, request.range_end
-        if self._background.is_current() or not any(overlap(own, one) for one in ranges):
-            return
-        self._background.wait_for(
-            lambda: self._revision >= revision or self._call.is_over, self._settings.timeout_s
-        )
+        own = self._call.request.key, self._call.request.range_end
+        if not self._background.is_current() and any(overlap(own, one) for one in ranges):
+            self._wait(lambda: self._has(revision) or self.is_closed, self._settings.timeout_s)
 
     @property
     def is_closed(self) -> bool:
         """Whether it no longer follows the table, as it or its client was closed."""
-        return self._call.is_over
+        return self._call.is_closed
 
     def close(self) -> None:
-        """Stop following the table. The pairs stay as they are."""
-        self._call.end()
+        """Stop following the table. The contents stay as they are."""
+        self._call.close()
 
-    def _follow(self) -> None:
+    def _has(self, revision: int) -> bool:
+        """Return whether a revision is applied and, for all but on_change itself, reported."""
+        is_listener = self._background.is_current()
+        return (self.revision if is_listener else self._reported_revision) >= revision
+
+    def _wait(self, holds: Callable[[], object], timeout_s: float) -> bool:
+        """Return true once *holds* returns something true, or false after *timeout_s*."""
+        if holds():
+            return True
+        call = self._call
+        if isinstance(self.error, NotFound):  # the caller has probably just created the table
+            call.retry_now()
+        if not self._is_paused:
+            return self._background.wait_for(holds, timeout_s)
+        until_s = clock.monotonic() + timeout_s
+        with self._background.as_current():
+            while not (holds() or call.is_closed) and clock.monotonic() < until_s:
+                self._step(call, until_s)
+        call.suspend()
+        self._rewind(call.request)
+        return bool(holds())
+
+    # Following the table. A green thread may survive a fork, and then stops at its next check of
+    # `call.is_closed`: the child has another call.
+
+    def _new_call(self, request: WatchRequest) -> WatchCall:
+        call = WatchCall(self._nodes, request, self._settings.timeout_s)
+        call.on_fork = self._after_fork
+        self._nodes.add_watch(call)
+        return call
+
+    def _run(self, call: WatchCall, delay_s: float = 0.0) -> None:
         """Apply all changes until the mirror or its client is closed."""
-        with self._nodes.endless.running(self._call):
-            try:
-                while not self._call.is_over:
-                    self._listen()
-            finally:
-                self._call.end()
-                self._background.notify()
-
-    def _listen(self) -> None:
-        """Apply changes until an error that no other node can mend, though time may."""
-        request = self._cursor.request
         try:
-            for response in self._nodes.follow(WATCH, request, WatchResponse, self._call):
-                if isinstance(response, RegattaError):
-                    self.error = response
-                    continue
-                for _ in self._apply(response):
-                    clock.sleep(0)
-                self._background.notify()
-                if response.lag_ms > self._call.silent_s_max * 1000:  # the others may have lost it
-                    self._call.leave()
+            clock.sleep(delay_s)
+            self._report(call)
+            while not call.is_closed:
+                self._step(call, math.inf)
+        except BaseException as error:
+            if not call.is_closed:
+                self.error = Cancelled(f"the mirror was stopped by {type(error).__name__}")
+            raise
+        finally:
+            call.close()
+            self._has_stopped = call is self._call
+            self._background.notify()
+
+    def _step(self, call: WatchCall, until_s: float) -> None:
+        """Apply one response, or record one error."""
+        try:
+            found = call.read(until_s)
         except RegattaError as error:
-            self.error = error
-            if self._is_complete:
-                clock.sleep(jitter(longest_wait_s))
-            else:
-                self._call.end()
+            self.error, self._has_stopped = error, True
+            return
+        if isinstance(found, RegattaError):
+            self.error = found
+            self._rewind(call.request)
+        elif found is not None:
+            self.error = None
+            for _ in self._apply(found):
+                clock.sleep(0)
+                if call.is_closed:
+                    return
+            call.is_persistent |= self.is_loaded
+            self._report(call)
+        self._background.notify()
+
+    def _report(self, call: WatchCall) -> None:
+        """Call on_change for the changes that are applied."""
+        changes, count = self._unreported, 0
+        while changes and self._on_change is not None and not call.is_closed:
+            key, value = changes[0]  # it stays until the end, for a child that is forked meanwhile
+            try:
+                self._background.finish(self._on_change(key, value))
+            except Exception:
+                import logging  # rarely needed, and slow to load
+
+                log = logging.getLogger("regatta_client")
+                log.exception("a mirror's on_change has failed for %r", key)
+            changes.popleft()
+            if (count := count + 1) % steps_at_once == 0:
+                clock.sleep(0)
+        if call is self._call:
+            self._reported_revision = self.revision
+
+    # Forks.
+
+    def _after_fork(self) -> None:
+        """Follow the table in the child, from the state that it has inherited."""
+        self._call.close()
+        if not self._background.restarts_after_fork:
+            self.error = Cancelled(FORKED)
+            return
+        if self._background.is_current():  # each change would fork the child again
+            self._on_change, self._has_listener = None, False
+        self._background, self._unreported = Background(), self._unreported.copy()
+        is_persistent = self._call.is_persistent
+        self._call = self._new_call(self._call.request)
+        self._call.is_persistent = is_persistent
+        self._rewind(self._call.request)
+        if not self._is_paused:
+            self._background.start(partial(self._run, self._call, fork_delay_s))
+
+    def _resume(self) -> None:
+        """Catch up, since a worker of uWSGI may start long after the master, and then follow."""
+        self.error = None
+        self._wait(
+            lambda: self.age_s < 3 * progress_s or (self.error and self._call.has_tried_all),
+            self._settings.timeout_s,
+        )
+        self._is_paused = False
+        self._background.start(partial(self._run, self._call))
 
     def __enter__(self) -> Self:
         return self

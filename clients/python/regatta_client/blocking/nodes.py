@@ -2,8 +2,10 @@
 """Calls to the nodes that a client knows: by turns, and again where that does no harm."""
 
 import itertools
+import threading
+import weakref
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from google.protobuf.message import Message
 
@@ -13,8 +15,6 @@ from regatta_client import forks
 from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
-from regatta_client.endless import EndlessCall
-from regatta_client.endless import EndlessCalls
 from regatta_client.errors import RegattaError
 from regatta_client.features import Feature
 from regatta_client.features import explained
@@ -23,13 +23,23 @@ from regatta_client.messages import decode
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
-from regatta_client.tries import EndlessTries
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
 
 if TYPE_CHECKING:
     from regatta_client.blocking.channels import Channels
     from regatta_client.direct import Direct
+    from regatta_client.streams import Stream
+
+
+class Watching(Protocol):
+    """The call of a watch."""
+
+    def close(self) -> None:
+        """End it, from any thread."""
+
+    def after_fork(self) -> None:
+        """Leave its connection to the parent of this process."""
 
 
 class Nodes:
@@ -47,16 +57,20 @@ class Nodes:
         addresses = self._settings.addresses
         self._nodes = [Node(address) for address in addresses]
         self._directs = {node: direct_to(self._settings, node.address) for node in self._nodes}
-        # Endless calls have connections of their own: their many tries while a node is down would
-        # have gRPC wait before other calls connect again.
+        # Watches have gRPC channels of their own: their many attempts while a node is down would
+        # make gRPC wait before other calls connect again.
         self._listening = [Node(address, is_apart=True) for address in addresses]
         self._channels: Channels | None = None
-        self.endless = EndlessCalls()
+        self._watches: weakref.WeakSet[Watching] = weakref.WeakSet()
+        self._watches_lock = threading.Lock()
 
     def after_fork(self) -> None:
         """Leave all connections to the parent of this process."""
         forks.inherited.extend(node.connection for node in self._nodes + self._listening)
+        watches = list(self._watches)
         self._begin()
+        for watch in watches:
+            watch.after_fork()
 
     def call(
         self,
@@ -142,17 +156,23 @@ class Nodes:
         tries = self._tries(timeout_s, is_read=True)
         return channels.stream(tries, path, request, answer, needs, feature)
 
-    def follow(
-        self, path: str, request: Message, answer: type[Answer], endless: EndlessCall
-    ) -> Iterator[Answer | RegattaError]:
-        """Yield what a node answers, and go on at the next one when it fails, until it is ended.
+    def listeners(self) -> list[Node]:
+        """Return the nodes in the order in which a new watch should try them."""
+        return self._in_turn(self._listening)
 
-        In between comes the reason, and the caller may change *request*. *endless* must be known to
-        `endless`. Raises RegattaError if no other node can mend it.
+    def add_watch(self, watch: Watching) -> None:
+        """Have close() and forks reach a watch, as long as it lives."""
+        with self._watches_lock:
+            self._watches.add(watch)
+
+    def listen(self, node: Node, path: str, request: bytes, until_s: float) -> "Stream":
+        """Begin a call without a time limit at one of the listeners().
+
+        Raises RegattaError; DeadlineExceeded if there is no connection yet at *until_s*.
         """
-        channels = self._grpc()
-        tries = EndlessTries(self._in_turn(self._listening), self._settings.timeout_s)
-        return channels.follow(tries, path, request, answer, endless)
+        direct = next(one for at, one in self._directs.items() if at.address is node.address)
+        stream = None if direct is None else direct.listen(path, request, until_s)
+        return stream or self._grpc().listen(node, path, request)
 
     def upload(
         self,
@@ -170,7 +190,10 @@ class Nodes:
 
     def close(self, *, is_interrupted: bool = False) -> None:
         """Close all connections; a later call opens them anew. After Ctrl-C it doesn't wait."""
-        self.endless.close()
+        with self._watches_lock:
+            watches = list(self._watches)
+        for watch in watches:
+            watch.close()
         for direct in filter(None, self._directs.values()):
             direct.close()
         if self._channels is not None:

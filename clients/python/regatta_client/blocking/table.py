@@ -269,7 +269,7 @@ class Table:
             newest_only=newest_only,
             progress_interval_ms=to_milliseconds("progress_s", progress_s),
         )
-        return Watch(self._nodes, request, progress_s + settings.timeout_s)
+        return Watch(self._nodes, request, settings.timeout_s)
 
     def mirror(
         self,
@@ -278,12 +278,17 @@ class Table:
         start: Text | None = None,
         end: Text | None = None,
         on_change: Listener | None = None,
+        required: bool = True,
         timeout_s: float = scan_timeout_s,
     ) -> Mirror:
         """Return a copy of the table, or of a range as scan() takes it, that follows all changes.
 
         It is a read-only mapping in memory, and complete when it is returned. *on_change* is called
         with the key and the new value for each change after that, or with None for a delete.
+
+        Unless the table is *required*, a missing table, unreachable nodes and the end of
+        *timeout_s* are no errors: the mirror is empty until `is_loaded`, and *on_change* is called
+        for the first contents as well.
         """
         from regatta_client.blocking.mirror import Mirror  # it loads protobuf
 
@@ -298,7 +303,7 @@ class Table:
             newest_only=True,
         )
         mirror = Mirror(self._nodes, request, on_change, self._settings)
-        mirror.start(timeout_s)
+        mirror.start(timeout_s, required=required)
         self._revisions.add_mirror(mirror)
         return mirror
 

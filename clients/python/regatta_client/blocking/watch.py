@@ -1,43 +1,54 @@
 # Made from aio/watch.py by `make python-client`: change that.
 """Watches of a table: its changes as they happen."""
 
+import math
 from collections import deque
-from collections.abc import Iterator
 from types import TracebackType
 from typing import Self
 
+from regatta_client import clock
+from regatta_client.arguments import check_seconds
 from regatta_client.blocking.nodes import Nodes
+from regatta_client.blocking.watch_call import WatchCall
 from regatta_client.changes import Change
 from regatta_client.changes import Position
 from regatta_client.changes import Reader
 from regatta_client.changes import Update
-from regatta_client.endless import EndlessCall
+from regatta_client.errors import Cancelled
 from regatta_client.errors import RegattaError
 from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
-
-WATCH = "/regatta.v1.Watch/Watch"
 
 
 class Watch:
     """Yields changes of a table, each once and in the order of their revisions.
 
     It begins with a loop over it, or with its `with` block, which starts once no later change
-    will be missed. It goes on at the next node when one fails, and ends with the loop or the block.
+    will be missed. It resumes at the next node when one fails, and ends with the loop or the block.
+    A wait that is cancelled or times out loses nothing.
     """
 
-    def __init__(self, nodes: Nodes, request: WatchRequest, silent_s_max: float) -> None:
-        self._call = EndlessCall(silent_s_max)
-        self._updates = read_updates(nodes, request, self._call)
-        self._begun: deque[Update] = deque()  # that came before the block
+    def __init__(self, nodes: Nodes, request: WatchRequest, timeout_s: float) -> None:
+        self._call = WatchCall(nodes, request, timeout_s)
+        self._reader = Reader(request)
+        self._updates: deque[Update] = deque()
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
         self._has_pairs = request.since_revision > 0  # the caller knows some
 
-    def updates(self) -> Iterator[Update]:
-        """Yield all changes of a revision together, and also what else happens."""
-        while (update := self._step()) is not None:
-            yield update
+    def updates(self) -> "Updates":
+        """Yield all changes of a revision together, and the state marks, progress and failures."""
+        return Updates(self)
+
+    def next_update(self, timeout_s: float = math.inf) -> Update | None:
+        """Return the next of updates(), or None after *timeout_s*.
+
+        Raises Cancelled once the watch or its client is closed.
+        """
+        check_seconds("timeout_s", timeout_s)
+        update = self._step(clock.monotonic() + timeout_s)
+        if update is None and self._call.is_closed:
+            raise Cancelled("the watch or its client was closed")
+        return update
 
     def __iter__(self) -> Self:
         return self
@@ -45,10 +56,10 @@ class Watch:
     def __next__(self) -> Change:
         """Return the next change.
 
-        When the pairs of the table are sent anew, they begin with a delete of all that were known.
+        When the state is sent again, it begins with a delete of all selected keys.
         """
-        while self._call.is_over or not self._changes:
-            update = self._step()
+        while self._call.is_closed or not self._changes:
+            update = self._step(math.inf)
             if update is None:
                 raise StopIteration
             if update.kind == "state-begin" and self._has_pairs:
@@ -57,18 +68,29 @@ class Watch:
             self._changes.extend(update.changes)
         return self._changes.popleft()
 
-    def _step(self) -> Update | None:
-        """Return what comes next, or None at the end."""
-        return self._begun.popleft() if self._begun else next(self._updates, None)
+    def _step(self, until_s: float) -> Update | None:
+        """Return the next update, or None at *until_s* or after close()."""
+        while not self._updates:
+            if not self._receive(until_s):
+                return None
+        return None if self._call.is_closed else self._updates.popleft()
+
+    def _receive(self, until_s: float) -> bool:
+        """Queue the updates of one response. Return false if none has arrived."""
+        found = self._call.read(until_s)
+        if isinstance(found, RegattaError):
+            self._updates.append(self._reader.interrupt(found))
+        elif found is not None:
+            self._updates.extend(self._reader.read(found))
+        return found is not None
 
     def close(self) -> None:
-        """End the call, from any thread; a loop over it ends, too."""
-        self._call.end()
+        """End the watch, from any thread; a loop over it ends, too."""
+        self._call.close()
 
     def __enter__(self) -> Self:
-        for update in self._updates:
-            self._begun.append(update)
-            if update.kind != "interrupted":
+        while all(update.kind == "interrupted" for update in self._updates):
+            if not self._receive(math.inf):
                 break
         return self
 
@@ -81,15 +103,24 @@ class Watch:
         self.close()
 
 
-def read_updates(nodes: Nodes, request: WatchRequest, call: EndlessCall) -> Iterator[Update]:
-    """Yield what a watch tells, whichever node it is that does."""
-    reader = Reader(request)
-    with nodes.endless.running(call):
-        for response in nodes.follow(WATCH, request, WatchResponse, call):
-            if isinstance(response, RegattaError):
-                yield reader.interrupt(response)
-            else:
-                yield from reader.read(response)
+class Updates:
+    """Iterates over the updates of a watch. Unlike a generator, it outlasts a cancelled wait."""
+
+    def __init__(self, watch: Watch) -> None:
+        self._watch: Watch | None = watch
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Update:
+        update = None if self._watch is None else self._watch._step(math.inf)
+        if update is None:
+            raise StopIteration
+        return update
+
+    def close(self) -> None:
+        """End the iteration, but not the watch."""
+        self._watch = None
 
 
 def deleted(key: bytes, range_end: bytes, position: Position) -> Change:

@@ -1,0 +1,69 @@
+"""The same as `streams`, for asyncio. A read that is cancelled loses nothing."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from regatta_client import clock
+from regatta_client import forks
+from regatta_client.connection import Connection
+from regatta_client.errors import Cancelled
+from regatta_client.errors import RegattaError
+from regatta_client.errors import Unavailable
+
+read_ahead = 4  # messages
+
+
+class AsyncGrpcStream:
+    """A stream of gRPC's library. A task reads it, because a cancelled read would end the call."""
+
+    def __init__(
+        self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
+    ) -> None:
+        """*explain* converts an error of gRPC."""
+        self._call, self._connection, self._explain = call, connection, explain
+        self._received: asyncio.Queue[bytes | BaseException] = asyncio.Queue()
+        self._room = asyncio.Semaphore(read_ahead)
+        self._task = asyncio.create_task(self._receive())
+        self._task.add_done_callback(self._finish)
+
+    async def read(self, until_s: float) -> bytes | None:
+        """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
+        if self._received.empty():
+            if self._task.get_loop() is not asyncio.get_running_loop():
+                raise Cancelled("the call belongs to another event loop")
+            try:
+                async with asyncio.timeout(until_s - clock.monotonic()):
+                    found = await self._received.get()
+            except TimeoutError:
+                return None
+        else:
+            found = self._received.get_nowait()
+        if isinstance(found, BaseException):
+            raise self._explain(found)
+        self._room.release()
+        return found
+
+    def close(self, *, is_lost: bool = False) -> None:
+        """End the call, from any thread. With *is_lost* its connection is not used again."""
+        self._connection.is_lost |= is_lost
+        with suppress(RuntimeError):  # the loop is closed
+            self._task.get_loop().call_soon_threadsafe(self._task.cancel)
+
+    def abandon(self) -> None:
+        """Leave the connection to the parent of this process."""
+        forks.inherited.append(self)
+
+    async def _receive(self) -> None:
+        async for message in self._call:
+            self._received.put_nowait(message)
+            await self._room.acquire()
+
+    def _finish(self, task: asyncio.Task[None]) -> None:
+        self._call.cancel()
+        failure = Cancelled("the call was cancelled") if task.cancelled() else task.exception()
+        self._received.put_nowait(failure or Unavailable("the node has ended the call"))
+
+
+AsyncStream = AsyncGrpcStream  # asyncio has no other kind

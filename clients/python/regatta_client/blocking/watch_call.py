@@ -1,0 +1,164 @@
+# Made from aio/watch_call.py by `make python-client`: change that.
+"""The reconnect loop of watches, mirrors and lock waiters."""
+
+import math
+from collections.abc import Callable
+
+from regatta_client import clock
+from regatta_client.blocking.nodes import Nodes
+from regatta_client.delays import Delays
+from regatta_client.errors import Cancelled
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import RegattaError
+from regatta_client.errors import Unavailable
+from regatta_client.messages import decode
+from regatta_client.pb.regatta_pb2 import WatchRequest
+from regatta_client.pb.regatta_pb2 import WatchResponse
+from regatta_client.reconnects import Reconnects
+from regatta_client.streams import Stream
+
+WATCH = "/regatta.v1.Watch/Watch"
+check_s = 0.25  # between two checks for close() while there is no stream
+read_s_max = 3600.0  # of one read: the system's timers are limited
+
+
+class WatchCall:
+    """A Watch call that resumes at the next node when its node fails, is silent or is cut off.
+
+    All of its state is in this object, so a read that is cancelled or times out loses nothing.
+    """
+
+    def __init__(self, nodes: Nodes, request: WatchRequest, timeout_s: float) -> None:
+        """The caller keeps *request* at the position from which the call is to resume."""
+        self._stream: Stream | None = None
+        self.request = request
+        self.is_closed = False
+        self.is_persistent = False  # retry after every error, also NOT_FOUND
+        self.on_fork: Callable[[], None] | None = None  # called in the child
+        self._nodes, self._timeout_s = nodes, timeout_s
+        self._silent_s_max = request.progress_interval_ms / 1000 + timeout_s
+        self._reconnects: Reconnects | None = None
+        self._delays = Delays(0.0)
+        self._retry_s = -math.inf  # when the next attempt may begin
+        self._due_s = math.inf  # when the node counts as silent
+        self._failure: RegattaError | None = None  # for the next read
+        self._is_reading = False
+
+    def __del__(self) -> None:
+        self.suspend()
+
+    @property
+    def has_tried_all(self) -> bool:
+        """Whether every node has failed at least once."""
+        return self._reconnects is not None and self._reconnects.has_tried_all
+
+    def read(self, until_s: float) -> WatchResponse | RegattaError | None:
+        """Return the next response, or why the call will resume elsewhere.
+
+        Return None at *until_s*, or once the call is closed. `lag_ms` includes the time that the
+        response spent in buffers. Raises RegattaError, and closes the call, if no retry can help.
+        """
+        if self._is_reading:
+            raise RuntimeError("another thread or task is already waiting for this watch")
+        if self._reconnects is None:
+            self._reconnects = Reconnects(self._nodes.listeners(), self._timeout_s)
+            self._nodes.add_watch(self)
+        self._is_reading = True
+        try:
+            while not self.is_closed:
+                response = self._read_once(self._reconnects, until_s)
+                if response is not None or clock.monotonic() >= until_s:
+                    return response
+        except RegattaError as error:
+            if not self.is_closed:
+                return self._fail(self._reconnects, error)
+        finally:
+            self._is_reading = False
+            if self.is_closed:
+                self.suspend()
+        return None
+
+    def retry_now(self) -> None:
+        """End the current backoff."""
+        self._retry_s = -math.inf
+
+    def suspend(self, *, is_lost: bool = False) -> None:
+        """End the call at the current node. The next read resumes it."""
+        stream, self._stream, self._due_s = self._stream, None, math.inf
+        if stream is not None:
+            stream.close(is_lost=is_lost)
+
+    def close(self) -> None:
+        """End the call for good, from any thread."""
+        self.is_closed = True
+        if (stream := self._stream) is not None:
+            stream.close()
+
+    def after_fork(self) -> None:
+        """Leave the stream to the parent of this process."""
+        stream, self._stream, self._is_reading = self._stream, None, False
+        if stream is not None:
+            stream.abandon()
+        self._reconnects, self._due_s = None, math.inf
+        self._failure = Cancelled("the process was forked")
+        if self.on_fork is not None and not self.is_closed:
+            self.on_fork()
+
+    def _read_once(self, reconnects: Reconnects, until_s: float) -> WatchResponse | None:
+        """Return a response, or None after some waiting. Raises why the attempt has failed."""
+        if self._failure is not None:
+            raise self._failure
+        now_s = clock.monotonic()
+        if now_s < self._retry_s:
+            clock.sleep(max(min(self._retry_s - now_s, until_s - now_s, check_s), 0.0))
+            return None
+        self._due_s = min(self._due_s, now_s + self._silent_s_max)
+        until_s = min(until_s, self._due_s, now_s + read_s_max)
+        stream = self._stream or self._open(reconnects, min(until_s, now_s + check_s))
+        message = None if stream is None or self.is_closed else stream.read(until_s)
+        if message is not None:
+            return self._accept(reconnects, decode(message, WatchResponse), now_s)
+        if clock.monotonic() >= self._due_s:
+            url = reconnects.node.address.url
+            raise DeadlineExceeded(f"nothing new came for {self._silent_s_max:g} s", url)
+        return None
+
+    def _open(self, reconnects: Reconnects, until_s: float) -> Stream | None:
+        """Begin the call. Return None if the connection is not ready at *until_s*."""
+        self._delays = Delays(clock.monotonic())
+        request = self.request.SerializeToString()
+        try:
+            self._stream = self._nodes.listen(reconnects.node, WATCH, request, until_s)
+        except DeadlineExceeded:
+            return None
+        return self._stream
+
+    def _accept(
+        self, reconnects: Reconnects, response: WatchResponse, asked_s: float
+    ) -> WatchResponse | None:
+        """Return the response for the caller, or None if the call has to begin again."""
+        self._due_s = math.inf
+        reconnects.note_response()
+        if self.request.newest_only and not response.resume_token:
+            # Nodes before 0.8 skip changes beyond the revision that they report.
+            self.request.newest_only = False
+            self.suspend()
+            return None
+        delay_s = self._delays.measure(response, asked_s, clock.monotonic())
+        if response.HasField("lag_ms"):
+            if response.lag_ms > self._silent_s_max * 1000:
+                text = f"the node is cut off or behind by {response.lag_ms / 1000:.0f} s"
+                self._failure = Unavailable(text, reconnects.node.address.url)
+            response.lag_ms += int(delay_s * 1000)
+        return response
+
+    def _fail(self, reconnects: Reconnects, error: RegattaError) -> RegattaError:
+        """Schedule the next attempt and return *error*, or raise it."""
+        # A proxy may pass a new connection to another node.
+        self.suspend(is_lost=error is self._failure or isinstance(error, DeadlineExceeded))
+        self._failure = None
+        if not reconnects.note_failure(error) and not self.is_persistent:
+            self.is_closed = True
+            raise error from None
+        self._retry_s = clock.monotonic() + reconnects.wait_s()
+        return error.with_traceback(None)  # its frames would keep the watch alive

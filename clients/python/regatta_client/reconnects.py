@@ -1,0 +1,68 @@
+"""Decides at which node a watch resumes after a failure, and when."""
+
+import math
+import random
+from collections.abc import Sequence
+
+from regatta_client import clock
+from regatta_client.errors import RegattaError
+from regatta_client.errors import ResourceExhausted
+from regatta_client.errors import Unimplemented
+from regatta_client.tries import PASSING
+from regatta_client.tries import Node
+from regatta_client.tries import avoid_s
+from regatta_client.tries import first_wait_s
+
+longest_wait_s = 5.0  # between two attempts
+doublings_max = 16  # of the wait, which is at its limit long before
+
+
+class Reconnects:
+    """The attempts of one watch."""
+
+    def __init__(self, nodes: Sequence[Node], timeout_s: float) -> None:
+        """*timeout_s* limits the time until the first response. *nodes* are tried in order."""
+        self._nodes = nodes
+        self._deadline_s = clock.monotonic() + timeout_s
+        self._answered_s = math.inf  # when the first response of the current attempt arrived
+        self._tried = 0
+        self._failed = 0  # since an attempt that lasted
+        self._has_begun = False
+        self._lacking_count = 0  # consecutive attempts at nodes without the method
+
+    @property
+    def node(self) -> Node:
+        """The node of the current attempt."""
+        return self._nodes[self._tried % len(self._nodes)]
+
+    @property
+    def has_tried_all(self) -> bool:
+        """Whether every node has failed at least once."""
+        return self._tried >= len(self._nodes)
+
+    def note_response(self) -> None:
+        """Record that the current node has responded."""
+        if self._answered_s == math.inf:
+            self._has_begun, self._answered_s = True, clock.monotonic()
+
+    def note_failure(self, error: RegattaError) -> bool:
+        """Move to the next node. Return whether a retry is likely to help."""
+        now_s = clock.monotonic()
+        self._lacking_count = self._lacking_count + 1 if isinstance(error, Unimplemented) else 0
+        is_transient = (
+            isinstance(error, PASSING)
+            or (self._has_begun and isinstance(error, ResourceExhausted))
+            or 0 < self._lacking_count < len(self._nodes)
+        )
+        if is_transient:
+            self.node.avoided_until_s = now_s + avoid_s
+        self._tried += 1
+        has_lasted = now_s - self._answered_s > longest_wait_s
+        self._failed = 1 if has_lasted else self._failed + 1
+        self._answered_s = math.inf
+        return is_transient and (self._has_begun or now_s < self._deadline_s)
+
+    def wait_s(self) -> float:
+        """Return a random backoff, so that clients don't all return at once."""
+        rounds = min(self._failed // len(self._nodes), doublings_max)
+        return random.uniform(0.0, min(first_wait_s * 2.0**rounds, longest_wait_s))
