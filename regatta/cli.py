@@ -80,6 +80,12 @@ def command(name: str, arguments: Sequence[str]) -> int:
 
         discard()
         return SUCCESS
+    except (ValueError, OverflowError) as error:
+        from regatta.command.client.connection import refused_argument
+
+        if refusal := refused_argument(error):
+            raise refusal from None
+        raise
     return code
 
 

@@ -13,10 +13,13 @@ from regatta.command.arguments.parser import number
 from regatta.command.arguments.times import seconds
 from regatta.command.client import target
 from regatta.command.client.connection import connected
+from regatta.command.client.connection import serving
 from regatta.command.exits import FAILED
 from regatta.command.exits import SUCCESS
 from regatta.command.formats.json_lines import to_json
+from regatta.command.output.text import print_notice
 from regatta.command.output.text import print_text
+from regatta.printable import printable
 
 if TYPE_CHECKING:
     from regatta.command.client._load import Tally
@@ -37,7 +40,7 @@ DESCRIPTION = f"""\
 Ask a node as often as it answers, and print how many calls it has answered in a second, and how
 long they took. That is done with a table `{TABLE}`, which is made before and deleted
 afterwards. What else runs on the machine counts, above all this command itself: better run it on
-another one."""
+another one. With a list of nodes, the connections are spread over those that respond."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -54,7 +57,11 @@ def run(arguments: Sequence[str]) -> int:
         try:
             fill(client, options)
             load = load_for(options, linearizable=not found.serializable)
-            tally, took_s = uvloop.run(load_generator.run(found, load))
+            nodes = serving(found)
+            if found.others:
+                used = ", ".join(nodes.addresses[: options.connections])
+                print_notice(f"regatta: measuring {printable(used)}")
+            tally, took_s = uvloop.run(load_generator.run(nodes, load))
             print_result(tally, took_s, options)
         finally:
             with suppress(InvalidArgument):  # nothing was ever put

@@ -18,8 +18,8 @@ FILES = ("ca", "cert", "key", "token_file")
 
 DESCRIPTION = """\
 Keep the flags that a node needs under a name, so that commands go without them. The file can be
-read by you alone, as it may hold tokens. A context counts for its own node: with another
---address, commands leave it out."""
+read by you alone, as it may hold tokens. A context counts for its own nodes: if --address
+names another one, commands leave it out."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -29,6 +29,8 @@ def run(arguments: Sequence[str]) -> int:
     if options.action is None:
         show(found)
         return SUCCESS
+    if not options.name:
+        raise StartError("a context needs a name", usage=True)
     if options.action == "set":
         found.by_name[options.name] = flags_to_store(options)
         found.used = found.used or options.name
@@ -46,8 +48,6 @@ def run(arguments: Sequence[str]) -> int:
 def flags_to_store(options: argparse.Namespace) -> Context:
     """Return the flags that are given, with absolute paths. Raises StartError."""
     found = target.given_in(options)
-    if not options.name:
-        raise StartError("a context needs a name", usage=True)
     if "address" not in found:
         raise StartError("a context needs an --address", usage=True)
     found |= {name: os.path.abspath(found[name]) for name in FILES if name in found}

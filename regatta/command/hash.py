@@ -6,19 +6,20 @@ from collections.abc import Sequence
 from regatta.command.arguments.parser import Parser
 from regatta.command.client import target
 from regatta.command.client.connection import connected
+from regatta.command.client.connection import one_node
 from regatta.command.exits import SUCCESS
 from regatta.command.output.text import print_text
 
 USAGE = "[TABLE] [flags]"
 DESCRIPTION = """\
 Print a hash of all tables with their keys and values, or of one table. Nodes that have the same
-data have the same hash."""
+data have the same hash. Of a list of nodes, the first one that responds is asked."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     options = parser().parse_args(arguments)
-    with connected(options) as client:
+    with connected(options, one_node(target.find(options))) as client:
         print_text(f"{client.hash(os.fsencode(options.table)):016x}")
     return SUCCESS
 

@@ -3,6 +3,7 @@
 import argparse
 import codecs
 import os
+import shlex
 import signal
 import stat
 import sys
@@ -217,7 +218,8 @@ def tell(notes: Notes) -> None:
 def say_what_is_awaited(table: str) -> None:
     """Tell a person what the command waits for. Raises StartError if the table was forgotten."""
     if Path(table).is_file():
-        remedy = f"Write `regatta load TABLE {table}`; or - behind the table, to type its pairs."
+        line = shlex.join(["regatta", "load", "TABLE", table])
+        remedy = f"Write `{line}`; or - behind the table, to type its pairs."
         raise StartError(f"{table} is a file, and no table is named", remedy, usage=True)
     print_notice(
         'Type pairs such as {"key": "ada", "value": "1"}, and end with Ctrl-D. '

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from regatta.command.arguments.parser import Parser
 from regatta.command.client import target
 from regatta.command.client.connection import connected
+from regatta.command.client.connection import one_node
 from regatta.command.exits import FAILED
 from regatta.command.exits import SUCCESS
 from regatta.command.output.columns import print_rows
@@ -37,7 +38,8 @@ this one. The exit code is 1 if the leader or one of the tables is not followed 
 def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     given = parser().parse_args(arguments)
-    with connected(given) as client:
+    found = target.find(given)
+    with connected(given, one_node(found) if given.action == "status" else found) as client:
         if given.action == "status":
             return show(client.replication())
         if given.action == "promote":

@@ -1,16 +1,18 @@
 """`regatta status`: shows a node and its tables, once or all the time."""
 
+import argparse
 import time
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn
 
 from regatta.command.arguments.parser import Parser
 from regatta.command.client import health
 from regatta.command.client import target
 from regatta.command.client.connection import connected
-from regatta.command.client.connection import explained
+from regatta.command.client.connection import one_node
 from regatta.command.exits import FAILED
 from regatta.command.exits import SUCCESS
+from regatta.command.exits import CommandError
 from regatta.command.formats.json_lines import to_json
 from regatta.command.output.status import as_text
 from regatta.command.output.text import is_terminal
@@ -19,7 +21,6 @@ from regatta.command.output.text import write
 from regatta.printable import printable
 
 if TYPE_CHECKING:
-    from regatta_client import Client
     from regatta_client import Status
 
 poll_s = 1.0
@@ -28,7 +29,8 @@ clear = "\x1b[H\x1b[J"  # the cursor goes to the beginning, and all behind it aw
 USAGE = "[--all | --watch] [flags]"
 DESCRIPTION = """\
 Show the node that is asked, and its tables: which node leads each, how much it holds, and how many
-entries of its log are still to be applied here.
+entries of its log are still to be applied here. Of a list of nodes, the first one that responds is
+asked.
 
 With --all, ask all nodes of the cluster, at the addresses that they have for clients, and show of
 each whether it is well. If one is not, the exit code is 1."""
@@ -39,6 +41,9 @@ def run(arguments: Sequence[str]) -> int:
     options = parser().parse_args(arguments)
     show = as_json if options.format == "json" else as_text
     found = target.find(options)
+    if options.watch:
+        watch(options, found, show)
+    found = one_node(found)
     with connected(options, found) as client:
         if options.all:
             nodes = health.check_all(client, found)
@@ -47,24 +52,30 @@ def run(arguments: Sequence[str]) -> int:
                 to_json([one._asdict() for one in nodes]) if is_json else health.as_text(nodes)
             )
             return FAILED if any(one.problems for one in nodes) else SUCCESS
-        if not options.watch:
-            print_text(show(client.status()))
-            return SUCCESS
-        before = clear if is_terminal() and show is as_text else ""
-        while True:
-            # Unlike print_text(), this ends the command when the reader has closed the pipe.
-            write([f"{before}{current(client, show, found)}\n".encode()])
-            time.sleep(poll_s)
+        print_text(show(client.status()))
+    return SUCCESS
 
 
-def current(client: "Client", show: "Callable[[Status], str]", found: target.Target) -> str:
-    """Return the state of the node that was *found*, or why it doesn't answer."""
-    from regatta_client import RegattaError
+def watch(
+    options: argparse.Namespace, found: target.Target, show: "Callable[[Status], str]"
+) -> NoReturn:
+    """Print a node's status or its error every second. After an error, choose a node again."""
+    before = clear if is_terminal() and show is as_text else ""
 
-    try:
-        return show(client.status())
-    except RegattaError as error:
-        return printable(str(explained(error, found=found)))
+    def display(text: str) -> None:
+        # Unlike print_text(), this ends the command when the reader has closed the pipe.
+        write([f"{before}{text}\n".encode()])
+        time.sleep(poll_s)
+
+    while True:
+        try:
+            with connected(options, one_node(found)) as client:
+                while True:
+                    display(show(client.status()))
+        except CommandError as error:
+            if error.usage:
+                raise
+            display(printable(str(error)))
 
 
 def as_json(status: "Status") -> str:

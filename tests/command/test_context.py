@@ -29,6 +29,16 @@ def test_contexts_are_kept_for_their_owner_alone(capfd: pytest.CaptureFixture[st
         context.run(["use", "away"])
 
 
+def test_a_list_is_stored_so_that_older_versions_use_its_first_node(
+    capfd: pytest.CaptureFixture[str],
+) -> None:
+    context.run(["set", "home", "--address=a:1, b:1,c:1"])
+    stored = json.loads(context_file.file_path().read_text())["contexts"]["home"]
+    assert stored == {"address": "a:1", "other_addresses": "b:1,c:1"}
+    context.run([])
+    assert capfd.readouterr().out == "* home  --address=a:1,b:1,c:1\n"
+
+
 def test_a_context_that_can_not_be_is_not_kept() -> None:
     for arguments in (
         [],

@@ -42,6 +42,47 @@ def test_an_address_without_a_scheme_is_one_with_tls(flag: str, address: str) ->
     assert found(f"--address={flag}").address == address
 
 
+@pytest.mark.parametrize(
+    ("flag", "addresses"),
+    [
+        ("a:1,b:2", "https://a:1 https://b:2"),
+        (" a:1 ,\tHTTP://b:2/, [::1]:3 ", "https://a:1 http://b:2/ https://[::1]:3"),
+        (",a:1,, ,https://a:1,b:2,", "https://a:1 https://b:2"),
+        ("unix:///run/a, unix:/run/b,,c:1,", "unix:///run/a unix:/run/b https://c:1"),
+        ("unix:///run/a,b.sock", "unix:///run/a,b.sock"),
+        ("unix:///run/a,,b/c,unixs:///d,e", "unix:///run/a,,b/c unixs:///d,e"),
+    ],
+)
+def test_a_list_of_nodes_is_the_same_in_a_flag_a_variable_and_a_context(
+    flag: str, addresses: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    expected = tuple(addresses.split())
+    assert found(f"--address={flag}").addresses == expected
+    context.run(["set", "home", f"--address={flag}"])
+    assert found().addresses == expected
+    context.run(["remove", "home"])
+    monkeypatch.setenv("REGATTA_CLIENT_ADDRESS", flag)
+    assert found().addresses == expected
+
+
+def test_an_existing_socket_is_not_taken_for_a_list(place: Path) -> None:
+    address = f"unix://{place}/a,b:1"
+    assert found(f"--address={address}").others == ("https://b:1",)
+    (place / "a,b:1").touch()
+    assert found(f"--address={address}").addresses == (address,)
+
+
+def test_the_last_of_repeated_address_flags_counts() -> None:
+    assert found("--address=a:1,b:1", "--address=c:1").addresses == ("https://c:1",)
+
+
+def test_the_token_of_a_context_goes_to_any_of_its_nodes_and_to_no_other() -> None:
+    context.run(["set", "home", "--address=a:1,b:1", "--token=secret"])
+    assert found("--address=b:1").token == "secret"
+    assert found("--address=https://b:1, a:1").token == "secret"
+    assert found("--address=a:1,b:1,c:1").token == ""
+
+
 def test_each_group_of_flags_is_from_the_first_place_that_has_any(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -86,6 +127,11 @@ def test_a_token_may_stand_in_a_file(place: Path) -> None:
     ("arguments", "reason"),
     [
         (["--token=a", "--address=http://a:1"], "a token is not sent without TLS"),
+        (["--token=a", "--address=a:1,http://b:1"], "a token is not sent without TLS"),
+        (["--ca=a", "--address=a:1,http://b:1"], "http://b:1 has no TLS, but --ca"),
+        (["--address=a:1,b"], "'https://b' is no address"),
+        (["--address=, ,"], "is no address"),
+        (["--address="], "is no address"),
         (["--cert=a"], "--cert and --key go together"),
         (["--token-file=none"], "can't read none: No such file"),
         (["--timeout=soon"], "argument --timeout: invalid seconds value: 'soon'"),
@@ -109,6 +155,8 @@ def test_the_development_certificate_is_trusted_here_alone_and_told_once(
     assert found().ca == own
     assert capfd.readouterr().err == f"regatta: trusting the development certificate {own}\n"
     assert found("--address=127.0.0.1:9443").ca == own
+    assert found("--address=localhost:1,[::1]:2,unixs:///a").ca == own
+    assert found("--address=localhost:1,kv.example.com:8443").ca is None
     assert found("--address=kv.example.com:8443").ca is None
     assert found("--address=http://localhost:8443").ca is None
     assert found("--insecure").ca is None

@@ -61,6 +61,7 @@ class Parser(argparse.ArgumentParser):
             **settings,
         )
         self._others = others
+        self.register("type", int, int64)
 
     @property
     def flags(self) -> dict[str, argparse.Action]:
@@ -163,6 +164,14 @@ class Parser(argparse.ArgumentParser):
 def name_of(word: str) -> str:
     """Return the name of a flag as it was typed, without dashes and value."""
     return word.partition("=")[0].lstrip(DASHES)
+
+
+def int64(text: str) -> int:
+    """Return an integer that fits into a request. Raises ValueError or ArgumentTypeError."""
+    found = int(text)
+    if not -(1 << 63) <= found < 1 << 63:
+        raise argparse.ArgumentTypeError(f"{text} is out of range for a 64-bit integer")
+    return found
 
 
 def number(text: str, most: int = (1 << 63) - 1) -> int:

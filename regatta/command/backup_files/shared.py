@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -49,7 +50,7 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
 
 def check_directory(directory: Path) -> Path:
     """Return a directory that is there. Raises StartError if it is not."""
-    if not directory.is_dir():
+    if not os.path.isdir(directory):  # Path.is_dir() raises for a name that is too long
         raise StartError(f"--dir: there is no directory {directory}", "Make it first.", usage=True)
     return directory
 

@@ -1,4 +1,4 @@
-"""A connection to the node that the flags name; an error of the node ends the command."""
+"""A connection to the nodes that the flags name; an error of a node ends the command."""
 
 import argparse
 import importlib
@@ -21,8 +21,10 @@ from regatta.command.formats.encoding import escape
 from regatta.command.formats.encoding import from_text
 from regatta.command.output.text import print_notice
 from regatta.errors import TABLE_NOT_FOUND
+from regatta.printable import printable
 
 if TYPE_CHECKING:
+    from regatta.command.client.probes import Probes
     from regatta_client import AsyncClient
     from regatta_client import Client
     from regatta_client import RegattaError
@@ -49,7 +51,7 @@ REMEDIES = {
 def connected(
     options: argparse.Namespace, found: Target | None = None, *, only_gets: bool = False
 ) -> Iterator["Client"]:
-    """Connect to the node that the flags name. Its errors are raised as CommandError.
+    """Connect to the nodes that the flags name. Their errors are raised as CommandError.
 
     Pass *found* if the flags were read before: a token may come from a pipe, which is read once.
     A command that *only_gets* keys starts without protobuf.
@@ -60,8 +62,39 @@ def connected(
     table = getattr(options, "table", "")
     if not only_gets:
         load_messages()
-    with errors_explained(found, table), checked(client_of, found) as client:
+    with errors_explained(found, table), checked(client_of, serving(found)) as client:
         yield client
+
+
+def probes_of(found: Target) -> "Probes":
+    """Start a health check of each node. Raises CommandError for wrong settings."""
+    import_lazily(*UNUSED)
+    from regatta.command.client.probes import Probes  # a single node needs none
+
+    clients = {address: checked(client_of, found.at(address)) for address in found.addresses}
+    return Probes(clients, found.timeout_s)
+
+
+def serving(found: Target) -> Target:
+    """Return the nodes of a list that serve now. If none does, return all, to be retried."""
+    if not found.others:
+        return found
+    return found.at(*(probes_of(found).prompt_nodes() or found.addresses))
+
+
+def one_node(found: Target) -> Target:
+    """Choose the node for a command that describes a single one, and print which it is.
+
+    That is the first one in a list that responds. Raises CommandError if none does.
+    """
+    if not found.others:
+        return found
+    probes = probes_of(found)
+    address = probes.first_node()
+    if address is None:
+        raise error_of_nodes(probes.faults(), found)
+    print_notice(f"regatta: asking {printable(address)}")
+    return found.at(address)
 
 
 @contextmanager
@@ -90,18 +123,22 @@ def checked(make: "Callable[[Target], Made]", found: Target) -> "Made":
 
 
 def client_of(found: Target) -> "Client":
-    """Return a client of the node that was *found*. Raises OSError or ValueError."""
+    """Return a client of the nodes that were *found*. Raises OSError or ValueError."""
     from regatta_client import Client
 
-    return Client(found.address, **settings_of(found))
+    return Client(found.addresses, **settings_of(found))
 
 
 def async_client_of(found: Target) -> "AsyncClient":
-    """Return a client for an event loop. Raises OSError or ValueError."""
+    """Return a client for an event loop. Raises OSError or ValueError.
+
+    It starts at a node that serves, but keeps all: a watch or a lock may outlast an outage.
+    """
     from regatta_client import AsyncClient
 
     load_messages()
-    return AsyncClient(found.address, **settings_of(found))
+    addresses = dict.fromkeys([*serving(found).addresses, *found.addresses])
+    return AsyncClient(list(addresses), **settings_of(found))
 
 
 def settings_of(found: Target) -> dict[str, Any]:
@@ -133,6 +170,14 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
     """
     from regatta_client import NoConnection
 
+    is_list = found is not None and bool(found.others)
+    if found is not None and is_list and EXIT_CODES.get(error.code) == NO_ANSWER:
+        faults = probes_of(found).faults()
+        if not isinstance(error, NoConnection) or error.address not in faults:
+            # This error comes first: it says whether a write may have taken effect.
+            faults.pop(error.address, None)
+            faults = {error.address: error, **faults}
+        return error_of_nodes(faults, found)
     if isinstance(error, NoConnection) and found is not None:
         # Only errors need it, and it takes a while to load.
         from regatta.command.client.diagnosis import diagnose
@@ -147,7 +192,20 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
         problem, _, remedy = as_flags(error.text).rpartition(": ")
         return CommandError(problem, f"{remedy.capitalize()}.")
     remedy = as_flags(error.remedy) or REMEDIES.get(error.code, "")
-    return CommandError(error.text, remedy, exit_code=EXIT_CODES.get(error.code, FAILED))
+    text = f"{error.text} (from {error.address})" if is_list and error.address else error.text
+    return CommandError(text, remedy, exit_code=EXIT_CODES.get(error.code, FAILED))
+
+
+def error_of_nodes(faults: "Mapping[str, RegattaError]", found: Target) -> CommandError:
+    """Return one error that names what has failed at each address."""
+    texts, remedies, exit_codes = [], [], []
+    for address, fault in faults.items():
+        error = explained(fault, found=found.at(address) if address else None)
+        texts.append(str(error) if address in str(error) else f"{address}: {error}")
+        remedies.append(error.remedy)
+        exit_codes.append(error.exit_code)
+    remedy = " ".join(filter(None, dict.fromkeys(remedies)))
+    return CommandError("; ".join(texts), remedy, exit_code=exit_codes[0])
 
 
 def is_counted(table: "Table", chosen: Mapping[str, Any]) -> bool:
@@ -177,6 +235,19 @@ def exists(table: "Table") -> bool:
     except RegattaError:
         pass
     return True
+
+
+def refused_argument(error: Exception) -> CommandError | None:
+    """Return the usage error for an argument that the client refused; None for other errors."""
+    import traceback
+
+    modules = (
+        frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)
+    )
+    if not any(module.startswith("regatta_client.") for module in modules):
+        return None
+    remedy = "Is a variable of the shell empty?" if "empty" in str(error) else ""
+    return CommandError(f"invalid argument: {as_flags(str(error))}", remedy, exit_code=WRONG_USAGE)
 
 
 def as_flags(text: str) -> str:

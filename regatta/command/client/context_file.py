@@ -4,10 +4,13 @@ import os
 from pathlib import Path
 from typing import Any
 
+from regatta.command.client.addresses import split
 from regatta.errors import StartError
 
 Context = dict[str, Any]  # a flag's name, with underscores, to its value
 KINDS = {"insecure": bool, "serializable": bool, "timeout": int | float}  # the others are text
+# In the file, "address" is only the first node of a list, so that older versions can use it.
+OTHER_ADDRESSES = "other_addresses"
 
 
 def own_directory(variable: str, usual: str) -> Path:
@@ -55,7 +58,7 @@ def read() -> Contexts:
     try:
         with open(path, "rb", opener=open_own) as file:
             found = json.loads(decode(file.read()))
-        by_name = {name: checked(one) for name, one in found["contexts"].items()}
+        by_name = {name: from_stored(checked(one)) for name, one in found["contexts"].items()}
         return Contexts(found["used"], by_name)
     except OSError as error:
         raise StartError(f"can't read {path}: {error.strerror}") from None
@@ -73,6 +76,21 @@ def checked(found: Context) -> Context:
     return found
 
 
+def from_stored(stored: Context) -> Context:
+    """Return a context of the file with all of its nodes in "address"."""
+    if others := stored.pop(OTHER_ADDRESSES, ""):
+        stored["address"] += f",{others}"
+    return stored
+
+
+def to_stored(context: Context) -> Context:
+    """Return a context as the file has it."""
+    if "address" not in context:
+        return context
+    first, *others = split(context["address"])
+    return context | {"address": first} | ({OTHER_ADDRESSES: ",".join(others)} if others else {})
+
+
 def write(contexts: Contexts) -> None:
     """Put the file in place of the old one. Raises StartError."""
     import json
@@ -81,7 +99,8 @@ def write(contexts: Contexts) -> None:
     if not path.is_absolute():
         raise StartError("there is no home directory to keep it in", "Set XDG_CONFIG_HOME.")
     new = path.with_name(f"{path.name}.{os.getpid()}")
-    text = json.dumps({"used": contexts.used, "contexts": contexts.by_name}, indent=2)
+    stored = {name: to_stored(context) for name, context in contexts.by_name.items()}
+    text = json.dumps({"used": contexts.used, "contexts": stored}, indent=2)
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:

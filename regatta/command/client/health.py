@@ -68,7 +68,7 @@ def ask_at(member: "MemberStatus", found: Target) -> Answer:
         return Answer(None, {}, "it has not said yet where clients call it")
     timeout_s = min(found.timeout_s, answer_s_max)
     try:
-        with client_of(found._replace(address=member.client_url, timeout_s=timeout_s)) as client:
+        with client_of(found.at(member.client_url)._replace(timeout_s=timeout_s)) as client:
             return ask(client)
     except (OSError, ValueError, RegattaError) as error:
         return Answer(None, {}, str(error))

@@ -1,6 +1,7 @@
 """Many calls at once, on sessions of the Python client that ask as fast as a node answers."""
 
 import asyncio
+import itertools
 import random
 import ssl
 import time
@@ -61,23 +62,22 @@ class Connection(Carrier):
 
 async def run(target: Target, load: Load) -> tuple[Tally, float]:
     """Return what has come of all calls, and how many seconds they took. Raises CommandError."""
-    tally, context = Tally(), context_for(target)
-    headers = headers_for(parse_address(target.address), target.token)
-    templates, made = templates_for(load), []
-    try:
-        for _ in range(load.connections):
-            client = BusyClient(
-                headers,
-                tally,
-                templates,
-                key_count=load.key_count,
-                seed=random.getrandbits(64),
-                clock_ns=time.perf_counter_ns,
-            )
-            made.append(await connect(target, context, Connection(client)))
-    except OSError as error:
-        problem = f"no connection to {target.address}: {error}"
-        raise CommandError(problem, exit_code=NO_ANSWER) from None
+    tally, templates, made = Tally(), templates_for(load), []
+    nodes = [(node, context_for(node)) for node in map(target.at, target.addresses)]
+    for node, context in itertools.islice(itertools.cycle(nodes), load.connections):
+        client = BusyClient(
+            headers_for(parse_address(node.address), node.token),
+            tally,
+            templates,
+            key_count=load.key_count,
+            seed=random.getrandbits(64),
+            clock_ns=time.perf_counter_ns,
+        )
+        try:
+            made.append(await connect(node, context, Connection(client)))
+        except OSError as error:
+            problem = f"no connection to {node.address}: {error}"
+            raise CommandError(problem, exit_code=NO_ANSWER) from None
     begun_s = time.perf_counter()
     for connection in made:
         connection.begin(load.streams)

@@ -1,4 +1,4 @@
-"""The node that a command connects to, and how: one set of flags for all commands."""
+"""The nodes that a command connects to, and how: one set of flags for all commands."""
 
 import argparse
 import os
@@ -8,6 +8,8 @@ from typing import Any, NamedTuple
 
 from regatta.command.arguments.times import seconds
 from regatta.command.client import context_file
+from regatta.command.client.addresses import PLAINTEXT
+from regatta.command.client.addresses import urls_in
 from regatta.command.client.context_file import Context
 from regatta.command.output.text import print_notice
 from regatta.errors import StartError
@@ -33,9 +35,9 @@ NAMES = tuple(name for group in GROUPS for name in group)
 
 
 class Target(NamedTuple):
-    """A node, and what the connection to it needs."""
+    """One or more nodes of a cluster, and what a connection to them needs."""
 
-    address: str
+    address: str  # of the first node
     ca: str | None
     insecure: bool  # any certificate of the node is accepted
     cert: str | None
@@ -43,6 +45,16 @@ class Target(NamedTuple):
     token: str
     timeout_s: float  # of a call
     serializable: bool  # a node may answer from its own copy, which may be some milliseconds old
+    others: tuple[str, ...] = ()  # the addresses of the other nodes
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The addresses of all nodes."""
+        return self.address, *self.others
+
+    def at(self, address: str, *others: str) -> "Target":
+        """Return the same settings for other addresses."""
+        return self._replace(address=address, others=others)
 
 
 def add_flags(parser: argparse.ArgumentParser, *, reads: bool = False) -> None:
@@ -62,7 +74,8 @@ def add_connection_flags(
     group.add_argument(
         "--address",
         metavar="URL",
-        help=f"https, http, unix or unixs://…; host:port is https (default {default_address})",
+        help="https, http, unix or unixs://…, or several nodes with commas between them; "
+        f"host:port is https (default {default_address})",
     )
     group.add_argument("--ca", metavar="FILE", help="certificate of who has signed the node's")
     group.add_argument(
@@ -108,7 +121,7 @@ def find(options: argparse.Namespace) -> Target:
         return target_of(merge(given, context_file.read().find(options.context), variables))
     saved = context_file.read().find(os.environ.get("REGATTA_CLIENT_CONTEXT", ""))
     address = (variables | given).get("address")
-    if address and url_of(address) != url_of(saved.get("address", "")):
+    if address and not set(urls_in(address)) <= set(urls_in(saved.get("address", ""))):
         saved = {}  # its token must not be sent to another node
     return target_of(merge(given, variables, saved))
 
@@ -152,33 +165,34 @@ def merge(*sources: Mapping[str, Any]) -> Context:
     return found
 
 
-def url_of(address: str) -> str:
-    """Return an address with its scheme in small letters: host:port stands for https."""
-    scheme, colon, place = address.partition(":/")
-    return f"{scheme.lower()}{colon}{place}" if colon else f"https://{address}"
-
-
 def target_of(settings: Context) -> Target:
-    """Return the node that these settings mean. Raises StartError."""
-    address = url_of(settings.get("address", default_address))
+    """Return the nodes that these settings mean. Raises StartError."""
+    urls = urls_in(settings.get("address", default_address))
     try:
-        parse_address(address)
+        for url in urls:
+            parse_address(url)
     except ValueError as error:
         raise StartError(str(error), usage=True) from None
     token = settings.get("token", "")
     if "token_file" in settings:
         token = content(settings["token_file"]).strip()
-    if token and address.startswith("http://"):
+    if token and any(url.startswith("http://") for url in urls):
         remedy = "Name an address that begins with https:// or unix://."
         raise StartError("a token is not sent without TLS", remedy, usage=True)
     if ("cert" in settings) != ("key" in settings):
         raise StartError("--cert and --key go together", "Give both, or neither.", usage=True)
-    if address.startswith(("http://", "unix:")):  # certificates are for other nodes
+    plaintext = [url for url in urls if url.startswith(PLAINTEXT)]
+    if plaintext == urls:  # certificates are for other nodes
         settings = {name: settings[name] for name in settings if name not in TLS}
+    elif plaintext and (settings.get("ca") or settings.get("cert")):
+        # Otherwise the failure of one node would switch off the checks that were asked for.
+        problem = f"{plaintext[0]} has no TLS, but --ca or --cert is given for the list"
+        raise StartError(problem, "List only https:// and unixs:// addresses.", usage=True)
     insecure = settings.get("insecure", False)
     return Target(
-        address=address,
-        ca=settings.get("ca") or (None if insecure else development_ca(address)),
+        address=urls[0],
+        others=tuple(urls[1:]),
+        ca=settings.get("ca") or (None if insecure else development_ca(urls)),
         insecure=insecure,
         cert=settings.get("cert"),
         key=settings.get("key"),
@@ -199,11 +213,15 @@ def content(path: str) -> str:
         raise StartError(f"can't read {path}: {reason}", usage=True) from None
 
 
-def development_ca(address: str) -> str | None:
-    """Return the certificate that `make run` makes, if it is here and so is the node."""
-    scheme, _, place = address.partition("://")
-    is_here = scheme == "unixs" or place.rpartition(":")[0] in loopback
-    if scheme not in ("https", "unixs") or not is_here or not development_certificate.exists():
+def is_local_tls(url: str) -> bool:
+    """Return whether *url* is an address with TLS on this machine."""
+    scheme, _, place = url.partition("://")
+    return scheme == "unixs" or (scheme == "https" and place.rpartition(":")[0] in loopback)
+
+
+def development_ca(urls: list[str]) -> str | None:
+    """Return the certificate that `make run` makes, if it is here and so are all nodes."""
+    if not all(map(is_local_tls, urls)) or not development_certificate.exists():
         return None
     path = str(development_certificate.absolute())
     print_notice_once(f"trusting the development certificate {path}")

@@ -5,10 +5,12 @@ import http.client
 import os
 import ssl
 from dataclasses import dataclass
+from functools import cached_property
 
 from regatta.command.client import health
 from regatta.command.client import target
 from regatta.command.client.connection import connected
+from regatta.command.client.connection import one_node
 from regatta.command.client.target import Target
 from regatta.command.fault_report.machine import NotAvailable
 from regatta.command.formats.json_lines import to_json
@@ -59,26 +61,27 @@ class Node:
 
     def status(self) -> str:
         """Return how the node and its tables are. Raises CommandError."""
-        with connected(self.options, self._target()) as client:
+        with connected(self.options, self._target) as client:
             return status.as_text(client.status())
 
     def cluster(self) -> str:
         """Return how all nodes are, as `regatta status --all` does. Raises CommandError."""
-        found = self._target()
+        found = self._target
         with connected(self.options, found) as client:
             return health.as_text(health.check_all(client, found))
 
     def members(self) -> str:
         """Return all that is known of each member, a line for each. Raises CommandError."""
-        with connected(self.options, self._target()) as client:
+        with connected(self.options, self._target) as client:
             return "\n".join(to_json(one._asdict()) for one in client.membership.list())
 
+    @cached_property
     def _target(self) -> Target:
         """Return the address for clients, from flags and variables, else from the settings."""
         options, api = argparse.Namespace(**vars(self.options)), self.settings.api
         options.timeout = options.timeout or answer_s_max
         if options.address or options.context or os.environ.get("REGATTA_CLIENT_ADDRESS"):
-            return target.find(options)
+            return one_node(target.find(options))
         where = api.address.where
         if isinstance(where, Address):
             where = Address(reached_at(where), where.port)
