@@ -330,7 +330,8 @@ annotate: .venv/.built ## shows where Cython calls into Python
 dist: share ## makes the source archive and the wheels in dist/
 	@rm -rf dist build/dist && mkdir dist
 	$(STEP) "Building the packages" .venv/bin/python -m build --no-isolation --sdist --wheel --outdir build/dist
-	$(STEP) "Building the client's packages" .venv/bin/python -m building.client_wheels build/dist
+	$(STEP) "Building the client's packages" env PYTHONPATH=$(CLIENT) \
+	  .venv/bin/python -m building.client_wheels build/dist
 	@mv build/dist/*-any.whl dist
 	$(STEP) "Naming the wheels" env PATH="$(CURDIR)/.venv/bin:$$PATH" \
 	  auditwheel repair --strip --wheel-dir dist build/dist/*.whl

@@ -137,7 +137,8 @@ def test_the_client_alone_calls_a_node_and_leaves_nothing_beside_its_sources(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     before = set(CLIENT.iterdir())
-    python = pip_install(tmp_path, CLIENT) / "python"
+    # tests/client_python/test_installation.py compiles it.
+    python = pip_install(tmp_path, CLIENT, REGATTA_CLIENT_BUILD="pure") / "python"
     assert set(CLIENT.iterdir()) == before
     with Daemon(tmp_path, certificate) as node:
         address = f"https://localhost:{node.port}"

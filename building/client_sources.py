@@ -1,0 +1,104 @@
+"""Writes the C sources of the Python client's compiled modules, and libnghttp2, to a new folder.
+
+Usage: python -m building.client_sources FOLDER. The client's build backend runs this, and falls
+back to the pure client if it fails. It writes nothing to the source tree.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from importlib import metadata
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import ZipFile
+
+from building import sources
+from building.options import DIRECTIVES
+from building.options import NGHTTP2_MACROS
+from building.sources import ROOT
+
+HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
+
+
+def generate(folder: Path) -> None:
+    """Download what is missing, copy libnghttp2 to *folder*, and translate the modules there."""
+    cython = pin("cython", ROOT / "requirements-build.txt")
+    needs_cython, needs_nghttp2 = not is_installed(cython), not sources.are_there()
+    pins = [cython] * needs_cython + [pin("ngh2", sources.ARCHIVES)] * needs_nghttp2
+    with TemporaryDirectory() as temporary:
+        downloads = Path(temporary)
+        if pins:
+            download(pins, downloads)
+        if needs_nghttp2:
+            # The patches only speed up the server, and applying them would need git.
+            unpack_nghttp2(downloads, folder / "nghttp2")
+        else:
+            shutil.copytree(sources.NGHTTP2, folder / "nghttp2", copy_function=shutil.copyfile)
+            (folder / "nghttp2").chmod(0o755)  # the source tree may be read-only
+        macros = "".join(f"#define {name} {value}\n" for name, value in NGHTTP2_MACROS)
+        (folder / "nghttp2/macros.h").write_text(macros)
+        if needs_cython:
+            with ZipFile(next(downloads.glob("[Cc]ython-*.whl"))) as wheel:
+                wheel.extractall(downloads / "tools")
+        translate(folder, downloads / "tools")
+
+
+def pin(package: str, requirements: Path) -> str:
+    """Return the entry of a package in a requirements file, with its hashes."""
+    (entry,) = re.findall(rf"^{package}==(?:.*\\\n)*.*\n", requirements.read_text(), re.MULTILINE)
+    return str(entry)
+
+
+def is_installed(entry: str) -> bool:
+    """Return whether a pinned package is installed in the same minor version."""
+    package, version = entry.split()[0].split("==")
+    try:
+        return metadata.version(package).split(".")[:2] == version.split(".")[:2]
+    except metadata.PackageNotFoundError:
+        return False
+
+
+def download(pins: list[str], folder: Path) -> None:
+    """Download pinned packages to *folder*."""
+    (folder / "requirements.txt").write_text("".join(pins))
+    command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
+               *("--no-deps", "--no-binary=ngh2", "--only-binary=cython", "--require-hashes"),
+               "--retries=1", f"--requirement={folder}/requirements.txt",
+               f"--dest={folder}"]  # fmt: skip
+    # If pip runs this module, its variables name our build backend, and not that of the archives.
+    variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
+    if subprocess.run(command, env=variables, check=False).returncode:
+        names = " and ".join(entry.split()[0] for entry in pins)
+        sys.exit(f"pip could not download {names}. It needs a package index, set in its "
+                 "configuration or in PIP_INDEX_URL.")  # fmt: skip
+
+
+def unpack_nghttp2(archives: Path, target: Path) -> None:
+    """Extract the C sources and the licence of libnghttp2 to *target*."""
+    (ngh2,) = archives.glob("ngh2-*")
+    names = ["COPYING", "lib/*.[ch]", "lib/includes/nghttp2/*"]
+    sources.extract(ngh2, "/vendor/nghttp2/", names, target)
+    # Its own build would make this header.
+    header = target / "lib/includes/nghttp2/nghttp2ver.h"
+    text = header.with_suffix(".h.in").read_text()
+    for name, value in sources.NGHTTP2_VERSION.items():
+        text = text.replace(name, value)
+    header.write_text(text)
+
+
+def translate(folder: Path, tools: Path) -> None:
+    """Translate the client's modules to C files in *folder*, preferring a Cython in *tools*."""
+    directives = {**DIRECTIVES, "boundscheck": False}
+    command = [sys.executable, "-m", "cython", "--include-dir=ext", f"--output-file={folder}"]
+    command += [f"--directive={name}={value}" for name, value in directives.items()]
+    command += sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("ext/regatta_client/*.pyx"))
+    paths = os.pathsep.join(filter(None, [str(tools), os.getenv("PYTHONPATH")]))
+    done = subprocess.run(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": paths}, check=False)
+    if done.returncode:
+        sys.exit("Cython could not translate ext/regatta_client.")
+
+
+if __name__ == "__main__":
+    generate(Path(sys.argv[1]).resolve())

@@ -1,0 +1,6 @@
+"""Options that every build of the Cython modules needs, the server's and the client's."""
+
+DIRECTIVES = {"language_level": 3, "auto_pickle": False, "wraparound": False, "cdivision": True}
+NGHTTP2_MACROS = [(name, "1") for name in (
+    "NGHTTP2_STATICLIB", "HAVE_ARPA_INET_H", "HAVE_NETINET_IN_H", "HAVE_TIME_H",
+    "HAVE_CLOCK_GETTIME", "HAVE_DECL_CLOCK_MONOTONIC")]  # fmt: skip
