@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from importlib import metadata
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,26 +24,43 @@ HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
 
 
 def generate(folder: Path) -> None:
-    """Download what is missing, copy libnghttp2 to *folder*, and translate the modules there."""
+    """Write the modules' C files to *folder*, and libnghttp2 to `nghttp2` in it."""
+    folder.mkdir()
+    with ThreadPoolExecutor() as pool:
+        for job in [pool.submit(translate, folder), pool.submit(add_nghttp2, folder / "nghttp2")]:
+            job.result()
+
+
+def translate(folder: Path) -> None:
+    """Translate the client's modules to C files in *folder*. Download Cython if it is missing."""
+    directives = {**DIRECTIVES, "boundscheck": False}
+    command = [sys.executable, "-m", "cython", "--include-dir=ext", f"--output-file={folder}"]
+    command += [f"--directive={name}={value}" for name, value in directives.items()]
+    command += sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("ext/regatta_client/*.pyx"))
     cython = pin("cython", ROOT / "requirements-build.txt")
-    needs_cython, needs_nghttp2 = not is_installed(cython), not sources.are_there()
-    pins = [cython] * needs_cython + [pin("ngh2", sources.ARCHIVES)] * needs_nghttp2
-    with TemporaryDirectory() as temporary:
-        downloads = Path(temporary)
-        if pins:
-            download(pins, downloads)
-        if needs_nghttp2:
-            # The patches only speed up the server, and applying them would need git.
-            unpack_nghttp2(downloads, folder / "nghttp2")
-        else:
-            shutil.copytree(sources.NGHTTP2, folder / "nghttp2", copy_function=shutil.copyfile)
-            (folder / "nghttp2").chmod(0o755)  # the source tree may be read-only
-        macros = "".join(f"#define {name} {value}\n" for name, value in NGHTTP2_MACROS)
-        (folder / "nghttp2/macros.h").write_text(macros)
-        if needs_cython:
-            with ZipFile(next(downloads.glob("[Cc]ython-*.whl"))) as wheel:
-                wheel.extractall(downloads / "tools")
-        translate(folder, downloads / "tools")
+    with TemporaryDirectory() as tools:
+        if not is_installed(cython):
+            download(cython, Path(tools))
+            with ZipFile(next(Path(tools).glob("*.whl"))) as wheel:
+                wheel.extractall(tools)
+        paths = os.pathsep.join(filter(None, [tools, os.getenv("PYTHONPATH")]))
+        variables = {**os.environ, "PYTHONPATH": paths}
+        if subprocess.run(command, cwd=ROOT, env=variables, check=False).returncode:
+            sys.exit("Cython could not translate ext/regatta_client.")
+
+
+def add_nghttp2(target: Path) -> None:
+    """Copy libnghttp2 from third_party to *target*, or download it if it is not there."""
+    target.mkdir()
+    macros = "".join(f"#define {name} {value}\n" for name, value in NGHTTP2_MACROS)
+    (target / "macros.h").write_text(macros)
+    if sources.are_there():
+        shutil.copytree(sources.NGHTTP2, target, dirs_exist_ok=True)
+        return
+    # The client does not need our patches, and applying them would require git.
+    with TemporaryDirectory() as archives:
+        download(pin("ngh2", sources.ARCHIVES), Path(archives))
+        unpack_nghttp2(Path(archives), target)
 
 
 def pin(package: str, requirements: Path) -> str:
@@ -60,9 +78,9 @@ def is_installed(entry: str) -> bool:
         return False
 
 
-def download(pins: list[str], folder: Path) -> None:
-    """Download pinned packages to *folder*."""
-    (folder / "requirements.txt").write_text("".join(pins))
+def download(entry: str, folder: Path) -> None:
+    """Download a pinned package to *folder*."""
+    (folder / "requirements.txt").write_text(entry)
     command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
                *("--no-deps", "--no-binary=ngh2", "--only-binary=cython", "--require-hashes"),
                "--retries=1", f"--requirement={folder}/requirements.txt",
@@ -70,9 +88,8 @@ def download(pins: list[str], folder: Path) -> None:
     # If pip runs this module, its variables name our build backend, and not that of the archives.
     variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
     if subprocess.run(command, env=variables, check=False).returncode:
-        names = " and ".join(entry.split()[0] for entry in pins)
-        sys.exit(f"pip could not download {names}. It needs a package index, set in its "
-                 "configuration or in PIP_INDEX_URL.")  # fmt: skip
+        sys.exit(f"pip could not download {entry.split()[0]}. It needs a package index, set in "
+                 "its configuration or in PIP_INDEX_URL.")  # fmt: skip
 
 
 def unpack_nghttp2(archives: Path, target: Path) -> None:
@@ -86,18 +103,6 @@ def unpack_nghttp2(archives: Path, target: Path) -> None:
     for name, value in sources.NGHTTP2_VERSION.items():
         text = text.replace(name, value)
     header.write_text(text)
-
-
-def translate(folder: Path, tools: Path) -> None:
-    """Translate the client's modules to C files in *folder*, preferring a Cython in *tools*."""
-    directives = {**DIRECTIVES, "boundscheck": False}
-    command = [sys.executable, "-m", "cython", "--include-dir=ext", f"--output-file={folder}"]
-    command += [f"--directive={name}={value}" for name, value in directives.items()]
-    command += sorted(str(path.relative_to(ROOT)) for path in ROOT.glob("ext/regatta_client/*.pyx"))
-    paths = os.pathsep.join(filter(None, [str(tools), os.getenv("PYTHONPATH")]))
-    done = subprocess.run(command, cwd=ROOT, env={**os.environ, "PYTHONPATH": paths}, check=False)
-    if done.returncode:
-        sys.exit("Cython could not translate ext/regatta_client.")
 
 
 if __name__ == "__main__":

@@ -18,8 +18,9 @@ BUNDLED = CLIENT / "c_sources"  # only in a source archive
 REPOSITORY = CLIENT.parent.parent
 GENERATOR = REPOSITORY / "building/client_sources.py"
 USES_NGHTTP2 = "_calls"
-FLAGS = ["-shared", "-fPIC", "-O2", "-g0", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"]
+FLAGS = ["-fPIC", "-g0", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"]
 PYTHON_HEADERS = [f"-I{sysconfig.get_path(name)}" for name in ("include", "platinclude")]
+JOBS_MAX = 4  # a container may see many cores, but have little memory
 OUTPUT_LINES_MAX = 15  # of a failed command, in an error message
 
 
@@ -80,10 +81,9 @@ def c_sources(temporary: Path) -> Path:
     folder = temporary / BUNDLED.name
     paths = [REPOSITORY, os.getenv("PYTHONPATH"), *([] if find_spec("pip") else bundled_pip())]
     run(
-        [sys.executable, "-m", "building.client_sources", str(folder)],
+        [sys.executable, "-B", "-m", "building.client_sources", str(folder)],
         "the C sources could not be generated.",
         PYTHONPATH=os.pathsep.join(str(path) for path in paths if path),
-        PYTHONDONTWRITEBYTECODE="1",
     )
     return folder
 
@@ -92,19 +92,30 @@ def compile_modules(command: list[str], sources: Path, target: Path) -> list[Pat
     """Compile each C file in *sources* to a module in *target*, and return the modules."""
     nghttp2 = sources / "nghttp2"
     headers = [*PYTHON_HEADERS, f"-I{nghttp2}/lib/includes", "-include", f"{nghttp2}/macros.h"]
+    modules, library = sorted(sources.glob("*.c")), sorted(nghttp2.glob("lib/*.c"))
 
-    def compile_module(source: Path) -> Path:
+    def build(output: Path, *arguments: str) -> Path:
+        run([*command, *arguments, "-o", str(output)], f"{command[0]} cannot build {output.name}.")
+        if not output.exists():
+            raise CannotCompile(f"{command[0]} produced no output for {output.name}.")
+        return output
+
+    def compile_file(source: Path) -> Path:
+        # The same levels as in `make build`.
+        level = "-O1" if source.stem == USES_NGHTTP2 or source in library else "-O2"
+        flags = [*FLAGS, level, *headers, *user_flags()]
+        return build(target / f"{source.stem}.o", *flags, "-c", str(source))
+
+    def link(source: Path) -> Path:
+        parts = [source, *(library if source.stem == USES_NGHTTP2 else [])]
+        objects = [str(target / f"{part.stem}.o") for part in parts]
+        flags = ["-shared", *user_flags(), *shlex.split(os.getenv("LDFLAGS", ""))]
         module = target / f"{source.stem}{sysconfig.get_config_var('EXT_SUFFIX')}"
-        files = [source, *(sorted(nghttp2.glob("lib/*.c")) if source.stem == USES_NGHTTP2 else [])]
-        arguments = [*FLAGS, *headers, *user_flags(), *map(str, files), "-o", str(module), "-lm"]
-        arguments += shlex.split(os.getenv("LDFLAGS", ""))
-        run([*command, *arguments], f"{command[0]} failed to compile {source.name}.")
-        if not module.exists():
-            raise CannotCompile(f"{command[0]} produced no output for {source.name}.")
-        return module
+        return build(module, *flags, *objects, "-lm")
 
-    with ThreadPoolExecutor() as pool:
-        return list(pool.map(compile_module, sorted(sources.glob("*.c"))))
+    with ThreadPoolExecutor(min(os.cpu_count() or 1, JOBS_MAX)) as pool:
+        list(pool.map(compile_file, [*modules, *library]))
+    return [link(source) for source in modules]
 
 
 def run(command: list[str], failure: str, **variables: str) -> None:
