@@ -75,7 +75,7 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
             report(error)
         os.chdir(copy)
         try:
-            return str(buildapi.build_sdist(target))
+            return str(buildapi.build_sdist(target))  # type: ignore[no-untyped-call]
         finally:
             os.chdir(client)
 
