@@ -91,8 +91,8 @@ USED_BY_ALL_LAYERS = {"errors", "limits", "clock", "__version__"}
 
 # What the subcommands share: packages that import only from those above them.
 SHARED_BY_COMMANDS = [
-    *("formats", "output", "arguments", "client", "backup_files", "pair_files", "watching"),
-    "fault_report",
+    *("formats", "output", "arguments", "client", "backup_files", "pair_files"),
+    *("processes", "watching", "fault_report"),
 ]
 USED_BY_ALL = {"exits", "installation", "names"}  # modules beside the subcommands
 

@@ -4,15 +4,13 @@ import argparse
 import asyncio
 import math
 import os
+import shutil
 import signal
-import sys
-from asyncio.subprocess import Process
 from collections.abc import Sequence
+from contextlib import closing
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from regatta.command import lock_child
-from regatta.command.arguments.command_words import check_there
 from regatta.command.arguments.command_words import split
 from regatta.command.arguments.parser import Parser
 from regatta.command.arguments.times import time_to_live
@@ -23,25 +21,54 @@ from regatta.command.client.connection import checked
 from regatta.command.client.connection import errors_explained
 from regatta.command.client.target import Target
 from regatta.command.exits import CONDITION_FALSE
+from regatta.command.exits import INTERRUPTED
+from regatta.command.exits import WRONG_USAGE
 from regatta.command.exits import CommandError
 from regatta.command.exits import Misread
 from regatta.command.formats import encoding
+from regatta.command.processes import protocol
+from regatta.command.processes.signals import Forwarder
+from regatta.command.processes.signals import exit_by
+from regatta.command.processes.signals import handled
+from regatta.command.processes.supervised import Supervised
 
 if TYPE_CHECKING:
     from regatta_client import AsyncLock
 
-PASSED_ON = (signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
-ending_s_max = 10.0  # for a command that was told to end
+FORWARDED = (
+    *protocol.TERMINATING,
+    *(signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH),
+)
+release_s_max = 5.0  # for a release; the lock expires if that fails
 
 USAGE = "NAME [--ttl TIME] [--wait TIME] [flags] -- COMMAND"
 DESCRIPTION = """\
-Wait until nobody else holds a lock, and run a command while this one does. The exit code is that of
-the command. It is told to end when the lock is lost, as when no node can be reached for longer than
---ttl; then the exit code is 1. Whoever fails loses the lock after --ttl, and its command is told to
-end at once.
+Wait for a lock, and hold it while a command and its background jobs run. Signals are forwarded to
+the command, and the exit status is the command's.
 
-REGATTA_LOCK_TOKEN in its environment is a number that is higher for each holder: what the lock
-protects should refuse a lower one than it has seen."""
+If the lock can't be renewed, the command and all processes that it has started get SIGTERM, and a
+quarter of --ttl later SIGKILL, before the lock can expire. The exit code is then 1.
+
+REGATTA_LOCK_TOKEN in the command's environment is a number that is higher for each holder. What the
+lock protects should refuse a lower one than it has seen."""
+
+
+class Schedule(NamedTuple):
+    """The times that depend on a lock's TTL.
+
+    A renewal is due when two thirds of the TTL remain. It has 38 % of the TTL to succeed, which is
+    enough to give up on a hanging node, at most a third, and to ask another one.
+    """
+
+    grace_s: float  # from SIGTERM until SIGKILL
+    margin_s: float  # from SIGKILL until the lock can expire
+    start_s_min: float  # that must remain for the command to start
+    poll_s: float  # between two looks at the remaining time
+
+    @classmethod
+    def of(cls, ttl_s: float) -> "Schedule":
+        """Return the schedule for a TTL."""
+        return cls(ttl_s / 4, ttl_s / 30, ttl_s / 2, min(max(ttl_s / 150, 0.01), 1.0))
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -50,69 +77,131 @@ def run(arguments: Sequence[str]) -> int:
     options = parser().parse_args(arguments)
     if not command:
         raise Misread("nothing says what to run", "A command stands behind --, as in -- make test")
-    check_there(command)
+    if not options.name:
+        raise CommandError("the name of the lock is empty", exit_code=WRONG_USAGE)
+    check_executable(command[0])
     found = target.find(options)
     with errors_explained(found, options.lock_table):
         code = asyncio.run(run_locked(found, options, command))
-    if code < 0:  # so that whoever waits for this sees the signal that has ended the command
-        signal.signal(-code, signal.SIG_DFL)
-        os.kill(os.getpid(), -code)
-    return code
+    return exit_by(-code) if code < 0 else code
+
+
+def check_executable(program: str) -> None:
+    """Raise CommandError with the exit code of a shell if a program can't be run."""
+    if shutil.which(program) is not None:
+        return
+    if "/" in program and os.path.exists(program):
+        problem = f"can't run {program}: it is not an executable file"
+        raise CommandError(problem, exit_code=protocol.CANNOT_EXECUTE)
+    raise CommandError(f"there is no command {program}", exit_code=protocol.COMMAND_NOT_FOUND)
 
 
 async def run_locked(found: Target, options: argparse.Namespace, command: Sequence[str]) -> int:
-    """Run the command with the lock; return its exit code, or less than 0 for a signal."""
-    from regatta_client import RegattaError
-
+    """Run the command with the lock; return its exit code, or the negative number of a signal."""
     async with checked(async_client_of, found) as client:
         name = encoding.decoder(options)(options.name)
         lock = client.lock(name, table=os.fsencode(options.lock_table), ttl_s=options.ttl)
-        if not await lock.acquire(options.wait):
+        return await Holder(lock, options).run(command)
+
+
+class Holder:
+    """Acquires a lock, runs a command, and releases the lock when the command's tree has exited."""
+
+    def __init__(self, lock: "AsyncLock", options: argparse.Namespace) -> None:
+        self._lock, self._name, self._wait_s = lock, options.name, options.wait
+        self._schedule = Schedule.of(options.ttl)
+        self._acquiring: asyncio.Task[None] | None = None
+        self._forwarder: Forwarder | None = None  # from the start of the command on
+        self._interruption = 0  # the signal that came before that
+
+    async def run(self, command: Sequence[str]) -> int:
+        """Return the command's exit code, or the negative number of a signal.
+
+        Raises CommandError if the lock is not acquired, or is lost.
+        """
+        with handled(FORWARDED, self._receive):
+            self._acquiring = asyncio.create_task(self._acquire())
+            try:
+                with suppress(asyncio.CancelledError):
+                    await self._acquiring
+                if self._interruption == signal.SIGINT:
+                    return INTERRUPTED
+                return -self._interruption or await self._supervise(command)
+            finally:
+                await self._release()
+
+    def _receive(self, number: int) -> None:
+        if self._forwarder is not None:
+            self._forwarder.receive(number)
+        elif self._acquiring is not None and number != signal.SIGWINCH and not self._interruption:
+            self._interruption = number
+            self._acquiring.cancel()
+
+    async def _acquire(self) -> None:
+        """Wait until the lock is held, with enough time left to start the command."""
+        lock = self._lock
+        if not await lock.acquire(self._wait_s):
             holder = await lock.holder()
             who = f"{encoding.readable(holder.value)} holds" if holder else "somebody else held"
-            raise CommandError(f"{who} the lock {options.name}", exit_code=CONDITION_FALSE)
+            raise CommandError(f"{who} the lock {self._name}", exit_code=CONDITION_FALSE)
+        while (remaining_s := lock.remaining_s) < self._schedule.start_s_min:
+            if not remaining_s:
+                raise self._not_renewed("the command was not started")
+            await asyncio.sleep(self._schedule.poll_s)
+
+    async def _supervise(self, command: Sequence[str]) -> int:
+        variables = {**os.environb, b"REGATTA_LOCK_TOKEN": b"%d" % self._lock.token}
         try:
-            return await run_beside(lock, command, options.name)
-        finally:
-            with suppress(RegattaError):  # the command has run; others have the lock after --ttl
-                await lock.release()
+            tree = Supervised(command, variables, awaits_jobs=True)
+        except OSError as error:
+            problem = f"can't run {command[0]}: {error.strerror}"
+            raise CommandError(problem, exit_code=protocol.CANNOT_EXECUTE) from None
+        expiry_s = self._extend_deadline(tree, -math.inf)
+        guards = [
+            asyncio.create_task(self._follow_renewals(tree, expiry_s)),
+            asyncio.create_task(self._stop_when_lost(tree)),
+        ]
+        with closing(Forwarder(tree.forward)) as self._forwarder:
+            outcome, code = await tree.wait()
+        for guard in guards:
+            guard.cancel()
+        if outcome == protocol.EXPIRED:
+            raise self._not_renewed("the command was ended")
+        if outcome == protocol.STOPPED:
+            raise CommandError(f"the lock {self._name} is lost: the command was ended")
+        return code
 
+    def _extend_deadline(self, tree: Supervised, expiry_s: float) -> float:
+        """Move the deadline if the lock was renewed beyond *expiry_s*; return the new expiry."""
+        now_s = asyncio.get_running_loop().time()  # first: a pause must not extend the deadline
+        renewed_s = now_s + self._lock.remaining_s
+        if renewed_s < expiry_s + self._schedule.poll_s:
+            return expiry_s
+        kill_s = renewed_s - self._schedule.margin_s
+        tree.set_deadline(kill_s - self._schedule.grace_s, kill_s)
+        return renewed_s
 
-async def run_beside(lock: "AsyncLock", command: Sequence[str], name: str) -> int:
-    """Run the command as long as the lock is held. Raises CommandError if it is lost."""
-    environment = {**os.environ, "REGATTA_LOCK_TOKEN": str(lock.token)}
-    starter = sys.executable, "-IS", lock_child.__file__, str(os.getpid())
-    process = await asyncio.create_subprocess_exec(*starter, *command, env=environment)
-    loop = asyncio.get_running_loop()
-    for number in PASSED_ON:
-        loop.add_signal_handler(number, send, process, number)
-    # A terminal sends Ctrl-C to the command as well.
-    loop.add_signal_handler(signal.SIGINT, lambda: None)
-    ending = asyncio.create_task(process.wait())
-    losing = asyncio.create_task(lock.wait_until_lost())
-    await asyncio.wait((ending, losing), return_when=asyncio.FIRST_COMPLETED)
-    losing.cancel()
-    if ending.done():
-        return ending.result()
-    await end(process)
-    raise CommandError(f"the lock {name} is lost: the command was ended")
+    async def _follow_renewals(self, tree: Supervised, expiry_s: float) -> None:
+        while self._lock.is_held:
+            expiry_s = self._extend_deadline(tree, expiry_s)
+            await asyncio.sleep(self._schedule.poll_s)
 
+    async def _stop_when_lost(self, tree: Supervised) -> None:
+        await self._lock.wait_until_lost()
+        tree.stop(grace_s=min(self._schedule.grace_s, protocol.grace_s))
 
-def send(process: Process, number: int) -> None:
-    """Send a signal to a command, unless it has ended."""
-    with suppress(ProcessLookupError):
-        process.send_signal(number)
+    async def _release(self) -> None:
+        from regatta_client import RegattaError
 
+        with suppress(RegattaError, TimeoutError):
+            async with asyncio.timeout(release_s_max):
+                await self._lock.release()
 
-async def end(process: Process) -> None:
-    """End a command: with force if it doesn't do so when it is told."""
-    send(process, signal.SIGTERM)
-    try:
-        async with asyncio.timeout(ending_s_max):
-            await process.wait()
-    except TimeoutError:
-        send(process, signal.SIGKILL)
-        await process.wait()
+    def _not_renewed(self, consequence: str) -> CommandError:
+        return CommandError(
+            f"the lock {self._name} is lost, as it was not renewed in time: {consequence}",
+            "Check the connection to the cluster. A longer --ttl outlasts longer outages.",
+        )
 
 
 def parser() -> Parser:
@@ -124,7 +213,7 @@ def parser() -> Parser:
         type=time_to_live,
         default=15.0,
         metavar="TIME",
-        help="until others have it when this one fails; default 15s",
+        help="until the lock of a failed holder expires; default 15s",
     )
     found.add_argument(
         "--wait",

@@ -58,9 +58,9 @@ def test_who_loses_the_lock_is_ended(user: User, users: Table) -> None:
     assert err == b"regatta: the lock lost is lost: the command was ended\n"
 
 
-@pytest.mark.parametrize("words", [(), ("--",), ("--", "no-such-program")])
-def test_something_must_be_there_to_run(user: User, words: tuple[str, ...]) -> None:
-    assert user.run("lock", "name", *words).code == WRONG_USAGE
+@pytest.mark.parametrize("words", [("name",), ("name", "--"), ("", "--", "true")])
+def test_a_name_and_a_command_are_required(user: User, words: tuple[str, ...]) -> None:
+    assert user.run("lock", *words).code == WRONG_USAGE
 
 
 def test_numbers_are_added_to(user: User, table: str) -> None:
