@@ -5,7 +5,6 @@ import os
 import re
 import signal
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from regatta.command.arguments import ranges
 from regatta.command.arguments.command_words import check_there
@@ -20,10 +19,6 @@ from regatta.command.exits import SUCCESS
 from regatta.command.formats import encoding
 from regatta.errors import StartError
 
-if TYPE_CHECKING:
-    from regatta_client import AsyncTable
-    from regatta_client.aio.watch import AsyncWatch
-
 FORMATS = ("text", "json", "jsonl")
 POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32})?")
 
@@ -35,7 +30,8 @@ node is restarted, and leaves nothing out.
 With --exec, or with a command behind --, run that instead: at once at the first change, never twice
 at a time, and then once for all that has changed meanwhile. REGATTA_EVENT, _KEY, _VALUE and
 _REVISION in its environment are the newest change, and REGATTA_COUNT is how many keys have changed.
-Its standard input has all changes, as -o json prints them."""
+Its standard input has all changes, as -o json prints them. A command that fails is retried, with
+the same changes and newer ones."""
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -43,8 +39,7 @@ def run(arguments: Sequence[str]) -> int:
     arguments, command = split(arguments)
     options = parser().parse_args(arguments)
     command = checked_command(command, options)
-    if options.one_key is not None and any((options.prefix, options.start, options.end)):
-        raise StartError("a key goes without --prefix, --from and --to", usage=True)
+    check_key(options)
     found = target.find(options)
     import asyncio  # takes longer than all before
 
@@ -52,10 +47,21 @@ def run(arguments: Sequence[str]) -> int:
         ended_by = asyncio.run(follow(found, options, command))
     if ended_by == signal.SIGINT:
         raise KeyboardInterrupt
-    if ended_by:  # so that whoever has sent the signal sees that it was what has ended this
-        signal.signal(ended_by, signal.SIG_DFL)
-        os.kill(os.getpid(), ended_by)
+    if ended_by:
+        from regatta.command.processes.signals import exit_by
+
+        return exit_by(ended_by)
     return SUCCESS
+
+
+def check_key(options: argparse.Namespace) -> None:
+    """Raise StartError if a single key is given that can't be watched."""
+    if options.one_key is None:
+        return
+    if any(bound is not None for bound in (options.prefix, options.start, options.end)):
+        raise StartError("a key goes without --prefix, --from and --to", usage=True)
+    if not encoding.decoder(options)(options.one_key):
+        raise StartError("the key is empty", "Leave it out to watch the whole table.", usage=True)
 
 
 def checked_command(words: Sequence[str], options: argparse.Namespace) -> Sequence[str]:
@@ -75,12 +81,24 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
     """Print changes or run a command at them; return the signal that has ended it, 0 for none."""
     from regatta.command.watching.notices import noted
     from regatta.command.watching.printing import print_all
+    from regatta.command.watching.replacing import with_deletes
     from regatta.command.watching.runner import Runner
     from regatta.command.watching.runner import run_at
+    from regatta_client.values import watched_range
 
+    decode = encoding.decoder(options)
+    key = None if options.one_key is None else decode(options.one_key)
+    bounds = ranges.chosen(options, decode)
     async with checked(async_client_of, found) as client:
         table = client.table(os.fsencode(options.table))
-        updates = noted(watch_of(table, options).updates(), options.table)
+        watch = table.watch(
+            key, **bounds, since=options.since, state=options.state, keys_only=options.keys
+        )
+        updates = with_deletes(
+            noted(watch.updates(), options.table),
+            *watched_range(key, **bounds),
+            is_resumed=options.since is not None,
+        )
         if not command:
             await print_all(updates, options.format, keys_only=options.keys)
             return 0
@@ -88,18 +106,6 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
             command, options.table, keys_only=options.keys, fails_fast=options.fail_fast
         )
         return await run_at(updates, runner)
-
-
-def watch_of(table: "AsyncTable", options: argparse.Namespace) -> "AsyncWatch":
-    """Return the watch that the flags describe."""
-    decode = encoding.decoder(options)
-    return table.watch(
-        None if options.one_key is None else decode(options.one_key),
-        **ranges.chosen(options, decode),
-        since=options.since,
-        state=options.state,
-        keys_only=options.keys,
-    )
 
 
 def position(text: str) -> str:
@@ -125,7 +131,7 @@ def parser() -> Parser:
     found.add_argument("--keys", action="store_true", help="without the values")
     found.add_argument("-o", dest="format", choices=FORMATS, default="text", help="json has all")
     found.add_argument("--exec", metavar="COMMAND", help="what a shell runs at each change")
-    found.add_argument("--fail-fast", action="store_true", help="end when the command fails")
+    found.add_argument("--fail-fast", action="store_true", help="exit when the command fails")
     encoding.add_flag(found)
     target.add_flags(found, reads=True)
     return found

@@ -121,7 +121,22 @@ def test_history_that_is_gone_is_an_error_that_says_what_to_do(user: User, users
     assert failure(done) == (FAILED, "the table was restored or reset")
     assert done.err.splitlines()[1] == "Read it anew, with --state or without --since."
     with watching(user, users, f"--since={wrong}", "--state") as watch:
-        assert watch.lines(1) == ["put	a	1"]
+        assert watch.lines(2) == [r"delete-range	\x00	\x00", "put	a	1"]
+
+
+def test_a_replaced_state_is_deleted_in_every_form_of_output(user: User, users: Table) -> None:
+    flags = f"--since={users.put('a', '1').revision}-{'0' * 32}", "--state"
+    with (
+        watching(user, users, *flags, "--prefix=a", "--keys") as text,
+        watching(user, users, *flags, "--from=b", "-o", "json") as objects,
+        watching(user, users, "b", *flags, "--exec", "printenv REGATTA_EVENT REGATTA_KEY") as runs,
+    ):
+        assert text.lines(2) == ["delete-range	a	b", "put	a"]
+        assert [json.loads(line) for line in objects.lines(2)] == [
+            {"event": "state-begin"},
+            {"event": "delete-range", "key": "b", "range_end": "\0", "revision": 0},
+        ]
+        assert runs.lines(2) == ["delete", "b"]
 
 
 @pytest.mark.parametrize(
@@ -129,6 +144,9 @@ def test_history_that_is_gone_is_an_error_that_says_what_to_do(user: User, users
     [
         (["nowhere"], NOT_FOUND, "table not found: nowhere"),
         (["users", "a", "--prefix=a"], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
+        (["users", "a", "--prefix="], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
+        (["users", ""], WRONG_USAGE, "the key is empty"),
+        (["users", " ", "--in=hex"], WRONG_USAGE, "the key is empty"),
         (["users", "--since=0"], WRONG_USAGE, "argument --since: '0' is no revision"),
         (["users", "--exec="], WRONG_USAGE, "--exec is empty"),
         (["users", "--"], WRONG_USAGE, "there is no command behind --"),

@@ -84,12 +84,32 @@ def test_the_state_is_for_one_run(user: User, users: Table) -> None:
         assert watch.lines(1) == ["1 put a=3"]
 
 
-def test_a_failure_is_reported(user: User, users: Table) -> None:
-    with watching(user, users, "--exec", 'test "$REGATTA_VALUE" = good') as watch:
-        users["a"] = "bad"
-        assert watch.said() == "the command has failed with exit code 1"
-        users["a"] = "good"
-        assert watch.end() == (INTERRUPTED, b"", b"")
+def test_a_failure_is_reported_and_retried(user: User, users: Table) -> None:
+    users.update({"a": "1", "b": "2"})
+    with watching(user, users, "--state", "--exec", f"test -e go && {SHOW}") as watch:
+        assert watch.said() == "the command has failed with exit code 1; trying again within 1 s"
+        (user.home / "go").touch()
+        assert watch.lines(1) == ["2 put b=2"]
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
+def test_the_whole_tree_of_the_command_is_stopped(user: User, users: Table, number: int) -> None:
+    """The output of the watch ends only when all processes that share it have exited."""
+    script = "setsid sh -c 'echo begin; exec sleep 600' & timeout 600 sleep 600; echo continued"
+    with watching(user, users, "--exec", script) as watch:
+        users["a"] = "1"
+        assert watch.lines(1) == ["begin"]
+        assert watch.end(number)[1] == b""
+
+
+def test_a_second_signal_kills_the_command(user: User, users: Table) -> None:
+    script = "trap 'echo ignored' TERM; echo begin; while :; do sleep 0.05; done"
+    with watching(user, users, "--exec", script) as watch:
+        users["a"] = "1"
+        assert watch.lines(1) == ["begin"]
+        watch.process.terminate()
+        assert watch.lines(1) == ["ignored"]
+        assert watch.end(signal.SIGTERM)[:2] == (-signal.SIGTERM, b"")
 
 
 def test_a_failure_ends_it_if_that_is_wanted(user: User, users: Table) -> None:

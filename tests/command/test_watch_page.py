@@ -10,6 +10,7 @@ import urllib.request
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 
@@ -86,6 +87,17 @@ def test_a_copy_in_another_system_misses_nothing(user: User, node: Daemon) -> No
             assert copied().keys() == {b"\0\xff", b"b"}
 
 
+@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
+def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
+    (unit,) = re.findall(r"^```ini\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
+    assert not set(unit) & set("$%\\")  # systemd would expand these, also within quotes
+    path = tmp_path / "nginx-site.service"
+    path.write_text(unit.replace("/opt/regatta/bin/regatta", sys.executable))
+    done = subprocess.run(["systemd-analyze", "verify", path], capture_output=True, check=False)
+    assert (done.returncode, path.name.encode() in done.stderr) == (0, False)
+    assert UNIT["WantedBy"] == "multi-user.target"
+
+
 @pytest.mark.skipif(NGINX is None, reason="needs nginx")
 def test_a_web_server_follows_its_configuration(user: User, users: Table) -> None:
     port, programs = free_port(), user.home / "bin"
@@ -120,5 +132,13 @@ def test_a_web_server_follows_its_configuration(user: User, users: Table) -> Non
             for text in "one", "two":
                 store(text)
                 wait_until(lambda text=text: answer() == text, answer)
+            site, log = user.home / "site.conf", user.home / "error.log"
+            good = site.read_text()
+            users["site.conf"] = "broken;"
+            wait_until(lambda: "broken" in log.read_text() and site.read_text() == good)
+            store("three")
+            wait_until(lambda: answer() == "three", answer)
+            users.delete("site.conf")
+            wait_until(lambda: site.read_text() == "" and answer() == "", answer)
     finally:
         user.shell("nginx -s quit")

@@ -1,7 +1,7 @@
 """Changes that a command is run for, as its variables and its standard input."""
 
 import os
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, NamedTuple
 
 from regatta.command.watching.lines import as_json
 from regatta.command.watching.lines import event_of
@@ -18,13 +18,22 @@ VARIABLES = (
     *(b"REGATTA_KEY", b"REGATTA_VALUE"),
 )
 
+Subject = tuple[bytes, bytes | None] | str  # a key with the end of its range, or the name of a mark
+
+
+class Line(NamedTuple):
+    """A change or a mark as a line of JSON."""
+
+    text: bytes
+    subject: Subject
+
 
 class Batch:
     """Changes in their order."""
 
     def __init__(self, *, keys_only: bool = False) -> None:
         self._keys_only = keys_only
-        self._lines: list[bytes] = []
+        self._lines: list[Line] = []
         self._size = 0
         self._keys: set[bytes] = set()
         self._newest: Change | None = None
@@ -45,12 +54,36 @@ class Batch:
 
     def add(self, update: "Update") -> None:
         """Add what an update of a watch has."""
-        for line in as_json(update, keys_only=self._keys_only):
-            self._lines.append(line)
-            self._size += len(line)
+        subjects: list[Subject]
+        subjects = [*((change.key, change.range_end) for change in update.changes), update.kind]
+        for text, subject in zip(
+            as_json(update, keys_only=self._keys_only), subjects, strict=False
+        ):
+            self._lines.append(Line(text, subject))
+            self._size += len(text)
         for change in update.changes:
             self._keys.add(change.key)
             self._newest = change
+
+    def extend(self, newer: "Batch") -> None:
+        """Append the changes of a later batch."""
+        self._lines += newer._lines
+        self._size += newer._size
+        self._keys |= newer._keys
+        self._newest = newer._newest or self._newest
+
+    def compact(self) -> int:
+        """Drop the lines that a later change or a later state supersedes; return their number."""
+        kept: dict[object, Line] = {}
+        for line in reversed(self._lines):
+            kept.setdefault(line.subject, line)
+            if line.subject == "state-begin":
+                break
+        dropped_count = len(self._lines) - len(kept)
+        self._lines = list(reversed(kept.values()))
+        self._size = sum(len(line.text) for line in self._lines)
+        self._keys = {subject[0] for subject in kept if isinstance(subject, tuple)}
+        return dropped_count
 
     def variables(self) -> dict[bytes, bytes]:
         """Return what a command finds in its environment: the newest change, and how many keys.
@@ -70,6 +103,6 @@ class Batch:
     def file(self) -> BinaryIO:
         """Return all changes as lines of JSON in a file without a name, at its beginning."""
         found = os.fdopen(os.memfd_create("regatta-changes"), "w+b")
-        found.writelines(self._lines)
+        found.writelines(line.text for line in self._lines)
         found.seek(0)
         return found
