@@ -1,13 +1,12 @@
 """Watches as server-sent events, which `curl -N` prints and the EventSource of browsers reads.
 
-The id of an event says where a client continues that has received it. Browsers send the last one in
-the header Last-Event-ID when they connect again.
+The id of an event is its resume token. Browsers send the last one in the header Last-Event-ID when
+they reconnect.
 """
 
 import asyncio
 import functools
 import random
-import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
@@ -15,6 +14,7 @@ from regatta import limits
 from regatta.api import json_codec
 from regatta.api.answers import explain
 from regatta.api.json_codec import Form
+from regatta.engine import parse_token
 from regatta.errors import Code
 from regatta.errors import InvalidArgument
 from regatta.errors import as_json
@@ -30,8 +30,6 @@ HEADERS = [
 last_id_header = "last-event-id"
 quiet_ms_max = 15_000  # between events: proxies close connections that are silent for a minute
 retry_ms = 500, 3_000  # for a client to connect again: not all clients of a node at the same time
-FROM_THE_BEGINNING = "0"  # the id while the state is incomplete
-ID = re.compile(r"([0-9]{1,20})-([0-9a-f]{32})")
 PREFIXES = {"prefix": "key", "prefix_text": "key_text"}  # parameters, and those that they set
 KEYS = ("key", "key_text", "range_end", "range_end_text", "rangeEnd", "rangeEndText")
 
@@ -72,14 +70,11 @@ def end_of_prefix(prefix: bytes) -> bytes:
 
 
 def continue_after(request: WatchRequest, event_id: str) -> None:
-    """Have a request continue after the event with this id."""
-    if event_id == FROM_THE_BEGINNING:
-        request.since_revision, request.incarnation = 0, b""
-        return
-    match = ID.fullmatch(event_id)
-    if match is None or int(match[1]) >= 2**64:
-        raise InvalidArgument(f"{last_id_header} must be the id of an event of this route")
-    request.since_revision, request.incarnation = int(match[1]), bytes.fromhex(match[2])
+    """Make a request resume after the event with this id, whatever position it names itself."""
+    position = parse_token(event_id, last_id_header)
+    # Without a token the first response has no changes, so that pages get a progress event first.
+    request.since_revision, request.incarnation = position.revision, position.incarnation
+    request.resume_token = event_id if position.sent_count or position.needs_state else ""
 
 
 async def events(
@@ -115,40 +110,34 @@ class Encoder:
 
     def __init__(self, form: Form) -> None:
         self._form = form
-        self._incarnation = b""
-        self._sends_state = False
+        self._state_token = ""  # while the state is being sent
 
     async def encode(self, encoded: bytes) -> bytes:
         """Return a response as an event or two; a long one is converted in a thread."""
+        arguments = encoded, self._form, self._state_token
         if len(encoded) <= limits.slice_bytes_max:
-            response, pairs, last = convert_small(encoded, self._form)
+            response, pairs, last = convert_small(*arguments)
         else:
-            response, pairs, last = await asyncio.to_thread(convert, encoded, self._form)
-        found = event("pairs", pairs) if pairs else b""
-        return found + event(*last, self._id(response)) if last else found
-
-    def _id(self, response: WatchResponse) -> str:
-        """Return the id for a response; "" if clients can't continue after it."""
-        self._incarnation = response.incarnation or self._incarnation
-        if response.state_begin:
-            self._sends_state = True
-            return FROM_THE_BEGINNING
-        self._sends_state = self._sends_state and not response.state_end
-        if self._sends_state or response.more:
-            return ""
-        return f"{response.revision}-{self._incarnation.hex()}"
+            response, pairs, last = await asyncio.to_thread(convert, *arguments)
+        found = event("pairs", pairs, self._state_token) if pairs else b""
+        if response.state_begin or response.state_end:
+            self._state_token = response.resume_token if response.state_begin else ""
+        return found + event(*last, response.resume_token) if last else found
 
 
-def convert(encoded: bytes, form: Form) -> tuple[WatchResponse, bytes, tuple[str, bytes] | None]:
+def convert(
+    encoded: bytes, form: Form, state_token: str
+) -> tuple[WatchResponse, bytes, tuple[str, bytes] | None]:
     """Return a response without its list, the JSON of its pairs, and name and JSON of the rest.
 
-    Only the last pairs of the state come with something else.
+    Only the last pairs of the state come with something else, so pairs always get *state_token*.
     """
     response = json_codec.without_list(WatchResponse, encoded)
     listed = json_codec.list_in(WatchResponse, encoded)
     pairs, name = b"", "progress"
     if listed is not None and listed.name == "pairs":
-        pairs, encoded = json_codec.encode(WatchResponse(), encoded, form), b""
+        shell = WatchResponse(resume_token=state_token)
+        pairs, encoded = json_codec.encode(shell, encoded, form), b""
         if not response.state_end:
             return response, pairs, None
     if response.state_begin:

@@ -2,22 +2,29 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from regatta import clock
 from regatta import limits
 from regatta.api.context import Context
+from regatta.api.resuming import Resuming
 from regatta.api.router import Connection
 from regatta.api.router import GrpcExchange
 from regatta.api.service import Method
 from regatta.api.service import Policy
 from regatta.engine import Engine
+from regatta.engine import ProgressTimer
 from regatta.engine import TableWatch
+from regatta.engine import position_of
 from regatta.errors import InvalidArgument
 from regatta.errors import too_long
 from regatta.http2 import Call
 from regatta.measure import CallCounts
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 from regatta.pb.regatta_pb2 import WatchRequest
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.following.follower import Follower
 
 EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
 
@@ -35,56 +42,73 @@ class Watch:
     descriptor = DESCRIPTOR.services_by_name["Watch"]
     policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None)}
 
-    def __init__(self, engine: Engine) -> None:
-        self._engine = engine
+    def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
+        """*follower* is None unless the settings name a leader."""
+        self._engine, self._resuming = engine, Resuming(engine, follower)
 
     async def watch(self, request: WatchRequest, context: Context) -> AsyncGenerator[bytes]:
         """Send the selected pairs if they are wanted, and then their changes.
 
-        A call that has everything is handed over to native code, see `regatta.kv.watches`.
+        A call that has everything waits in native code, see `regatta.kv.watches`. If it is a gRPC
+        stream without a time limit, it is handed over as a whole.
         """
         check(request)
         request.key, request.range_end = selected(request)
-        watch = await self._engine.watch(request)
-        if context.call is None:
-            async for response in watch.responses():
+        if isinstance(context, ContinuedContext):
+            watch, told_s = await self._engine.watch(request), context.told_s
+        else:
+            await self._catch_up(request, context)
+            watch, told_s = await self._engine.watch(request), clock.monotonic()
+            for response in await watch.first():
                 yield response
-            return
-        if not isinstance(context, ContinuedContext):
-            yield watch.begin()
+        table = self._engine.watches.of(watch.replica)
+        timer = ProgressTimer(watch, table.confirmer, request.progress_interval_ms, told_s)
         while True:
             found = await watch.next()
             for response in found:
                 yield response
-            if not found:
-                if self._hand_over(watch, request, context):
-                    return
+            if progress := timer.take(has_changes=bool(found)):
+                yield progress
+            elif not watch.is_current:
+                await asyncio.sleep(0)
+            elif context.call is None:
+                await table.sleep(watch, selected(request), timer)
+            elif self._hand_over(watch, request, context, timer.told_s):
+                return
+            else:
                 await asyncio.sleep(0)  # the node has newer data than it has told yet
 
-    def _hand_over(self, watch: TableWatch, request: WatchRequest, context: Context) -> bool:
+    async def _catch_up(self, request: WatchRequest, context: Context) -> None:
+        """Wait until this node's data is new enough for the start of a watch."""
+        position = position_of(request)
+        if position.revision:
+            await self._resuming.wait_for(request, position, context.deadline_s)
+        elif request.linearizable:
+            await self._engine.catch_up(request.table)
+        elif request.table not in self._engine.tables:
+            await self._engine.tables.refresh(limits.learn_tables_s_max)
+
+    def _hand_over(
+        self, watch: TableWatch, request: WatchRequest, context: Context, told_s: float
+    ) -> bool:
         """Have a watcher that has everything wait for changes. Returns False if it can't."""
         assert context.call is not None
-        position = watch.position()
-        if position is None:
+        table = self._engine.watches.of(watch.replica)
+        if not table.join(watch):
             return False
-        state, revision = position
         common = WatchRequest()
         common.CopyFrom(request)
-        common.incarnation = state.incarnation
-        for field in ("key", "range_end", "since_revision", "linearizable"):
+        common.incarnation = watch.incarnation
+        for field in ("key", "range_end", "since_revision", "resume_token", "linearizable"):
             common.ClearField(field)
         authorization = (context.metadata("authorization") or "").encode("latin-1")
-        table = self._engine.watches.of(watch.replica)
         context.is_handed_over = table.native.add(
             *(context.call, Options(common.SerializeToString(), authorization)),
             *(request.key, request.range_end),
             keys_only=request.keys_only,
             interval_ms=request.progress_interval_ms,
-            table_id=state.table_id,
-            revision=revision,
-            revision_offset=state.meta.revision_offset,
-            is_followed=watch.is_followed,
             begun_ns=int(context.begun_s * 1e9),
+            told_ns=int(told_s * 1e9),
         )
         if context.is_handed_over and request.progress_interval_ms:
             table.tell_progress()
@@ -93,6 +117,8 @@ class Watch:
 
 class ContinuedContext(Context):
     """The context of a watcher that native code has given back."""
+
+    told_s: float  # when it was last sent the progress
 
 
 class ContinuedWatch(GrpcExchange):
@@ -106,12 +132,13 @@ class ContinuedWatch(GrpcExchange):
         request: WatchRequest,
         authorization: bytes,
         begun_s: float,
+        told_s: float,
     ) -> None:
         super().__init__(connection, call, method)
         self._request_message = request
         headers = [(b"authorization", authorization)] if authorization else []
-        self.context = ContinuedContext(headers, connection.peer, None, connection)
-        self.context.call, self.context.begun_s = call, begun_s
+        self.context = context = ContinuedContext(headers, connection.peer, None, connection)
+        context.call, context.begun_s, context.told_s = call, begun_s, told_s
 
     async def _request(self) -> tuple[Any, int, int]:
         return self._request_message, 0, 0
@@ -131,6 +158,7 @@ class WatchContinuer:
         selected: tuple[bytes, bytes],
         revision: int,
         begun_ns: int,
+        told_ns: int,
     ) -> asyncio.Future[None] | None:
         """Continue a call after *revision*, and return its task."""
         assert isinstance(options, Options)
@@ -141,7 +169,8 @@ class WatchContinuer:
         request.key, request.range_end = selected
         request.since_revision = revision
         exchange = ContinuedWatch(
-            connection, call, self._method, request, options.authorization, begun_ns / 1e9
+            *(connection, call, self._method, request, options.authorization),
+            *(begun_ns / 1e9, told_ns / 1e9),
         )
         exchange.start()
         return getattr(exchange, "task", None)

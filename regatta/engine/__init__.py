@@ -6,6 +6,10 @@ from regatta.engine.status import TableFigures
 from regatta.engine.tables import check_table_name
 from regatta.engine.tables import is_table_name
 from regatta.history import TableWatch
+from regatta.history.positions import WatchPosition
+from regatta.history.positions import parse_token
+from regatta.history.positions import position_of
+from regatta.history.progress import ProgressTimer
 from regatta.history.revisions import readable
 from regatta.kv._node_handler import NodeHandler
 from regatta.kv._txn_request import TxnBytes
@@ -29,6 +33,7 @@ __all__ = [
     "Engine",
     "NodeHandler",
     "Position",
+    "ProgressTimer",
     "RangeScan",
     "ReadSnapshot",
     "ReadTxn",
@@ -38,12 +43,15 @@ __all__ = [
     "TableFigures",
     "TableWatch",
     "TxnBytes",
+    "WatchPosition",
     "check_fields",
     "check_table_name",
     "delete_answer",
     "due_keys",
     "is_table_name",
+    "parse_token",
     "patience_s",
+    "position_of",
     "readable",
     "txn_answer",
 ]

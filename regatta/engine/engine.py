@@ -3,7 +3,6 @@
 import asyncio
 import secrets
 from collections.abc import Callable, Hashable
-from functools import partial
 
 from regatta import limits
 from regatta.engine.peers import Peers
@@ -18,6 +17,7 @@ from regatta.errors import NotFound
 from regatta.errors import Unavailable
 from regatta.expiry import Expirer
 from regatta.history import TableWatch
+from regatta.history.revisions import RevisionMap
 from regatta.history.revisions import wait_for_origin
 from regatta.kv._access import Access
 from regatta.kv._node_handler import NodeHandler
@@ -88,7 +88,7 @@ class Engine:
         self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
         self.snapshots = Snapshots(stores.data)
         self._hash = SharedHash(self.snapshots)
-        self.watches = Watches(stores.data, self._driver.wait_until_latest)
+        self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
         self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
         self._emptying = asyncio.Lock()
         self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self.tables.on_damage_found)
@@ -162,24 +162,23 @@ class Engine:
         """Return a context for a long read, which counts towards the share of *client*."""
         return self.snapshots.reading(client)
 
-    async def watch(self, request: WatchRequest) -> TableWatch:
-        """Return a watch, once this node has the revision that it begins with.
+    def revision_of(self, table: bytes) -> tuple[int, bytes]:
+        """Return the revision and the incarnation of a table here; 0 without a complete copy."""
+        replica = self.tables.intact.get(table)
+        with self.snapshot() as snapshot:
+            state = snapshot.find(table) if replica else None
+        if replica is None or state is None or state.group != replica.id:
+            return 0, b""
+        return RevisionMap(state).newest, state.incarnation
 
-        It doesn't wait for a revision that no node has, if the request is linearizable. *request*
-        is checked. Raises NotFound if there is no such table, and Unavailable if the revision takes
-        too long.
-        """
-        if request.linearizable:
-            await self.catch_up(request.table)
-        elif request.table not in self.tables:
-            await self.tables.refresh(limits.learn_tables_s_max)
-        if request.since_revision and not request.linearizable:
-            await self.wait_for_revision(request.table, request.since_revision)
+    async def watch(self, request: WatchRequest) -> TableWatch:
+        """Return a watch of this node's copy of a table; *request* is checked. Raises NotFound."""
         replica = self.tables.intact.get(request.table)
         if replica is None:
             raise NotFound(TABLE_NOT_FOUND)
-        catch_up = partial(self._driver.wait_until_latest, replica)
-        return TableWatch(replica, self.data, self._driver.storage.log, request, catch_up)
+        if not replica.done:  # no watch could resume at revision 0, which means "from now on"
+            await self._driver.wait_until_latest(replica)
+        return TableWatch(replica, self.data, self._driver.storage.log, request)
 
     def positions(self, table: bytes) -> list[Position]:
         """Return the positions of topics in a table, none if it doesn't exist; for any thread.

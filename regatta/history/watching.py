@@ -5,26 +5,25 @@ reads slowly, and any node can continue it.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import suppress
+from typing import Any
 
 from regatta import clock
 from regatta import limits
 from regatta.errors import NotFound
 from regatta.errors import OutOfRange
-from regatta.errors import RegattaError
 from regatta.errors import Unavailable
 from regatta.history._changes import encode_changes
 from regatta.history._changes import read_changes
 from regatta.history.batches import Parted
 from regatta.history.batches import check_not_parted
+from regatta.history.positions import WatchPosition
+from regatta.history.positions import position_of
 from regatta.history.reading import Cursor
 from regatta.history.reading import next_part
 from regatta.history.reading import pairs_from
 from regatta.history.revisions import RevisionMap
 from regatta.history.revisions import history_begin
 from regatta.history.revisions import readable
-from regatta.history.waiting import wait_for_revision
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.pb.regatta_pb2 import WatchResponse
@@ -42,110 +41,135 @@ class TableWatch:
     """The watch of one client. Its methods belong to the event loop's thread."""
 
     def __init__(
-        self,
-        replica: Replica,
-        data: Environment,
-        log: RaftLog,
-        request: WatchRequest,
-        catch_up: Callable[[], Awaitable[None]],
+        self, replica: Replica, data: Environment, log: RaftLog, request: WatchRequest
     ) -> None:
-        """*catch_up* returns once this node has all that any node has acknowledged by now."""
         self.replica, self._data, self._log = replica, data, log
-        self._request, self._catch_up = request, catch_up
-        self._incarnation = request.incarnation
-        self._revision = request.since_revision  # all changes up to it are sent
+        self._request, self._start = request, position_of(request)
+        self.incarnation = self._start.incarnation
+        # The revision of which the client has only the first changes, and their number; or zeroes.
+        self._resumed = (0, 0)
+        self._revision = self._start.revision  # all changes up to it are sent
+        if self._start.sent_count:
+            self._resumed = self._start.revision, self._start.sent_count
+            self._revision -= 1
         # The same in the table's log, once it is known: another number if the table is followed.
         self._index: int | None = None
         self.is_followed = False  # the entries after that index are of another cluster
         # The last key whose pair was sent while the state is being sent; else None.
         self._last_key: bytes | None = None
-        # When this node had all that any had acknowledged, and when the last response was sent.
-        self._current_s = self._sent_s = clock.monotonic()
-
-    async def responses(self) -> AsyncGenerator[bytes]:
-        """Yield encoded WatchResponses until the client goes. Raises OutOfRange."""
-        yield self.begin()
-        while True:
-            found = await self.next()
-            for response in found:
-                yield response
-            if not found and (progress := await self._wait()) is not None:
-                yield progress
+        self._state_token = b""  # the encoded field, for all responses of an incomplete state
 
     async def next(self) -> list[bytes]:
-        """Return the responses that follow now, none if the client has everything.
+        """Take one step, and return its encoded WatchResponses; none if other keys have changed.
 
         Raises OutOfRange if the changes are no longer known, and the state isn't wanted.
         """
         try:
-            found = await self._next()
-            while not found and not self.is_current:  # what changed were other keys
-                await asyncio.sleep(0)
-                found = await self._next()
+            return await self._next()
         except OutOfRange:
             if not self._request.state:
                 raise
-            found = [self._begin_state()]
-        if found:
-            self._sent_s = clock.monotonic()
-        return found
+            return [self._begin_state()]
 
     @property
     def is_current(self) -> bool:
         """Whether the client has everything that this node has applied."""
-        return self._last_key is None and not self._is_behind
+        is_behind = self._index is None or self._index < self.replica.done
+        return self._last_key is None and not is_behind
 
     @property
-    def _is_behind(self) -> bool:
-        return self._index is None or self._index < self.replica.done
+    def complete_index(self) -> int | None:
+        """The last entry that the client has; None if it has a part of a state or a revision."""
+        return self._index if self._last_key is None and not any(self._resumed) else None
+
+    def progress(self, lag_ms: int | None) -> bytes:
+        """Return a response without changes, with the lag if that is known."""
+        response = self._place()
+        if lag_ms is not None:
+            response.lag_ms, response.clock_ms = lag_ms, clock_ms()
+        return response.SerializeToString()
+
+    def _place(self) -> WatchResponse:
+        """Return a response that only says what the client has."""
+        revision, count = self._resumed if any(self._resumed) else (self._revision, 0)
+        token = WatchPosition(revision, self.incarnation, count).token
+        return WatchResponse(revision=revision, more=count > 0, resume_token=token)
 
     # The beginning.
 
+    async def first(self) -> list[bytes]:
+        """Return the first responses. Raises OutOfRange.
+
+        After a resume token they begin with the next changes, if there are any, so that a client
+        advances even if each of its calls ends after one response.
+        """
+        head = self.begin()
+        if not self._request.resume_token or self._last_key is not None:
+            return [head]
+        found = await self.next() or [self.progress(None)]
+        return [found[0] + self._greeting(), *found[1:]]
+
     def begin(self) -> bytes:
-        """Return the first response, which says from where on changes are sent."""
+        """Return a first response without changes, which says from where on they are sent."""
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
+            if self._start.needs_state or (self._request.state and not self._revision):
+                return self._begin_state(table)
             try:
                 if self._revision:
                     self._check(snapshot, table)
-                    return self._head(table, self._revision)
+                else:
+                    self._begin_at(table)
             except OutOfRange:
                 if not self._request.state:
                     raise
-            if self._request.state:
                 return self._begin_state(table)
-            self._begin_at(table)
-            return self._head(table, self._revision)
+        self.incarnation = table.incarnation
+        return self.progress(None) + self._greeting()
+
+    def _greeting(self) -> bytes:
+        """Return the encoded fields that a response has if it is the first, or begins a state."""
+        return WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms()).SerializeToString()
 
     def _begin_at(self, table: TableState) -> None:
         """Send the changes after the state of a snapshot."""
         self._index, self._revision = table.applied_index, RevisionMap(table).newest
         self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
 
-    def _head(self, table: TableState, revision: int) -> bytes:
-        self._incarnation = table.incarnation
-        return WatchResponse(revision=revision, incarnation=table.incarnation).SerializeToString()
-
     def _begin_state(self, table: TableState | None = None) -> bytes:
         """Send the table's pairs from now on, and return the response that says so."""
         if table is None:
             with ReadSnapshot(self._data) as snapshot:
                 table = self._find(snapshot)
-        self._index, self._revision, self._last_key = 0, 0, b""
-        self._incarnation = table.incarnation
-        return WatchResponse(incarnation=table.incarnation, state_begin=True).SerializeToString()
+        has_begun = self._index is not None or self._start.revision > 0
+        floor = RevisionMap(table).newest if has_begun else 0
+        token = WatchPosition(floor, table.incarnation, needs_state=True).token
+        self._state_token = WatchResponse(resume_token=token).SerializeToString()
+        self._index, self._revision, self._last_key, self._resumed = 0, 0, b"", (0, 0)
+        self.incarnation = table.incarnation
+        head = WatchResponse(state_begin=True).SerializeToString()
+        return head + self._greeting() + self._state_token
 
-    def position(self) -> tuple[TableState, int] | None:
-        """Return the table, and the revision of it that the client has.
+    # Waiting in native code.
+
+    def position(self) -> tuple[TableState, int, int] | None:
+        """Return the table, and the index and the revision of it that the client has.
 
         Returns None if it lacks something, if the table was just replaced, or as long as this node
         hasn't told all that the client has: that would be sent again.
         """
-        if not self.is_current or self._index != self.replica.done:
+        index = self.complete_index
+        if index is None or index != self.replica.done or self.replica.failure:
             return None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-            return (table, self._revision) if self._goes_on(snapshot, table) else None
+            return (table, index, self._revision) if self._goes_on(snapshot, table) else None
+
+    def skip_to(self, index: int, revision: int) -> None:
+        """Advance over entries that have not changed the selected keys."""
+        self._index, self._revision = index, revision
+
+    # Checks of the position.
 
     def _find(self, snapshot: ReadSnapshot) -> TableState:
         """Return the table's state. Raises NotFound if it was deleted."""
@@ -156,7 +180,7 @@ class TableWatch:
 
     def _goes_on(self, snapshot: ReadSnapshot, table: TableState) -> bool:
         """Return whether the log has the changes after the index that was reached."""
-        is_same = self._incarnation in (b"", table.incarnation)
+        is_same = self.incarnation in (b"", table.incarnation)
         begin = history_begin(snapshot, self.replica)
         return is_same and self._index is not None and self._index >= begin
 
@@ -164,17 +188,18 @@ class TableWatch:
         """Return the index after which the log has what is yet to be sent. Raises OutOfRange."""
         if self._index is not None and self._goes_on(snapshot, table):
             return self._index
-        if self._incarnation and self._incarnation != table.incarnation:
+        if self.incarnation and self.incarnation != table.incarnation:
             raise OutOfRange(
                 f"{WAS_REPLACED}: read it anew, with state set or without since_revision"
             )
-        if self._revision > (newest := RevisionMap(table).newest):
+        needed = max(self._revision, self._resumed[0])
+        if needed > (newest := RevisionMap(table).newest):
             raise OutOfRange(
                 f"since_revision: the table only has revision {newest}, so that it is "
                 "another one: read it anew, with state set"
             )
         try:
-            check_not_parted(snapshot, self.replica, table, self._revision)
+            check_not_parted(snapshot, self.replica, table, needed)
         except Parted as error:
             raise OutOfRange(f"since_revision: {error}. Read it anew, with state set") from None
         self._index = RevisionMap(table).index_of(snapshot, self.replica, self._revision)
@@ -218,20 +243,34 @@ class TableWatch:
         entries = replica.log.entries(index + 1, last + 1, limits.slice_bytes_max)
         if not entries:
             return []
-        found, self._index, self._revision = encode_changes(
-            *(snapshot, table, entries, *self._selected()),
-            keys_only=self._request.keys_only,
-            newest_only=self._request.newest_only,
-            leader_revision=self._revision if self.is_followed else 0,
+        return self._advance(
+            *encode_changes(snapshot, table, entries, *self._selected(), **self._options())
         )
-        return found
+
+    def _options(self) -> dict[str, Any]:
+        """Return the keyword arguments for encoding the next changes."""
+        return {
+            "keys_only": self._request.keys_only,
+            "newest_only": self._request.newest_only,
+            "leader_revision": self._revision if self.is_followed else 0,
+            "incarnation": self.incarnation if self._last_key is None else b"",
+            "resumed": self._resumed,
+        }
+
+    def _advance(self, found: list[bytes], index: int, revision: int) -> list[bytes]:
+        """Note that the changes up to an entry were encoded, and return their responses."""
+        self._index, self._revision = index, revision
+        if revision >= self._resumed[0]:
+            self._resumed = (0, 0)
+        return found if self._last_key is None else [one + self._state_token for one in found]
 
     def _read(self) -> list[bytes]:
         """Read changes from the log's environment, then pairs if they are wanted; for a thread."""
         assert self._index is not None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
-            if self._revision and not self._goes_on(snapshot, table):
+            is_replaced = table.incarnation != self.incarnation
+            if is_replaced or (self._revision and not self._goes_on(snapshot, table)):
                 raise OutOfRange("the changes are no longer known: read the table anew")
             part = next_part(
                 *(snapshot, self._log, table, Cursor(self._index, self._last_key)),
@@ -251,14 +290,13 @@ class TableWatch:
     ) -> tuple[list[bytes], int]:
         """Return changes of the pairs that the client has, and the index of the last entry."""
         table = table._replace(applied_index=self._last_alike(table, index))
-        found, self._index, self._revision = read_changes(
-            *(snapshot, self._log, table, index, limits.watch_entries_bytes_max),
-            *self._selected(),
-            keys_only=self._request.keys_only,
-            newest_only=self._request.newest_only,
-            leader_revision=self._revision if self.is_followed else 0,
+        bytes_max = limits.watch_entries_bytes_max
+        if self._request.newest_only:  # the more entries a response covers, the more it omits
+            bytes_max = limits.watch_newest_entries_bytes_max
+        found, index, revision = read_changes(
+            snapshot, self._log, table, index, bytes_max, *self._selected(), **self._options()
         )
-        return found, self._index
+        return self._advance(found, index, revision), index
 
     def _selected(self) -> tuple[bytes, bytes]:
         """Return the key and range_end that select the pairs that the client has."""
@@ -274,39 +312,17 @@ class TableWatch:
         key = last_key + b"\0" if last_key else request.key
         query = RangeRequest(key=key, range_end=request.range_end, keys_only=request.keys_only)
         pairs, more = pairs_from(snapshot, table, query, PAIRS_FIELD)
-        if not more:
-            end = WatchResponse(revision=RevisionMap(table).newest, state_end=True)
-            pairs += end.SerializeToString()
-        return pairs, more
+        if more:
+            return pairs + self._state_token, True
+        revision = RevisionMap(table).newest
+        token = WatchPosition(revision, table.incarnation).token
+        end = WatchResponse(revision=revision, state_end=True, resume_token=token)
+        return pairs + end.SerializeToString(), False
 
-    # Waiting.
 
-    async def _wait(self) -> bytes | None:
-        """Wait for the next change, or return the progress if that takes too long."""
-        replica, interval_ms = self.replica, self._request.progress_interval_ms
-        assert self._index is not None
-        if not interval_ms:
-            await wait_for_revision(replica, self._index + 1)
-            return None
-        with suppress(TimeoutError):
-            left_s = self._sent_s + interval_ms / 1000 - clock.monotonic()
-            async with asyncio.timeout(max(left_s, 0.0)):
-                await wait_for_revision(replica, self._index + 1)
-                return None
-        return await self._progress()
-
-    async def _progress(self) -> bytes | None:
-        """Return the progress, or None if there are changes that come first."""
-        asked_s = clock.monotonic()
-        with suppress(RegattaError, TimeoutError):
-            async with asyncio.timeout(limits.watch_progress_wait_s):
-                await self._catch_up()
-                self._current_s = asked_s
-        if self._is_behind:
-            return None
-        self._sent_s = clock.monotonic()
-        lag_ms = int((self._sent_s - self._current_s) * 1000)
-        return WatchResponse(revision=self._revision, lag_ms=lag_ms).SerializeToString()
+def clock_ms() -> int:
+    """Return the time for a response; native watchers read the same clock."""
+    return clock.monotonic_ns() // 1_000_000
 
 
 def last_key_in(pairs: bytes) -> bytes:

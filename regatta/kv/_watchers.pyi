@@ -4,7 +4,12 @@ from typing import final
 from regatta.http2 import Call
 from regatta.measure import CallCounts
 from regatta.raft import Entry
+from regatta.store import TableState
 from regatta.store._env import Environment
+
+@final
+class Sleeper:
+    """A call that waits in Python for a change of its keys."""
 
 @final
 class Watchers:
@@ -15,7 +20,7 @@ class Watchers:
     """
 
     count: int
-    """All watchers, with those that are behind."""
+    """All watchers and sleepers, with those that are behind."""
     revision: int
     """Of the last entry, while watchers wait."""
 
@@ -30,6 +35,12 @@ class Watchers:
 
         *counts* are those of the method.
         """
+    def move_to(self, table: TableState, index: int, revision: int, is_followed: bool) -> bool:
+        """Set the position of the next watcher or sleeper: the last entry that the replica applied.
+
+        Returns False if others wait at another revision. A table that *is followed* has the
+        revisions of another cluster.
+        """
     def add(
         self,
         call: Call,
@@ -39,30 +50,35 @@ class Watchers:
         *,
         keys_only: bool,
         interval_ms: int,
-        table_id: int,
-        revision: int,
-        is_followed: bool,
         begun_ns: int,
-        revision_offset: int = 0,
+        told_ns: int,
     ) -> bool:
-        """Have the call of a watcher wait for the changes after *revision*; *call* has ended then.
+        """Have the call of a watcher wait for changes, after `move_to`; *call* has ended then.
 
         Returns False if it can't wait here. `take_ready` returns *options*. *interval_ms* is the
-        time between messages with the progress, or 0. A table that *is followed* has the revisions
-        of another cluster.
+        time between progress responses, or 0; the last one was sent at *told_ns*.
         """
+    def add_sleeper(
+        self, key: bytes, range_end: bytes, on_wake: Callable[[int, int], object]
+    ) -> Sleeper:
+        """Call *on_wake* once, when the selected keys may have changed; use it after `move_to`.
+
+        Its arguments are the index and the revision up to which they have not.
+        """
+    def wake(self, sleeper: Sleeper) -> None:
+        """Wake a sleeper now, unless it is awake."""
     def take(self, entries: list[Entry], results: object = None) -> None:
         """Send the changes of applied entries; without entries, all watchers are given back."""
     def work(self) -> None:
         """Continue to send messages."""
-    def take_ready(self) -> tuple[Call, object, tuple[bytes, bytes], int, int] | None:
+    def take_ready(self) -> tuple[Call, object, tuple[bytes, bytes], int, int, int] | None:
         """Return a watcher that is behind, or None if there is none.
 
         It is its call, its options, its key and range_end, the revision up to which it has
-        everything, and when it began.
+        everything, when it began, and when it was last sent the progress.
         """
     def release(self) -> None:
-        """Give all watchers back."""
+        """Give all watchers back, and wake all sleepers."""
     def end(self, code: int, text: str) -> None:
         """End the calls of all watchers with an error."""
     def progress_due_s(self) -> float | None:

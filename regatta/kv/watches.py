@@ -1,16 +1,21 @@
 """The watchers that wait for changes, of all tables: continues those that are behind."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from functools import partial
 from typing import Protocol
 
 from regatta import clock
 from regatta import limits
-from regatta.errors import RegattaError
+from regatta.history import TableWatch
+from regatta.history import wait_for_revision
+from regatta.history.progress import CatchUp
+from regatta.history.progress import Confirmer
+from regatta.history.progress import ProgressTimer
 from regatta.http2 import Call
 from regatta.kv._watchers import Watchers
 from regatta.measure import CallCounts
+from regatta.replica._leaders import Leaders
 from regatta.replica.replica import Replica
 from regatta.store._env import Environment
 
@@ -25,6 +30,7 @@ class Continuer(Protocol):
         selected: tuple[bytes, bytes],
         revision: int,
         begun_ns: int,
+        told_ns: int,
     ) -> asyncio.Future[None] | None:
         """Continue a call after *revision*; return its task, or None if it has ended."""
 
@@ -37,21 +43,44 @@ class WaitingWatchers:
     """The waiting watchers of one table."""
 
     def __init__(
-        self,
-        replica: Replica,
-        data: Environment,
-        continuer: Continuer,
-        catch_up: Callable[[Replica], Awaitable[None]],
+        self, replica: Replica, data: Environment, continuer: Continuer, confirmer: Confirmer
     ) -> None:
-        self._replica, self._continuer, self._catch_up = replica, continuer, catch_up
+        self._replica, self._continuer, self.confirmer = replica, continuer, confirmer
         self._loop = asyncio.get_running_loop()
         self.native = Watchers(replica.id, data, self._work_soon, continuer.counts)
         self._continued_count = 0
         self._telling: asyncio.Task[None] | None = None
+        self._joined = asyncio.Event()  # a watcher has come whose progress may be due earlier
         replica.listeners.append(self.native.take)
+
+    def join(self, watch: TableWatch) -> bool:
+        """Prepare native code for a watch that has everything. Returns False if it can't wait."""
+        position = watch.position()
+        return position is not None and self.native.move_to(*position, watch.is_followed)
+
+    async def sleep(
+        self, watch: TableWatch, selected: tuple[bytes, bytes], timer: ProgressTimer
+    ) -> None:
+        """Wait until the selected keys may have changed, or the *timer* has something to do."""
+        if self.join(watch):
+            woken = self._loop.create_future()
+
+            def on_wake(index: int, revision: int) -> None:
+                watch.skip_to(index, revision)
+                woken.set_result(None)
+
+            stop = partial(self.native.wake, self.native.add_sleeper(*selected, on_wake))
+        else:  # the data thread has applied entries that are yet to be reported
+            woken = asyncio.ensure_future(wait_for_revision(self._replica, self._replica.done + 1))
+            stop = partial(woken.cancel)
+        try:
+            await timer.wait(woken)
+        finally:
+            stop()
 
     def tell_progress(self) -> None:
         """Tell watchers the progress from now on, as long as any wants that."""
+        self._joined.set()
         if self._telling is None:
             self._telling = self._loop.create_task(self._tell())
 
@@ -79,17 +108,15 @@ class WaitingWatchers:
 
     async def _tell(self) -> None:
         """Tell the progress: all that any node had acknowledged some time ago has been sent."""
-        current_s = clock.monotonic()
         while (due_s := self.native.progress_due_s()) is not None:
             if due_s > 0:
-                await asyncio.sleep(due_s)
+                self._joined.clear()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(due_s):
+                        await self._joined.wait()
                 continue
-            asked_s = clock.monotonic()
-            with suppress(RegattaError, TimeoutError):
-                async with asyncio.timeout(limits.watch_progress_wait_s):
-                    await self._catch_up(self._replica)
-                    current_s = asked_s
-            self.native.tell_progress(int((clock.monotonic() - current_s) * 1000))
+            confirmation = await asyncio.shield(self.confirmer.confirm(clock.monotonic()))
+            self.native.tell_progress(confirmation.lag_ms)
             await asyncio.sleep(0)
         self._telling = None
 
@@ -97,9 +124,8 @@ class WaitingWatchers:
 class Watches:
     """All waiting watchers of a node, by the group of their table."""
 
-    def __init__(self, data: Environment, catch_up: Callable[[Replica], Awaitable[None]]) -> None:
-        """*catch_up* returns once this node has all that any node has acknowledged by now."""
-        self._data, self._catch_up = data, catch_up
+    def __init__(self, data: Environment, leaders: Leaders, catch_up: CatchUp) -> None:
+        self._data, self._leaders, self._catch_up = data, leaders, catch_up
         self.continuer: Continuer | None = None  # set before the first watcher comes
         self._tables: dict[Replica, WaitingWatchers] = {}
 
@@ -116,7 +142,8 @@ class Watches:
             for other in [one for one in self._tables if one.is_deleted]:
                 if not self._tables[other].native.count:
                     del self._tables[other]
-            found = WaitingWatchers(replica, self._data, self.continuer, self._catch_up)
+            confirmer = Confirmer(replica, self._leaders, self._catch_up)
+            found = WaitingWatchers(replica, self._data, self.continuer, confirmer)
             self._tables[replica] = found
         return found
 

@@ -379,7 +379,7 @@ def build_router(
         else KV(engine, read_only, age_s_max),
         Cluster(engine, own, settings.shown, cluster_name),
         Members(engine, own),
-        Watch(engine),
+        Watch(engine, follower),
         replication,
         replication.leader,
         *original_services(engine, replication.leader.offers),

@@ -17,6 +17,8 @@ class Leaders:
         """Note that all writes acknowledged at *time_ns*, on CLOCK_BOOTTIME, are applied here."""
     def is_current(self, group: int, since_ns: int) -> bool:
         """Return whether this node has applied all writes acknowledged at *since_ns*, likewise."""
+    def confirmed_ns(self, group: int) -> int:
+        """Return the latest time that was passed to `note_current`, 0 if there is none."""
     @property
     def age_ns_max(self) -> int:
         """The maximum age of the data of native answers, 0 for no limit."""

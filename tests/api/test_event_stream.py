@@ -31,6 +31,8 @@ from testing.waiting import TIMEOUT_S
 from tests.access.files import write_all
 from tests.api.peer import router_of
 from tests.cluster.overrides import override_limits
+from tests.cluster.tables import Table
+from tests.cluster.tables import op_put
 from tests.needs import needs_curl
 from tests.workers.processes import Node
 
@@ -204,6 +206,40 @@ def test_an_incomplete_state_begins_anew(node: Daemon, kv: KV) -> None:
     assert Follower(node, query, *header).next().name == "state"
 
 
+def test_a_page_resumes_with_a_token_in_the_url(node: Daemon, kv: KV) -> None:
+    put(kv, "token", "k0")
+    query = "table_text=token&text=1&state=1"
+    follower = Follower(node, query)
+    events = [follower.next() for _ in range(3)]
+    assert [one.data["resume_token"] for one in events] == [one.id for one in events]
+    follower.leave()
+    put(kv, "token", "k1")
+    query += f"&resume_token={events[-1].id}"
+    follower = Follower(node, query)
+    event = follower.next()
+    assert keys_in(event) == ["k1"]
+    follower.leave()
+    put(kv, "token", "k2")
+    # The browser reconnects with the same URL, and a newer id.
+    follower = Follower(node, query, "--header", f"Last-Event-ID: {event.id}")
+    assert keys_in(follower.until("changes")) == ["k2"]
+    follower.leave()
+
+
+def test_a_client_resumes_within_a_transaction(node: Daemon, kv: KV) -> None:
+    keys = ["k1", "k2", "k3"]
+    query = f"table_text=within&text=1&since_revision={put(kv, 'within', 'k0')}"
+    puts = [op_put(key.encode(), b"v" * 600_000) for key in keys]
+    Table(kv, b"within").txn(success=puts)
+    header: list[str] = []
+    for key in keys:
+        follower = Follower(node, query, *header)
+        event = follower.until("changes")
+        assert keys_in(event) == [key]
+        header = ["--header", f"Last-Event-ID: {event.id}"]
+        follower.leave()
+
+
 def test_quiet_streams_tell_the_progress(node: Daemon, kv: KV) -> None:
     revision = put(kv, "quiet", "k")
     follower = Follower(node, "table_text=quiet&key_text=other&progress_interval_ms=50")
@@ -226,6 +262,7 @@ def test_errors_come_as_such_before_the_first_event(node: Daemon, kv: KV, versio
         ("table_text=errors&key_text=%FF", 400, "key_text: a lone surrogate is no character"),
         ("table_text=errors&key_text=a&key_text=b", 400, '"key_text" is given twice'),
         ("table_text=errors&prefix_text=a&range_end=AA==", 400, "prefix_text: range_end is set"),
+        ("table_text=errors&resume_token=5", 400, "resume_token must be the resume_token of"),
         ("table_text=errors&since_revison=1", 400, "do you mean since_revision"),
     ):
         answer = subprocess.run(

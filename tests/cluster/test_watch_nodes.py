@@ -122,6 +122,41 @@ def test_progress_says_how_old_it_is(channels: list[grpc.Channel], network: Netw
                 pass
 
 
+def test_a_watch_that_begins_at_a_cut_off_node_reports_the_whole_lag(
+    channels: list[grpc.Channel], network: Network
+) -> None:
+    table = Table(KV(channels[0]), b"stale")
+    node = behind(table)
+    with Watch(channels[node - 1], table.name, linearizable=True) as watch:
+        watch.next()
+    cut_off(network, node)
+    Table(KV(channels[node % 3]), table.name).put(b"unknown there")
+    written_s = time.monotonic()
+    time.sleep(4 * FAR_S)  # longer than the node waits for the leader
+    for timeout in (None, TIMEOUT_S):
+        known_s = time.monotonic() - written_s
+        fields = {"progress_interval_ms": 100, "timeout": timeout}
+        with Watch(channels[node - 1], table.name, **fields) as watch:
+            watch.next()
+            assert watch.next().lag_ms >= 1000 * known_s
+
+
+def test_a_cut_off_node_refuses_a_later_position_without_a_state(
+    channels: list[grpc.Channel], network: Network
+) -> None:
+    table = Table(KV(channels[0]), b"refused")
+    node = behind(table)
+    cut_off(network, node)
+    Table(KV(channels[node % 3]), table.name).put(b"unknown there")
+    with Watch(channels[node % 3], table.name, linearizable=True) as watch:
+        fields = {"resume_token": watch.next().resume_token, "state": True}
+    with (
+        Watch(channels[node - 1], table.name, **fields) as watch,
+        Watch(channels[node - 1], table.name, **fields, linearizable=True) as other,
+    ):
+        assert [one.first_error()[0] for one in (watch, other)] == ["UNAVAILABLE"] * 2
+
+
 def test_a_node_that_takes_its_tables_anew_loses_no_change(channels: list[grpc.Channel]) -> None:
     """Watchers continue, there or at the next node."""
     table, written = Table(KV(channels[0]), b"copied"), Written()

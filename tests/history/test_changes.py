@@ -137,13 +137,14 @@ class Model:
     def told(
         self, after: int, key: bytes, range_end: bytes, *, keys_only: bool, newest_only: bool
     ) -> list[Change]:
-        """Return what a watcher has to get of the changes after a revision."""
+        """Return what a watcher has to get of the changes after a revision, in one response."""
         found = []
+        last = {change.put.key or change.deleted: change for change in self.changes}
         for change in self.changes:
             name = change.put.key or change.deleted
             revision = change.put.mod_revision or change.revision
             newest = self.pairs[name].mod_revision if name in self.pairs else 0
-            is_old = newest > revision or (change.HasField("put") and newest != revision)
+            is_old = last[name] is not change
             if revision <= after or not selects(key, range_end, name) or (newest_only and is_old):
                 continue
             if change.HasField("put"):

@@ -1,5 +1,6 @@
 """Encodes what log entries changed, as a WatchResponse has it."""
 from libc.stddef cimport size_t
+from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
 
 from regatta.store._record cimport Record
@@ -11,6 +12,8 @@ cdef enum:                      # fields of WatchResponse
     REVISION_FIELD = 1
     CHANGES_FIELD = 2
     MORE_FIELD = 3
+    TOKEN_FIELD = 9
+    ENDING_BYTES_MAX = 96       # of what ending_write writes
     # A response is ended before it is larger, unless it has a single change.
     RESPONSE_BYTES_MAX = 1 << 20
 
@@ -28,5 +31,8 @@ cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record 
                     uint64_t revision) noexcept nogil
 cdef int delete_append(Buffer *out, Slice key, Slice range_end, uint64_t revision,
                        bint expired) noexcept nogil
-# Append the last fields of a WatchResponse; *more* says that further changes of *revision* follow.
-cdef int response_end(Buffer *out, uint64_t revision, bint more) noexcept nogil
+# Write the last fields of a WatchResponse, and return the address behind them. If *revision* continues
+# in the next response, *sent_count* is the number of its changes so far; else it is 0. The resume
+# token, see `regatta.history.positions`, is omitted if *incarnation* is NULL.
+cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t revision,
+                           uint64_t sent_count) noexcept nogil

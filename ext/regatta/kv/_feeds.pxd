@@ -10,6 +10,7 @@ from libc.stdint cimport uint64_t
 
 from regatta.history._changes cimport Selection
 from regatta.http2._link cimport Link
+from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._record cimport USER_KEY_MAX
 from regatta.wire._buffer cimport Buffer
 from regatta.wire._reader cimport Slice
@@ -29,6 +30,7 @@ cdef struct Feed:
     uint64_t begin              # the position of the first one, in bytes since the feed was made
     size_t open_at              # where the message that is being written begins
     uint64_t revision           # of the last change in it
+    uint64_t change_count       # of that revision so far, in this message and earlier ones
     uint64_t before             # everything up to this revision was sent before the first message
 
 cdef struct Feeds:              # of a table; all zeroes but for the heads, see feeds_init
@@ -40,6 +42,7 @@ cdef struct Feeds:              # of a table; all zeroes but for the heads, see 
     Link ranges
     Link open
     Link pending
+    uint8_t[INCARNATION_SIZE] incarnation   # of the table, for resume tokens
 
 cdef void feeds_init(Feeds *feeds) noexcept nogil
 # Return the feed of a selection, and make it if there is none. NULL if there is no memory.
@@ -59,7 +62,7 @@ cdef inline uint64_t feed_end(const Feed *feed) noexcept nogil:
 # last revision before that of the change. Returns -1 if there is no memory.
 cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
                     uint64_t before) noexcept nogil
-# Complete the message, which has all changes up to *revision*.
-cdef int feed_end_message(Feed *feed, uint64_t revision, bint more) noexcept nogil
+# Complete the message, which has all changes up to *revision*, unless *more* of that one follow.
+cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more) noexcept nogil
 # Forget the messages, which all watchers have.
 cdef void feed_clear(Feed *feed) noexcept nogil

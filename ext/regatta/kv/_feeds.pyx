@@ -4,8 +4,9 @@ from libc.string cimport memcmp
 from libc.string cimport memcpy
 from libc.string cimport memset
 
+from regatta.history._changes cimport ENDING_BYTES_MAX
 from regatta.history._changes cimport RESPONSE_BYTES_MAX
-from regatta.history._changes cimport response_end
+from regatta.history._changes cimport ending_write
 from regatta.history._changes cimport selects
 from regatta.http2._link cimport link_alone
 from regatta.http2._link cimport link_append
@@ -172,28 +173,29 @@ cdef inline Feed *match_hashed(const Feeds *feeds, Slice key, bint is_prefix,
 
 cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
                     uint64_t before) noexcept nogil:
-    if not link_alone(&feed.open):
-        if feed.messages.size - feed.open_at + size <= RESPONSE_BYTES_MAX:
-            feed.revision = revision
-            return 0
-        if feed_end_message(feed, revision if feed.revision == revision else before,
-                            feed.revision == revision) < 0:
-            return -1
-    elif feed.messages.size == 0:
-        feed.before = before
-    if buffer_reserve(&feed.messages, PREFIX_BYTES) < 0:
+    cdef bint continues = feed.revision == revision
+    if link_alone(&feed.open):
+        if feed.messages.size == 0:
+            feed.before = before
+    elif (feed.messages.size - feed.open_at + size > RESPONSE_BYTES_MAX
+            and feed_end_message(feeds, feed, revision if continues else before, continues) < 0):
         return -1
-    feed.open_at = feed.messages.size
-    feed.messages.size += PREFIX_BYTES
-    feed.revision = revision
-    link_append(&feeds.open, &feed.open)
+    feed.revision, feed.change_count = revision, feed.change_count + 1 if continues else 1
+    if link_alone(&feed.open):
+        if buffer_reserve(&feed.messages, PREFIX_BYTES) < 0:
+            return -1
+        feed.open_at = feed.messages.size
+        feed.messages.size += PREFIX_BYTES
+        link_append(&feeds.open, &feed.open)
     return 0
 
 
-cdef int feed_end_message(Feed *feed, uint64_t revision, bint more) noexcept nogil:
+cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more) noexcept nogil:
     link_remove(&feed.open)
-    if response_end(&feed.messages, revision, more) < 0:
+    if buffer_reserve(&feed.messages, ENDING_BYTES_MAX) < 0:
         return -1
+    feed.messages.size = ending_write(feed.messages.data + feed.messages.size, feeds.incarnation,
+                                      revision, feed.change_count if more else 0) - feed.messages.data
     stream_prefix(feed.messages.data + feed.open_at, False,
                   feed.messages.size - feed.open_at - PREFIX_BYTES)
     return 0

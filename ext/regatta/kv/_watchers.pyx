@@ -2,12 +2,16 @@
 
 A watcher is a few bytes in C: its stream, its feed and its position there. One that doesn't read, or
 for which the feed can't wait, is given back to Python, which continues from the log.
+
+Calls that stay in Python, such as server-sent events, wait here as sleepers: only a change of their
+own keys wakes them.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from cpython.bytes cimport PyBytes_GET_SIZE
 from cpython.object cimport PyObject
+from cpython.ref cimport Py_DECREF
 from cpython.ref cimport Py_INCREF
 from cpython.ref cimport Py_XDECREF
 from libc.errno cimport ENOMEM
@@ -16,11 +20,14 @@ from libc.stdint cimport uint8_t
 from libc.stdint cimport uint64_t
 from libc.stdlib cimport free
 from libc.stdlib cimport malloc
+from libc.string cimport memcpy
 from libc.string cimport memset
 
 from regatta.clock cimport clock_ns
+from regatta.history._changes cimport ENDING_BYTES_MAX
 from regatta.history._changes cimport Selection
 from regatta.history._changes cimport delete_append
+from regatta.history._changes cimport ending_write
 from regatta.history._changes cimport put_append
 from regatta.history._changes cimport select_range
 from regatta.http2._answers cimport send_grpc_error
@@ -77,7 +84,6 @@ from regatta.wire._command cimport Command
 from regatta.wire._command cimport Pair
 from regatta.wire._command cimport command_decode
 from regatta.wire._reader cimport Slice
-from regatta.wire._sized cimport number_write
 from regatta.wire._varint cimport varint_write
 
 from regatta import limits
@@ -85,9 +91,9 @@ from regatta.errors import Code
 
 cdef enum:
     TABLE_REPLACED = -17        # distinct from LMDB's codes: Python must look what there is now
-    REVISION_FIELD = 1          # of WatchResponse
-    LAG_TAG = 0x40              # of lag_ms, which is written even if it is 0
-    PROGRESS_BYTES_MAX = 32
+    LAG_TAG = 0x40              # of WatchResponse.lag_ms, which is written even if it is 0
+    CLOCK_TAG = 0x50            # of clock_ms, likewise
+    PROGRESS_BYTES_MAX = ENDING_BYTES_MAX + 32
     INTERVALS = 16              # lists of watchers that are told the progress
     INTERVAL_MS_MIN = 100       # of the first list; each has twice that of the one before
 
@@ -109,10 +115,12 @@ cdef struct Watcher:
     uint64_t revision           # everything up to it is sent, see also Feed.before
     int64_t begun_ns            # when its call began
     int64_t told_ns             # when it was last told the progress
+    bint has_news               # changes were sent since then
 
 cdef struct Delivery:           # of the changes of some entries to feeds
     Sink sink
     Feeds *feeds
+    Feeds *sleeping
     MDB_txn *txn
     MDB_dbi data
     uint64_t table_id
@@ -127,10 +135,20 @@ cdef inline bytes bytes_of(Slice content):
 
 
 @cython.final
+cdef class Sleeper:
+    """A call that waits in Python for a change of its keys."""
+
+    cdef Link link              # in its feed's watchers, which own a reference to it
+    cdef Feed *feed             # NULL once it is awake
+    cdef object on_wake
+
+
+@cython.final
 cdef class Watchers:
     """The watchers of a table that wait for its next changes. The stub describes its members."""
 
     cdef Feeds feeds
+    cdef Feeds sleeping         # of sleepers; these have no messages, and are pending once they match
     cdef Link late              # watchers that are behind, while they have unsent messages
     cdef Link ready             # the others that are behind
     cdef Link[INTERVALS] intervals
@@ -143,6 +161,7 @@ cdef class Watchers:
     cdef uint64_t table_id
     cdef uint64_t revision_offset
     cdef bint is_followed
+    cdef uint64_t index         # of the last entry, while watchers or sleepers wait
     cdef readonly uint64_t revision
     cdef readonly size_t count
 
@@ -152,6 +171,7 @@ cdef class Watchers:
         self.group, self.data, self.on_work, self.counts = group, data, on_work, counts
         self.options = {}
         feeds_init(&self.feeds)
+        feeds_init(&self.sleeping)
         link_init(&self.late, NULL)
         link_init(&self.ready, NULL)
         for i in range(INTERVALS):
@@ -159,6 +179,7 @@ cdef class Watchers:
 
     def __dealloc__(self):
         feeds_free(&self.feeds)     # end() has ended all streams
+        feeds_free(&self.sleeping)
 
     cdef int notify(self) except -1:
         if not self.is_notified:
@@ -168,16 +189,24 @@ cdef class Watchers:
 
     # Watchers come and go.
 
+    def move_to(self, table not None, uint64_t index, uint64_t revision, bint is_followed):
+        cdef bytes incarnation = table.incarnation
+        if (self.feeds.count or self.sleeping.count) and revision != self.revision:
+            return False
+        self.index, self.revision, self.is_followed = index, revision, is_followed
+        self.table_id, self.revision_offset = table.table_id, table.meta.revision_offset
+        memcpy(self.feeds.incarnation, PyBytes_AS_STRING(incarnation),
+               min(len(incarnation), <Py_ssize_t>INCARNATION_SIZE))
+        return True
+
     def add(self, Call call not None, object options not None, bytes key not None,
-            bytes range_end not None, *, bint keys_only, uint64_t interval_ms, uint64_t table_id,
-            uint64_t revision, bint is_followed, int64_t begun_ns, uint64_t revision_offset=0):
+            bytes range_end not None, *, bint keys_only, uint64_t interval_ms, int64_t begun_ns,
+            int64_t told_ns):
         cdef Selection selection = [slice_of(key), slice_of(range_end), keys_only]
         cdef Streams streams = call.streams
         cdef Watcher *watcher
         cdef Feed *feed
         cdef Stream *stream
-        if self.feeds.count and revision != self.revision:
-            return False
         feed = feeds_get(&self.feeds, &selection)
         watcher = <Watcher *>malloc(sizeof(Watcher))
         stream = NULL if feed == NULL or watcher == NULL else release_stream(call)
@@ -186,20 +215,17 @@ cdef class Watchers:
             if feed != NULL and feed.count == 0:
                 feeds_remove(&self.feeds, feed)
             return False
-        self.revision, self.table_id, self.is_followed = revision, table_id, is_followed
-        self.revision_offset = revision_offset
         memset(watcher, 0, sizeof(Watcher))
         watcher.source.on_closed, watcher.source.on_sent = on_closed, on_sent
         watcher.streams, watcher.owner = <void *>streams, <void *>self
         options = self.options.setdefault(options, options)
         watcher.options = <PyObject *>options
-        watcher.feed, watcher.position, watcher.revision = feed, feed_end(feed), revision
-        watcher.begun_ns = begun_ns
+        watcher.feed, watcher.position, watcher.revision = feed, feed_end(feed), self.revision
+        watcher.begun_ns, watcher.told_ns = begun_ns, told_ns
         link_init(&watcher.link, watcher)
         link_init(&watcher.progress, watcher)
         link_append(&feed.watchers, &watcher.link)
         if interval_ms:
-            watcher.told_ns = clock_ns()
             link_append(&self.intervals[interval_of(interval_ms)], &watcher.progress)
         feed.count += 1
         self.count += 1
@@ -248,6 +274,37 @@ cdef class Watchers:
         self.counts.finish(code, (clock_ns() - begun_ns) / 1e9)
         return 0
 
+    # Sleepers.
+
+    def add_sleeper(self, bytes key not None, bytes range_end not None, on_wake not None):
+        cdef Selection selection = [slice_of(key), slice_of(range_end), False]
+        cdef Sleeper sleeper = Sleeper()
+        sleeper.feed, sleeper.on_wake = feeds_get(&self.sleeping, &selection), on_wake
+        if sleeper.feed == NULL:
+            raise MemoryError
+        Py_INCREF(sleeper)
+        link_init(&sleeper.link, <void *>sleeper)
+        link_append(&sleeper.feed.watchers, &sleeper.link)
+        self.count += 1
+        return sleeper
+
+    def wake(self, Sleeper sleeper not None):
+        if sleeper.feed == NULL:
+            return
+        link_remove(&sleeper.link)
+        if link_alone(&sleeper.feed.watchers):
+            feeds_remove(&self.sleeping, sleeper.feed)
+        sleeper.feed = NULL
+        self.count -= 1
+        Py_DECREF(sleeper)
+        sleeper.on_wake(self.index, self.revision)
+
+    cdef int wake_first(self, Feed *feed) except -1:
+        """Wake one sleeper of a feed, which is removed with its last one."""
+        cdef Sleeper sleeper = <Sleeper>feed.watchers.after.owner
+        self.wake(sleeper)
+        return 0
+
     # Those that are behind.
 
     cdef int fall_behind(self, Watcher *watcher) except -1:
@@ -277,21 +334,24 @@ cdef class Watchers:
             return None
         watcher = <Watcher *>self.ready.after.owner
         options, selected = <object>watcher.options, <object>watcher.selected
-        revision, begun_ns = watcher.revision, watcher.begun_ns
+        revision, begun_ns, told_ns = watcher.revision, watcher.begun_ns, watcher.told_ns
         call = take_stream(<Streams>watcher.streams, &watcher.source)
         self.remove(watcher)
-        return call, options, selected, revision, begun_ns
+        return call, options, selected, revision, begun_ns, told_ns
 
     def release(self):
         cdef size_t i
         for i in range(self.feeds.bucket_count):
             while self.feeds.buckets[i] != NULL:
                 self.fall_behind(<Watcher *>self.feeds.buckets[i].watchers.after.owner)
+        for i in range(self.sleeping.bucket_count):
+            while self.sleeping.buckets[i] != NULL:
+                self.wake_first(self.sleeping.buckets[i])
 
     # Changes.
 
     def take(self, list entries not None, results=None):
-        if self.feeds.count == 0:
+        if self.feeds.count == 0 and self.sleeping.count == 0:
             return
         # Without entries, all data may have changed. Watchers continue after the last revision.
         if not entries or not self.encode(entries):
@@ -302,8 +362,8 @@ cdef class Watchers:
         """Add the changes of entries to the feeds. Returns False if that failed."""
         cdef ReadSnapshot snapshot = ReadSnapshot(self.data)
         cdef Delivery delivery = [
-            [take_put, take_delete, NULL, False, self.revision], &self.feeds, snapshot.txn, self.data.data,
-            self.table_id]
+            [take_put, take_delete, NULL, False, self.revision], &self.feeds, &self.sleeping,
+            snapshot.txn, self.data.data, self.table_id]
         cdef OutcomeReader outcomes
         cdef Entry entry = <Entry>entries[0]
         cdef int code = outcomes_begin(
@@ -315,14 +375,20 @@ cdef class Watchers:
             code = add_entry(&delivery, &outcomes, entry, self.is_followed, self.revision_offset)
         outcomes_end(&outcomes)
         snapshot.end()
-        return self.end_messages(delivery.sink.before, code == 0)
+        # Sleepers read these entries themselves, so they wake before the position moves.
+        while not link_alone(&self.sleeping.pending):
+            self.wake_first(<Feed *>self.sleeping.pending.after.owner)
+        if not self.end_messages(delivery.sink.before, code == 0):
+            return False
+        self.index = entry.index
+        return True
 
     cdef bint end_messages(self, uint64_t revision, bint are_good) noexcept:
         """Complete the messages that are being written, or remove them."""
         cdef Feed *feed
         while not link_alone(&self.feeds.open):
             feed = <Feed *>self.feeds.open.after.owner
-            if are_good and feed_end_message(feed, revision, False) == 0:
+            if are_good and feed_end_message(&self.feeds, feed, revision, False) == 0:
                 link_append(&self.feeds.pending, &feed.pending)
             else:
                 are_good = False
@@ -389,7 +455,7 @@ cdef class Watchers:
         if ((unsent and unsent + size > unsent_bytes_max) or output_is_full(&streams.output_limit)
                 or streams.push(&watcher.source, feed.messages.data + offset, size) < 0):
             return False
-        watcher.position, watcher.revision = end, self.revision
+        watcher.position, watcher.revision, watcher.has_news = end, self.revision, True
         link_remove(&watcher.link)
         link_append(&feed.watchers, &watcher.link)
         return True
@@ -407,13 +473,15 @@ cdef class Watchers:
 
     def tell_progress(self, uint64_t lag_ms):
         cdef uint8_t[PROGRESS_BYTES_MAX] message
-        cdef uint8_t *at = number_write(message + PREFIX_BYTES, REVISION_FIELD, self.revision)
+        cdef uint8_t *at = ending_write(message + PREFIX_BYTES, self.feeds.incarnation, self.revision, 0)
         cdef size_t left = deliveries_max, size
         cdef int64_t time_ns = clock_ns()
         cdef Watcher *watcher
         cdef int i
         at[0] = LAG_TAG
-        size = varint_write(at + 1, lag_ms) - message
+        at = varint_write(at + 1, lag_ms)
+        at[0] = CLOCK_TAG
+        size = varint_write(at + 1, time_ns // 1_000_000) - message
         stream_prefix(message, False, size - PREFIX_BYTES)
         for i in range(INTERVALS):
             while left and not link_alone(&self.intervals[i]):
@@ -421,14 +489,23 @@ cdef class Watchers:
                 if watcher.told_ns + interval_ns(i) > time_ns:
                     break
                 left -= 1
-                # What isn't delivered yet comes first, and tells the revision, too.
-                if (watcher.position == feed_end(watcher.feed)
-                        and unsent_bytes(&watcher.source) == 0):
+                if not self.flush(watcher):
+                    self.fall_behind(watcher)   # Python sends the progress after the changes
+                    continue
+                # Progress responses must not pile up for a client that doesn't read.
+                if watcher.has_news or unsent_bytes(&watcher.source) == 0:
                     (<Streams>watcher.streams).push(&watcher.source, message, size)
                     self.counts.sent += 1
-                watcher.told_ns = time_ns
+                watcher.told_ns, watcher.has_news = time_ns, False
                 link_remove(&watcher.progress)
                 link_append(&self.intervals[i], &watcher.progress)
+
+    cdef bint flush(self, Watcher *watcher) except -1:
+        """Send a watcher its pending messages out of turn. Returns whether it has all of them."""
+        cdef uint64_t end = feed_end(watcher.feed)
+        if watcher.position != end and self.send(watcher, watcher.feed, end):
+            self.counts.sent += 1
+        return watcher.position == end
 
 
 cdef inline size_t unsent_bytes(const Source *source) noexcept nogil:
@@ -486,6 +563,7 @@ cdef int take_put(Sink *sink, const Pair *pair, uint64_t revision) noexcept nogi
     cdef Feed *feed = feeds_match(delivery.feeds, pair.key)
     cdef bint keys_only
     cdef Record now
+    match_sleepers(delivery.sleeping, pair.key, Slice(NULL, 0))
     if feed != NULL:
         read_pair(delivery, pair.key, &now)
     while feed != NULL:
@@ -502,6 +580,7 @@ cdef int take_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) 
     cdef Delivery *delivery = <Delivery *>sink
     cdef Feed *feed
     cdef size_t i
+    match_sleepers(delivery.sleeping, key, range_end)
     if range_end.size == 0:
         feed = feeds_match(delivery.feeds, key)
         while feed != NULL:
@@ -526,6 +605,28 @@ cdef int append_delete(Delivery *delivery, Feed *feed, Slice key, Slice range_en
     if feed_begin(delivery.feeds, feed, key.size + range_end.size, revision, delivery.sink.before) < 0:
         return -1
     return delete_append(&feed.messages, key, range_end, revision, delivery.sink.expires)
+
+
+cdef void match_sleepers(Feeds *sleeping, Slice key, Slice range_end) noexcept nogil:
+    """Mark the feeds of sleepers as pending that select a changed key, or a part of a range."""
+    cdef Slice selected_key, selected_end
+    cdef Feed *feed
+    cdef size_t i
+    if sleeping.count == 0:
+        return
+    if range_end.size == 0:
+        feed = feeds_match(sleeping, key)
+        while feed != NULL:
+            link_append(&sleeping.pending, &feed.pending)
+            feed = feed.matched
+        return
+    for i in range(sleeping.bucket_count):
+        feed = sleeping.buckets[i]
+        while feed != NULL:
+            selected_key, selected_end = key, range_end
+            if select_range(&feed.selection, &selected_key, &selected_end):
+                link_append(&sleeping.pending, &feed.pending)
+            feed = feed.next
 
 
 cdef void read_pair(const Delivery *delivery, Slice key, Record *record) noexcept nogil:

@@ -66,6 +66,11 @@ cdef class Leaders:
         """Return whether this node has applied all writes acknowledged at *since_ns*."""
         return self.was_current(group, since_ns)
 
+    def confirmed_ns(self, uint64_t group):
+        """Return the latest time that was passed to note_current, 0 if there is none."""
+        cdef uint64_t time_ns = self.find(group).current_ns
+        return time_ns if time_ns > 1 else 0
+
     def bound_age(self, double seconds):
         """Limit the age of the data for handlers that are made from now on."""
         self.age_ns_max = <uint64_t>(seconds * 1e9)
