@@ -64,6 +64,13 @@ class ReverseProxy(Program):
         ca = self.certificate.certificate_path if self.has_tls else None
         return {"address": self.address, "ca": ca}
 
+    def connection(self) -> HTTPConnection:
+        """Return a new connection for HTTP/1.1, which the caller closes."""
+        if not self.has_tls:
+            return HTTPConnection("localhost", self.port, TIMEOUT_S)
+        context = ssl.create_default_context(cafile=self.certificate.certificate_path)
+        return HTTPSConnection("localhost", self.port, timeout=TIMEOUT_S, context=context)
+
     def start(self) -> None:
         """Start the proxy, and return once it answers. Raises ProgramError if it exits."""
         self.launch()
@@ -122,10 +129,7 @@ class ReverseProxy(Program):
 
     def _is_serving(self) -> bool:
         """Return whether a request gets another response than the errors of a starting proxy."""
-        connection = HTTPConnection("127.0.0.1", self.port, TIMEOUT_S)
-        if self.has_tls:
-            context = ssl.create_default_context(cafile=self.certificate.certificate_path)
-            connection = HTTPSConnection("127.0.0.1", self.port, timeout=TIMEOUT_S, context=context)
+        connection = self.connection()
         try:
             connection.request("GET", "/v1/kv/range")
             return connection.getresponse().status not in (404, 502, 503)
