@@ -16,6 +16,7 @@ cdef class Call:
     cdef readonly int code
     cdef readonly bytes answer, reason
     cdef readonly bint is_refused
+    cdef bint is_reset          # the server has sent RST_STREAM
     cdef public object waiter
     cdef readonly object messages   # of a streaming call; else None
     cdef double deadline_s      # for the owner of the session

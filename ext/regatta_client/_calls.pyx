@@ -23,21 +23,14 @@ cdef enum:
 
 cdef enum:                      # codes of gRPC
     OK = 0
-    CANCELLED = 1
     UNKNOWN = 2
-    PERMISSION_DENIED = 7
     RESOURCE_EXHAUSTED = 8
-    UNIMPLEMENTED = 12
     INTERNAL = 13
     UNAVAILABLE = 14
-    UNAUTHENTICATED = 16
 
-# What the protocol of gRPC makes of an answer without grpc-status, such as that of a proxy.
-cdef dict BY_HTTP_STATUS = {
-    400: INTERNAL, 401: UNAUTHENTICATED, 403: PERMISSION_DENIED, 404: UNIMPLEMENTED,
-    429: UNAVAILABLE, 502: UNAVAILABLE, 503: UNAVAILABLE, 504: UNAVAILABLE,
-}
-cdef bytes BROKEN = b"Socket closed"    # as gRPC says it
+# gRPC's texts for calls without a status. The module `errors` classifies them for both transports.
+cdef bytes BROKEN = b"Socket closed"
+cdef bytes NOT_GRPC = b"Received http2 header with status: %d"
 
 cdef nghttp2_session_callbacks *CALLBACKS
 cdef nghttp2_option *OPTIONS
@@ -198,8 +191,7 @@ cdef class Session:
         cdef int code = call.grpc_status
         cdef bytes reason = call.reason or b""
         if code == NO_STATUS:
-            code = BY_HTTP_STATUS.get(call.http_status, UNKNOWN)
-            reason = b"Received http2 header with status: %d" % call.http_status
+            code, reason = UNKNOWN, NOT_GRPC % call.http_status
         elif call.messages is not None:
             pass                # a stream may end after any number of messages
         elif code == OK and (received.size < PREFIX_BYTES
@@ -320,6 +312,10 @@ cdef int on_frame_received(nghttp2_session *h2, const nghttp2_frame *frame,
         call = (<Session>session).find(frame.hd.stream_id)
         if call is not None:
             (<Session>session).complete(call)
+    elif frame.hd.type == NGHTTP2_RST_STREAM:
+        call = (<Session>session).find(frame.hd.stream_id)
+        if call is not None:
+            call.is_reset = True
     return 0
 
 
@@ -333,17 +329,16 @@ cdef int on_frame_not_sent(nghttp2_session *h2, const nghttp2_frame *frame, int 
 cdef int on_stream_closed(nghttp2_session *h2, int32_t stream_id, uint32_t error,
                           void *session) noexcept with gil:
     cdef Call call = (<Session>session).find(stream_id)
-    cdef int code = INTERNAL
     if call is None:
         return 0
-    if error == NGHTTP2_REFUSED_STREAM:     # also if it is behind the last one that a GOAWAY names
+    # GOAWAY names the last stream that the server has accepted. RST_STREAM gives no such guarantee:
+    # HAProxy also sends REFUSED_STREAM for requests that it has forwarded.
+    if error == NGHTTP2_REFUSED_STREAM and not (call.is_reset and is_sent(call)):
         call.is_refused = True
         return (<Session>session).end(call, UNAVAILABLE, b"the stream was refused")
-    if error == NGHTTP2_CANCEL:
-        code = CANCELLED
-    elif error == NGHTTP2_ENHANCE_YOUR_CALM:
-        code = RESOURCE_EXHAUSTED
-    return (<Session>session).end(call, code, b"Received RST_STREAM with error code %d" % error)
+    if call.http_status >= 300:     # the error page was cut off
+        return (<Session>session).end(call, UNKNOWN, NOT_GRPC % call.http_status)
+    return (<Session>session).end(call, INTERNAL, b"Received RST_STREAM with error code %d" % error)
 
 
 cdef nghttp2_ssize on_read(nghttp2_session *h2, int32_t stream_id, uint8_t *target, size_t size_max,

@@ -16,6 +16,7 @@ from regatta_client._calls import Call
 from regatta_client._calls import Session
 from regatta_client.errors import error_of_call
 from testing.h2peer import frame
+from tests.client_python.scripted_server import reset
 from tests.fuzz import client
 from tests.fuzz.client import BEGIN
 from tests.fuzz.client import HEADERS
@@ -93,7 +94,7 @@ def test_a_time_limit_is_rounded_up(timeout_s: float, sent: bytes | None) -> Non
         (frame(b"a"), [(b"grpc-status", b"14")], "UNAVAILABLE", "no reason was given"),
         (frame(b"a"), [(b"grpc-status", b"99")], "UNKNOWN", "no reason was given"),
         (frame(b"a"), [(b"grpc-status", b"-0")], "UNKNOWN", "no reason was given"),
-        (frame(b"a"), [(b"other", b"0")], "UNKNOWN", "with status: 200"),
+        (frame(b"a"), [(b"other", b"0")], "UNAVAILABLE", "without a gRPC status"),
         (b"", OK, "INTERNAL", "no complete message"),
         (frame(b"ab")[:-1], OK, "INTERNAL", "no complete message"),
         (frame(b"a") * 2, OK, "INTERNAL", "not one uncompressed message"),
@@ -120,21 +121,18 @@ def test_the_page_of_a_proxy_gets_the_code_of_its_status(status: int, code: str)
     joined.server.send_response(1, [(b":status", b"%d" % status)])
     joined.server.send_data(1, b"<html></html>", end_stream=True)
     joined.move()
-    assert told(call) == (code, f"Received http2 header with status: {status}")
+    assert (told(call)[0], f"(HTTP {status})" in told(call)[1]) == (code, True)
 
 
-@pytest.mark.parametrize(
-    ("error", "code"),
-    [(REFUSED_STREAM, "UNAVAILABLE"), (CANCEL, "CANCELLED"), (2, "INTERNAL"), (0, "INTERNAL"),
-     (ENHANCE_YOUR_CALM, "RESOURCE_EXHAUSTED")],
-)  # fmt: skip
-def test_only_a_refused_stream_may_be_sent_again(error: int, code: str) -> None:
-    joined = Joined()
-    call = joined.begin()
-    joined.server.reset_stream(1, error)
-    joined.move()
-    assert (told(call)[0], call.is_refused) == (code, error == REFUSED_STREAM)
-    assert isinstance(error_of_call(call, ""), NoConnection) == call.is_refused
+@pytest.mark.parametrize("error", [0, 2, REFUSED_STREAM, CANCEL, ENHANCE_YOUR_CALM])
+def test_a_reset_stream_may_be_sent_again_only_if_it_was_refused_before_its_end(error: int) -> None:
+    joined = Joined({4: 10})
+    whole, part = (joined.session.begin("/test/Call", bytes(size), 1.0, ()) for size in (5, 6))
+    joined.session.output(1 << 20)
+    joined.session.receive(reset(error)(1) + reset(error)(3))
+    assert told(whole)[0] == told(part)[0] == "UNAVAILABLE"
+    assert (whole.is_refused, part.is_refused) == (False, error == REFUSED_STREAM)
+    assert isinstance(error_of_call(part, ""), NoConnection) == part.is_refused
 
 
 def test_calls_that_a_server_has_not_taken_are_told_from_those_in_doubt() -> None:
@@ -147,7 +145,7 @@ def test_calls_that_a_server_has_not_taken_are_told_from_those_in_doubt() -> Non
     assert (taken.code, joined.session.finished) == (-1, False)
     joined.session.close()
     assert not taken.is_refused
-    assert "a write may still take effect" in told(taken)[1]
+    assert "the connection broke" in told(taken)[1]
 
 
 def test_a_call_is_in_doubt_once_all_of_it_is_sent() -> None:

@@ -196,7 +196,7 @@ def test_a_session_keeps_more_keys_than_one_job_renews(
 
 
 @pytest.mark.usefixtures("frozen_time")
-@pytest.mark.parametrize(("count", "share"), [(1, 1), (2, 1 / 2), (3, 1 / 2), (5, 1 / 3)])
+@pytest.mark.parametrize(("count", "share"), [(1, 1 / 2), (2, 1 / 2), (3, 1 / 2), (5, 1 / 3)])
 def test_a_renewal_leaves_time_only_for_as_many_nodes_as_may_be_down(
     count: int, share: float
 ) -> None:

@@ -17,6 +17,7 @@ from regatta_client.errors import OUT_OF_TIME
 from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import error_of_call
+from regatta_client.errors import unsent
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
 
@@ -32,7 +33,7 @@ class SharedLink:
         self.is_retired = False  # it takes no more calls, and is closed after the last one
         self.is_flushing = False
         self.due_s = math.inf  # of the timer
-        self._url = dialer.address.url
+        self._dialer, self._url = dialer, dialer.address.url
         self._opened = asyncio.Event()
         self._is_writing = self._is_closed = False
         self._timer: asyncio.TimerHandle | None = None
@@ -49,15 +50,15 @@ class SharedLink:
             async with asyncio.timeout(until_s - clock.monotonic()):
                 await self._opened.wait()
         except TimeoutError:
-            raise DeadlineExceeded(OUT_OF_TIME, self._url) from None
+            raise unsent(DeadlineExceeded(OUT_OF_TIME, self._url)) from None
         if self._is_closed:
-            raise Cancelled(CLOSED, self._url)
+            raise unsent(Cancelled(CLOSED, self._url))
         return self._dial.result()
 
     def give_up(self, link: Link, call: Call) -> None:
         """End a call whose caller doesn't wait any more."""
         link.cancel(call)
-        self.is_retired = self.is_retired or link.is_silent()
+        self._retire_if_silent(link)
         if not self.is_flushing and not self.loop.is_closed():
             self.flush_soon()
 
@@ -92,9 +93,14 @@ class SharedLink:
         assert self.link is not None
         count = len(self.link.session.calls)
         self.look_at(clock.monotonic() + max(self.link.expire(), look_s_min))
-        if len(self.link.session.calls) < count and self.link.is_silent():
-            self.is_retired = True
+        if len(self.link.session.calls) < count:
+            self._retire_if_silent(self.link)
         self._flush()
+
+    def _retire_if_silent(self, link: Link) -> None:
+        if not self.is_retired and link.is_silent():
+            self.is_retired = True
+            self._dialer.avoid(self._dial.place)
 
     def _take_link(self) -> None:
         link = self._dial.link
@@ -147,7 +153,7 @@ class AsyncDirect:
             shared.soon(shared.retire)
 
     async def call(
-        self, path: str, request: bytes, until_s: float, needs: Metadata, *, is_new: bool = True
+        self, path: str, request: bytes, until_s: float, needs: Metadata
     ) -> bytes | None:
         """Return the node's answer, or None if gRPC has to make the call. Raises RegattaError."""
         loop = asyncio.get_running_loop()
@@ -173,8 +179,6 @@ class AsyncDirect:
                 raise
         if (answer := call.answer) is not None:
             return answer
-        if call.is_refused and is_new:
-            return await self.call(path, request, until_s, needs, is_new=False)
         raise error_of_call(call, self._url)
 
     async def listen(self, path: str, request: bytes, until_s: float) -> None:

@@ -3,12 +3,16 @@
 import math
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextlib import suppress
 from typing import Any
 
 from google.protobuf.message import Message
 
 from regatta_client import clock
+from regatta_client.errors import NOT_RESOLVED
+from regatta_client.errors import NOT_SENT
 from regatta_client.errors import OUT_OF_TIME
+from regatta_client.settings import connect_timeout_s
 from regatta_client.settings import silent_s_max
 
 
@@ -18,13 +22,26 @@ class Connection:
     A proxy or a firewall may forget a connection without a word. gRPC takes a minute to notice.
     """
 
-    def __init__(self, channel: Any, loop: object) -> None:
-        """*loop* is the event loop that alone may use it, or None where calls block."""
+    def __init__(self, channel: Any, loop: Any, *, is_only: bool) -> None:
+        """*loop* is the event loop that alone may use it, or None where calls block.
+
+        *is_only* says that the client has no other address.
+        """
         self.channel = channel
         self.loop = loop
-        self.is_lost = False  # nothing has come for a while, though something was asked
+        self.is_lost = False  # further calls need a new channel
         self._methods: dict[str, Any] = {}
+        self._opened_s = clock.monotonic()
+        # After a failed lookup, a channel keeps the old addresses of a name for up to two minutes.
+        # A new channel makes calls wait while it connects, which is worse if other nodes can serve.
+        self._stale_texts = NOT_SENT if is_only else NOT_RESOLVED
         self._asked_s = math.inf  # when the first call began since the last answer
+
+    def __del__(self) -> None:
+        loop, channel = self.loop, self.channel
+        if self.is_lost and loop is not None:  # a blocking channel closes itself
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(lambda: loop.create_task(channel.close()))
 
     def method(self, kind: str, path: str, answer: type[Message] | None) -> Any:
         """Return what calls a method of the node; *kind* is what gRPC calls such methods.
@@ -42,16 +59,23 @@ class Connection:
         """Take note of an answer."""
         self._asked_s = math.inf
 
+    def note_failure(self, failure: BaseException) -> None:
+        """Take note of why a call has ended: an error of gRPC, or its caller has given up."""
+        details = getattr(failure, "details", None)  # which errors of gRPC have
+        text, now_s = OUT_OF_TIME if details is None else details() or "", clock.monotonic()
+        if text == OUT_OF_TIME:
+            self.is_lost |= now_s - self._asked_s >= silent_s_max
+            return
+        self.note_answer()
+        if text.startswith(self._stale_texts):
+            self.is_lost |= now_s - self._opened_s >= connect_timeout_s
+
     @contextmanager
     def waiting(self) -> Iterator[None]:
         """Take note of how the call in this block ends."""
         try:
             yield
             self.note_answer()
-        except BaseException as error:  # the caller may have given up, too
-            details = getattr(error, "details", None)  # which errors of gRPC have
-            if details is not None and details() != OUT_OF_TIME:
-                self.note_answer()
-            elif clock.monotonic() - self._asked_s >= silent_s_max:
-                self.is_lost = True
+        except BaseException as error:
+            self.note_failure(error)
             raise

@@ -16,10 +16,13 @@ from regatta_client.settings import Settings
 from regatta_client.settings import answer_bytes_max
 from regatta_client.settings import connect_timeout_s
 
-place_s_min = 1.0  # to connect to one of several addresses of a name
+next_place_s = 0.25  # after which the next address of a name is tried, too, as RFC 8305 suggests
+avoid_s = 60.0  # an address that has failed is tried after the others for so long
 retry_s = 10.0  # after which a link is tried again, where gRPC has taken over
 # Of errors of several addresses, the first of these is told.
 TOLD = (TimeoutError, ConnectionRefusedError, PermissionError, FileNotFoundError)
+
+Place = tuple[int, Any]  # the family and the address of a socket
 
 
 class Socket(socket.socket):
@@ -29,11 +32,16 @@ class Socket(socket.socket):
         self.close()
 
 
+class HandshakeError(OSError):
+    """A server has accepted the connection, but TLS or HTTP/2 has failed."""
+
+
 class Dial:
     """A try to open a link. If it ends without a link and without an error, gRPC has to try."""
 
     def __init__(self) -> None:
         self.link: Link | None = None
+        self.place: Place | None = None  # of the link
         self.error: NoConnection | None = None
         self.ended = threading.Event()
 
@@ -42,6 +50,45 @@ class Dial:
         if self.error is not None:  # a new one, since each caller may change it
             raise NoConnection(self.error.text, self.error.address, self.error.remedy)
         return self.link
+
+
+class Race:
+    """Overlapping attempts at the addresses of a name, so that one that hangs delays no call."""
+
+    def __init__(self, open_at: Callable[[Place], Link]) -> None:
+        self._open_at = open_at
+        self._changed = threading.Condition()
+        self._winner: tuple[Link, Place] | None = None
+        self.errors: dict[Place, Exception] = {}
+
+    def run(self, places: list[Place]) -> tuple[Link, Place] | None:
+        """Return the first link that opens and its place, or None once all attempts have failed."""
+        with self._changed:
+            for place in places:
+                in_thread(partial(self._attempt, place))
+                self._changed.wait_for(partial(self._is_decided, [place]), next_place_s)
+                if self._winner is not None:
+                    break
+            self._changed.wait_for(partial(self._is_decided, places))
+            return self._winner
+
+    def _is_decided(self, places: list[Place]) -> bool:
+        return self._winner is not None or all(place in self.errors for place in places)
+
+    def _attempt(self, place: Place) -> None:
+        try:
+            link = self._open_at(place)
+        except Exception as error:
+            with self._changed:
+                self.errors[place] = error.with_traceback(None)
+                self._changed.notify()
+            return
+        with self._changed:
+            if self._winner is None:
+                self._winner = link, place
+                self._changed.notify()
+            else:
+                link.close()
 
 
 class Dialer:
@@ -54,20 +101,23 @@ class Dialer:
     def __init__(self, settings: Settings, address: Address) -> None:
         self._settings, self.address = settings, address
         self.paused_until_s = 0.0
+        self._failed_s: dict[Place | None, float] = {}
+
+    def avoid(self, place: Place | None) -> None:
+        """Try the other addresses of the name before this one, which has failed."""
+        now_s = clock.monotonic()
+        recent = {at: at_s for at, at_s in self._failed_s.items() if now_s - at_s < avoid_s}
+        self._failed_s = recent | {place: now_s}  # replaced, since other threads read it
 
     def dial(self, on_end: Callable[[], object] = lambda: None) -> Dial:
         """Begin to open a link. *on_end* is called in another thread."""
         dial = Dial()
-        job = partial(self._run, dial, on_end)
-        try:
-            threading.Thread(target=job, name="regatta-connect", daemon=True).start()
-        except RuntimeError:  # the program is ending
-            job()
+        in_thread(partial(self._run, dial, on_end))
         return dial
 
     def _run(self, dial: Dial, on_end: Callable[[], object]) -> None:
         try:
-            dial.link = self._open()
+            dial.link, dial.place = self._open()
         except NoConnection as error:
             dial.error = error
         except (OSError, ValueError, ImportError):  # a Python may lack `ssl`
@@ -76,13 +126,38 @@ class Dialer:
             dial.ended.set()
             on_end()
 
-    def _open(self) -> Link:
-        places = places_of(self.address)
+    def _open(self) -> tuple[Link, Place]:
+        """Return a link and its place. Raises NoConnection, or OSError if gRPC has to try."""
+        failed_s, since_s = self._failed_s, clock.monotonic() - avoid_s
+        places = list(dict.fromkeys(places_of(self.address)))
+        places.sort(key=lambda place: max(failed_s.get(place, since_s), since_s))
+        race = Race(self._open_at)
+        if (winner := race.run(places)) is None:
+            raise self._failure(list(race.errors.values()))
+        for overtaken in places[: places.index(winner[1])]:
+            self.avoid(overtaken)
+        return winner
+
+    def _failure(self, errors: list[Exception]) -> Exception:
+        """Return the most helpful of the errors of all addresses."""
+        for error in errors:
+            if isinstance(error, HandshakeError) or not isinstance(error, OSError):
+                return error
+        for told in TOLD:
+            for error in errors:
+                if isinstance(error, told):
+                    text = "timed out" if told is TimeoutError else str(error)
+                    return no_connection(text, self.address.url, "")
+        return ConnectionError(errors)
+
+    def _open_at(self, place: Place) -> Link:
         left_s = partial(time_left_s, clock.monotonic() + connect_timeout_s)
+        connected = connect(place)
         try:
-            return self._greet(connect(places, left_s, self.address), left_s)
-        except TimeoutError:
-            raise no_connection("timed out", self.address.url, "") from None
+            return self._greet(connected, left_s)
+        except OSError as error:
+            connected.close()
+            raise (error if isinstance(error, TimeoutError) else HandshakeError(error)) from None
 
     def _greet(self, connected: Socket, left_s: Callable[[], float]) -> Link:
         """Return a link once the node has sent its settings. Raises OSError."""
@@ -91,7 +166,9 @@ class Dialer:
             from regatta_client.tls import Tls  # `ssl` takes a while to load
             from regatta_client.tls import context_for
 
-            tls = Tls(context_for(self._settings, self.address), self.address.host)
+            tls = Tls(
+                context_for(self._settings, peer_of(connected, self.address)), self.address.host
+            )
             tls.shake_hands(connected, left_s)
         session = Session(headers_for(self.address, self._settings.token), answer_bytes_max)
         link = Link(connected, tls, session)
@@ -101,7 +178,16 @@ class Dialer:
                 raise ConnectionResetError
             link.wait(left_s())
             link.send()
+            session.receive(b"")  # closes it if that was a GOAWAY for another protocol
         return link
+
+
+def in_thread(job: Callable[[], None]) -> None:
+    """Run a job in a new thread, or in this one if the program is exiting."""
+    try:
+        threading.Thread(target=job, name="regatta-connect", daemon=True).start()
+    except RuntimeError:
+        job()
 
 
 def headers_for(address: Address, token: str | None) -> list[tuple[str, str]]:
@@ -116,7 +202,7 @@ def headers_for(address: Address, token: str | None) -> list[tuple[str, str]]:
     ]
 
 
-def places_of(address: Address) -> list[tuple[int, Any]]:
+def places_of(address: Address) -> list[Place]:
     """Return the families and addresses of sockets at which a node may be. Raises OSError."""
     if address.is_socket:
         return [(socket.AF_UNIX, address.target.removeprefix("unix:"))]
@@ -129,24 +215,23 @@ def places_of(address: Address) -> list[tuple[int, Any]]:
     return [(family, place) for family, *_, place in found]
 
 
-def connect(places: list[tuple[int, Any]], left_s: Callable[[], float], address: Address) -> Socket:
-    """Return a connection to the first place that takes one. Raises NoConnection or OSError."""
-    errors = []
-    for number, (family, place) in enumerate(places):
-        try:
-            made = Socket(family)
-            made.settimeout(min(max(left_s() / (len(places) - number), place_s_min), left_s()))
-            made.connect(place)
-            if not address.is_socket:
-                made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            return made
-        except OSError as error:
-            errors.append((type(error), str(error)))
-    for told in TOLD:
-        for kind, text in errors:
-            if kind is told:
-                raise no_connection(text, address.url, "")
-    raise ConnectionError(errors)
+def connect(place: Place) -> Socket:
+    """Return a connection to a place. Raises OSError."""
+    family, socket_address = place
+    made = Socket(family)
+    made.settimeout(connect_timeout_s)
+    made.connect(socket_address)
+    if family != socket.AF_UNIX:
+        made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return made
+
+
+def peer_of(connected: Socket, address: Address) -> Address:
+    """Return *address* with the peer's IP address, since each node has its own certificate."""
+    if address.is_socket:
+        return address
+    host, port, *_ = connected.getpeername()
+    return address._replace(target=f"[{host}]:{port}")
 
 
 def time_left_s(until_s: float) -> float:

@@ -7,9 +7,11 @@ from regatta_client._link import Link
 from regatta_client.address import Address
 from regatta_client.dialer import Dial
 from regatta_client.dialer import Dialer
+from regatta_client.dialer import Place
 from regatta_client.errors import OUT_OF_TIME
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import error_of_call
+from regatta_client.errors import unsent
 from regatta_client.link_stream import LinkStream
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
@@ -23,14 +25,12 @@ class Direct:
 
     def __init__(self, settings: Settings, address: Address) -> None:
         self._url, self._dialer = address.url, Dialer(settings, address)
-        self._links: set[Link] = set()
+        self._links: dict[Link, Place | None] = {}
         self._idle: list[Link] = []  # the last one was used last
         self._streaming: set[Link] = set()
         self._dials: list[Dial] = []  # whose callers have given up
 
-    def call(
-        self, path: str, request: bytes, until_s: float, needs: Metadata, *, is_new: bool = True
-    ) -> bytes | None:
+    def call(self, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes | None:
         """Return the node's answer, or None if gRPC has to make the call. Raises RegattaError."""
         link = self._take() or self._open(until_s)
         if link is None:
@@ -42,6 +42,7 @@ class Direct:
             raise
         answer = call.answer
         if answer is None and link.is_silent():
+            self._dialer.avoid(self._links.get(link))
             self._drop(link)
             self._drop_idle()  # a proxy has probably forgotten them, too
         # The rest of a request must not be sent long after its time is over.
@@ -51,8 +52,6 @@ class Direct:
             self._idle.append(link)
         if answer is not None:
             return answer
-        if call.is_refused and is_new:
-            return self.call(path, request, until_s, needs, is_new=False)
         raise error_of_call(call, self._url)
 
     def listen(self, path: str, request: bytes, until_s: float) -> LinkStream | None:
@@ -68,6 +67,7 @@ class Direct:
     def _take_back(self, link: Link, *, is_lost: bool) -> None:
         self._streaming.discard(link)
         if is_lost:
+            self._dialer.avoid(self._links.get(link))
             self._drop_idle()  # they lead to the same node
         if is_lost or link.session.is_leaving or link.has_unsent or len(self._idle) >= idle_max:
             self._drop(link)
@@ -96,10 +96,10 @@ class Direct:
         dial = self._take_dial() or self._dialer.dial()
         if not dial.ended.wait(until_s - clock.monotonic()):
             self._dials.append(dial)  # the node may be further away than a call may take
-            raise DeadlineExceeded(OUT_OF_TIME, self._url)
+            raise unsent(DeadlineExceeded(OUT_OF_TIME, self._url))
         link = dial.result()
         if link is not None:
-            self._links.add(link)
+            self._links[link] = dial.place
         return link
 
     def _take_dial(self) -> Dial | None:
@@ -116,5 +116,5 @@ class Direct:
                 self._drop(self._idle.pop())
 
     def _drop(self, link: Link) -> None:
-        self._links.discard(link)
+        self._links.pop(link, None)
         link.close()

@@ -15,6 +15,8 @@ class RegattaError(Exception):
     """Base of all errors that a node answers with; str() is one line."""
 
     code = "UNKNOWN"  # as gRPC calls it
+    _is_unsent = False  # the request is known not to have reached a node
+    _is_by_proxy = False  # a proxy has lost the node's response, and may have other nodes
 
     def __init__(self, text: str, address: str = "", remedy: str = "") -> None:
         super().__init__(text)
@@ -107,7 +109,10 @@ class Internal(RegattaError):
 
 
 class Unavailable(RegattaError):
-    """The node is busy or stopping. Of a write, the text says whether it may still take effect."""
+    """The node is busy or stopping, or its response was lost on the way.
+
+    For a write, the text says whether it may still take effect.
+    """
 
     code = "UNAVAILABLE"
 
@@ -121,6 +126,14 @@ class NoConnection(Unavailable):
 
     def __str__(self) -> str:
         return f"{self.text}. {self.remedy}"
+
+
+class NotAccepted(NoConnection):
+    """The server closed a connection before it accepted the call, as proxies routinely do."""
+
+
+class NoRoute(Unimplemented, Unavailable):
+    """A proxy has no route for the call. That may pass: Traefik has none while it starts."""
 
 
 class DataLoss(RegattaError):
@@ -160,10 +173,74 @@ CLOSED = "the client was closed"
 HAS_REVISION = "this node has revision "
 
 # The beginnings of gRPC's texts for calls that were not sent for lack of a connection.
-NOT_SENT = ("failed to connect to all addresses", "errors resolving", "DNS resolution failed")
+NOT_RESOLVED = ("errors resolving", "DNS resolution failed")
+NOT_SENT = ("failed to connect to all addresses", *NOT_RESOLVED)
 
 # The beginnings of its texts for connections that ended before the answer came.
 BROKEN = ("Stream removed", "Socket closed", "recvmsg:", "sendmsg:", "keepalive")
+
+# The beginnings of the texts that both transports make up if no gRPC status arrives. Their codes
+# say nothing: a node that dies is INTERNAL behind nginx, and UNKNOWN or CANCELLED behind HAProxy.
+RESET = r"(?:Stream removed.*)?Received RST_STREAM with error code ([0-9]+)"
+HTTP_STATUS = r"(?:Stream removed.*)?Received http2 header with status: (-?[0-9]+)"
+NO_TRAILERS = (
+    "No status received",
+    "Stream removed (Data frame with END_STREAM",
+    "Received http2 header with status: 200",
+)
+
+IN_DOUBT, NOT_WRITTEN = "a write may still take effect", "nothing was written"
+# The texts of a node that state the outcome of a write.
+OUTCOME = f"taken? effect|{NOT_WRITTEN}|^system is too busy try again later$"
+# The codes after which a write may take effect, unless the text says otherwise.
+DOUBTFUL = ("CANCELLED", "UNKNOWN", "DEADLINE_EXCEEDED", "INTERNAL", "UNAVAILABLE", "DATA_LOSS")
+
+# The HTTP statuses with which a proxy rejects a request: the class, the problem, and the remedy.
+REJECTIONS: dict[int, tuple[type[RegattaError], str, str]] = {
+    400: (
+        Internal,
+        "a proxy has rejected the request as invalid",
+        "Does it require a client certificate, or is the token too long for it? See its log.",
+    ),
+    401: (Unauthenticated, "a proxy requires other credentials", "Check the `token`."),
+    403: (
+        PermissionDenied,
+        "a proxy has denied access",
+        "Check its rules, and that it uses HTTP/2 to the nodes (grpc_pass in nginx).",
+    ),
+    404: (
+        NoRoute,
+        "the server has no route for the call",
+        "Is this a node, or a proxy that passes this host and all paths to nodes over HTTP/2?",
+    ),
+    413: (
+        ResourceExhausted,
+        "the request is too large for a proxy",
+        "Raise its size limit (client_max_body_size in nginx), or send less at once.",
+    ),
+    421: (
+        RegattaError,
+        "a proxy does not serve this host name",
+        "Use a name from its configuration in the address.",
+    ),
+    429: (Unavailable, "a proxy limits the rate of requests", "Retry later, or raise its limit."),
+    431: (
+        ResourceExhausted,
+        "the request's headers are too large for a proxy",
+        "Raise its size limit for headers, or use a shorter token.",
+    ),
+}
+REDIRECT = (
+    RegattaError,
+    "the server redirects the call, and gRPC follows no redirects",
+    "Use the final address, which probably begins with https://.",
+)
+NO_GRPC = (
+    RegattaError,
+    "the server does not accept gRPC",
+    "Is this a node, or a proxy that uses HTTP/2 to the nodes (grpc_pass in nginx)?",
+)
+TIMED_OUT_STATUSES = (408, 499)  # a proxy may have forwarded the request
 
 SILENT = ("it doesn't answer", "Is the address right, and does a firewall let you pass?")
 
@@ -171,6 +248,7 @@ NOBODY_LISTENS = "nobody listens there"
 NO_ADDRESS = "the host has no address"
 PROXY_REFUSES = "the proxy refuses the call"
 OTHER_NAMES = "its certificate is for other names"
+NO_HTTP2 = ("it doesn't offer HTTP/2", "Is this the port for clients? A proxy must enable HTTP/2.")
 
 # A part of gRPC's text, its meaning, and the remedy.
 REASONS = (
@@ -204,7 +282,13 @@ REASONS = (
         "Do `cert` and `key` belong together, and does `ca` hold a certificate?",
     ),
     ("WRONG_VERSION_NUMBER", "it speaks no TLS there", "Does its address begin with http://?"),
-    ("Expected SETTINGS", "it speaks no plain gRPC there", "Does its address begin with https://?"),
+    (
+        "Expected SETTINGS",
+        "it speaks no plain gRPC there",
+        "Does its address begin with https://? A proxy must enable HTTP/2.",
+    ),
+    ("NO_APPLICATION_PROTOCOL", *NO_HTTP2),
+    ("ALPN", *NO_HTTP2),
 )
 # What a proxy may be the cause of, if there is one on the way.
 BY_PROXY = (NOBODY_LISTENS, NO_ADDRESS, PROXY_REFUSES, SILENT[0])
@@ -231,9 +315,9 @@ def error_of(failure: Any, address: str, proxy: str = "") -> RegattaError:
 
 def error_of_call(call: "Call", address: str) -> RegattaError:
     """Return the same for a call on a link."""
-    if call.is_refused:  # so that a write may go to another node
+    if call.is_refused:  # so that a write may be sent again
         text = f"no connection to {address}: it has not taken the call"
-        return NoConnection(text, address, "Is the node stopping?")
+        return NotAccepted(text, address, "Is the node stopping?")
     reason = call.reason
     if b"%" in reason:
         from urllib.parse import unquote_to_bytes  # rarely needed, and slow to load
@@ -246,10 +330,10 @@ def error_of_call(call: "Call", address: str) -> RegattaError:
 def error_for(code: str, text: str | None, address: str, proxy: str = "") -> RegattaError:
     """Return the same for the name of a code, and the text that came with it."""
     text = text or "no reason was given"
+    if error := transport_error(code, text, address):
+        return error
     if code != "UNAVAILABLE":
         return BY_CODE.get(code, RegattaError)(text, address)
-    if text.startswith(BROKEN):
-        text = "the connection broke before the answer came: a write may still take effect"
     if text.startswith(HAS_REVISION):
         return RevisionMissing(text, address)
     if not text.startswith(NOT_SENT):
@@ -261,6 +345,59 @@ def error_for(code: str, text: str | None, address: str, proxy: str = "") -> Reg
         address,
         "`cert` and `key` name the files that `regatta cert client` has made.",
     )
+
+
+def transport_error(code: str, text: str, address: str) -> RegattaError | None:
+    """Return the error for a call that ended without a gRPC status, or None if it had one."""
+    if reset := re.match(RESET, text):
+        if code == "DEADLINE_EXCEEDED":
+            return DeadlineExceeded(OUT_OF_TIME, address)
+        # Even REFUSED_STREAM proves nothing: HAProxy sends it for requests that it has forwarded.
+        return lost_response(f"the call was reset on the way (HTTP/2 error {reset[1]})", address)
+    if text.startswith(NO_TRAILERS):
+        return lost_response("the response ended without a gRPC status", address)
+    if status := re.match(HTTP_STATUS, text):
+        return http_error(int(status[1]), address)
+    if text.startswith(BROKEN) and (
+        code in ("UNAVAILABLE", "UNKNOWN", "INTERNAL") or "GOAWAY" in text
+    ):
+        return Unavailable("the connection broke before the answer came", address)
+    return None
+
+
+def http_error(status: int, address: str) -> RegattaError:
+    """Return the error for an HTTP response that is not one of gRPC."""
+    if not 300 <= status < 500 or status in TIMED_OUT_STATUSES:
+        return lost_response(f"a proxy got no response from a node (HTTP {status})", address)
+    kind, problem, remedy = REDIRECT if status < 400 else REJECTIONS.get(status, NO_GRPC)
+    return unsent(kind(f"{problem} (HTTP {status})", address, remedy))
+
+
+def lost_response(text: str, address: str) -> Unavailable:
+    """Return the error for a call that a proxy has given up."""
+    error = Unavailable(text, address)
+    error._is_by_proxy = True
+    return error
+
+
+def unsent(error: RegattaError) -> RegattaError:
+    """Mark an error as one of a request that has not reached a node, and return it."""
+    error._is_unsent = True
+    return error
+
+
+def with_outcome(error: RegattaError) -> RegattaError:
+    """Make the text of a write's error say whether it may still take effect; return the error.
+
+    A proxy can make up any gRPC status, so a text that does not say it leaves the write in doubt.
+    """
+    if isinstance(error, NoConnection | RevisionMissing) or re.search(OUTCOME, error.text):
+        return error
+    if error._is_unsent:
+        error.text = f"{error.text}: {NOT_WRITTEN}"
+    elif error.code in DOUBTFUL:
+        error.text = f"{error.text}: {IN_DOUBT}"
+    return error
 
 
 def no_connection(text: str, address: str, proxy: str) -> NoConnection:

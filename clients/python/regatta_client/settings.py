@@ -41,6 +41,8 @@ class Settings(NamedTuple):
             # A node that was restarted is soon found again.
             ("grpc.initial_reconnect_backoff_ms", 100),
             ("grpc.max_reconnect_backoff_ms", 1_000),
+            # Likewise at a new address of its name. The default is 30 s.
+            ("grpc.dns_min_time_between_resolutions_ms", 1_000),
             ("grpc.keepalive_time_ms", int(keepalive_s * 1000)),
             ("grpc.keepalive_timeout_ms", int(keepalive_timeout_s * 1000)),
             ("grpc.http2.ping_timeout_ms", int(keepalive_timeout_s * 1000)),  # else a minute

@@ -10,16 +10,21 @@ from regatta_client.connection import Connection
 from regatta_client.errors import Cancelled
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import NoConnection
+from regatta_client.errors import NotAccepted
 from regatta_client.errors import RegattaError
 from regatta_client.errors import RevisionMissing
 from regatta_client.errors import Unavailable
 from regatta_client.errors import Unimplemented
 from regatta_client.errors import error_of
+from regatta_client.errors import with_outcome
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import endless_s
 
 avoid_s = 10.0  # a node that has not answered is asked after the others for so long
 rounds_max = 5  # in which every node is tried
+proxy_rounds_max = 5  # quick ones before those: a proxy may pick a dead node several times
+resend_wait_s = 0.01  # longer after each quick round
+resend_wait_s_max = 0.1
 first_wait_s = 0.1  # at most, after the first round; then twice as long each time
 
 # Errors after which a watch resumes at another node.
@@ -41,10 +46,14 @@ class Node:
 class Tries:
     """The tries of one call. Only reads and renewals may be sent twice.
 
-    Any call is retried at the next node after UNIMPLEMENTED, since nothing was done.
+    Any call is retried at the next node after UNIMPLEMENTED, since nothing was done. A call that a
+    server did not accept is sent again as often as its time limit allows.
     """
 
     _failed = 0
+    _rounds = 0  # in which every node has failed
+    _resends = 0  # quick rounds, in which a server did not accept the call or a proxy lost it
+    _is_resent = False  # the current round is one of those
     _missing: RevisionMissing | None = None  # what a node has said
     _reason: Unavailable | None = None  # why the last try failed that ended in time
     _lacking: frozenset[Node] = frozenset()  # nodes without the method, which are not asked again
@@ -57,7 +66,8 @@ class Tries:
         self._nodes = nodes
         self._may_repeat = is_read or is_renewal
         # Among so many nodes is one that can answer: any node a read, one of most a renewal.
-        self._enough = len(nodes) // 2 + 1 if is_renewal else len(nodes) if is_read else 1
+        # A renewal has at least two tries, since a proxy may pass the first to a node that hangs.
+        self._enough = max(len(nodes) // 2 + 1, 2) if is_renewal else len(nodes) if is_read else 1
         if not 0 <= timeout_s <= endless_s:  # gRPC knows no endless time
             timeout_s = endless_s if timeout_s > 0 else 0.0
         now_s = clock.monotonic()
@@ -69,48 +79,77 @@ class Tries:
         """Return how much time is left."""
         return max(self._deadline_s - clock.monotonic(), 0.0)
 
+    def first_response_s(self, usual_s: float) -> float:
+        """Return how long this try of a stream waits for its first response.
+
+        The node may be slow instead of hanging, so each round waits longer than the one before.
+        """
+        is_last = self._rounds == rounds_max - 1
+        return endless_s if is_last else min(usual_s * 2.0**self._rounds, endless_s)
+
     def wait_s(self, failure: Any) -> float:
         """Return how long to wait until the next try. Raises what is wrong if there is none."""
-        error = error_at(self.node, failure)
+        try:
+            return self._schedule(error_at(self.node, failure))
+        except RegattaError as error:
+            raise (error if self._may_repeat else with_outcome(error)) from None
+
+    def _schedule(self, error: RegattaError) -> float:
         is_unsent = isinstance(error, NoConnection | Unimplemented)
-        if isinstance(error, Unimplemented):
-            self._lacking |= {self.node}
-            if len(self._lacking) == len(self._nodes):
-                raise error from None
-            error = self._error or error  # a node that has failed may have the method
-        elif isinstance(error, Unavailable | DeadlineExceeded):
-            self._error = error
-            self.node.avoided_until_s = clock.monotonic() + avoid_s
-            self.node.probed_s = -math.inf  # another version may take its place
-        else:
-            raise error from None
-        rounds_before = self._failed // len(self._nodes)
-        self._advance()
-        rounds = self._failed // len(self._nodes)
-        is_same_round = rounds == rounds_before
-        if isinstance(error, Unavailable):
-            self._reason = error
-        if isinstance(error, RevisionMissing):
-            self._missing = error
-        if self._missing and rounds:  # it has waited long enough
-            raise self._missing from None
+        error = self._note(error)
+        rounds_before = self._rounds
+        wait_s = self._advance()
+        if self._missing and self._rounds:  # it has waited long enough
+            raise self._missing
         # A write that had no effect may go to nodes that are not yet asked.
-        may_go_on = self._may_repeat or (is_unsent and is_same_round)
-        wait_s = 0.0 if is_same_round else jitter(first_wait_s * 2 ** (rounds - 1))
-        if not may_go_on or rounds == rounds_max or wait_s >= self.left_s():
+        if not (self._may_repeat or (is_unsent and self._rounds == rounds_before)):
+            raise error
+        if self._rounds == rounds_max or wait_s >= self.left_s():
             # A second round may begin with hardly any time left, which says nothing.
-            raise (self._reason if self._failed > len(self._nodes) else None) or error from None
+            raise (self._reason if self._failed > len(self._nodes) else None) or error
         shares = max(self._enough - self._failed, 1)
         self.until_s = self._deadline_s - (self.left_s() - wait_s) * (shares - 1) / shares
         return wait_s
 
-    def _advance(self) -> None:
-        """Go to the next node that may have the method."""
+    def _note(self, error: RegattaError) -> RegattaError:
+        """Record a failure, and return the error to report. Raises it if no retry can help."""
+        if isinstance(error, Unavailable | DeadlineExceeded):
+            self._error = error
+            self.node.probed_s = -math.inf  # another version may take its place
+            if isinstance(error, NotAccepted):
+                self._is_resent = True
+            else:
+                self.node.avoided_until_s = clock.monotonic() + avoid_s
+                self._is_resent |= error._is_by_proxy and self._resends < proxy_rounds_max
+        elif isinstance(error, Unimplemented):
+            self._lacking |= {self.node}
+            if len(self._lacking) == len(self._nodes):
+                raise error
+            error = self._error or error  # a node that has failed may have the method
+        else:
+            raise error
+        if isinstance(error, Unavailable):
+            self._reason = error
+        if isinstance(error, RevisionMissing):
+            self._missing = error
+        return error
+
+    def _advance(self) -> float:
+        """Go to the next node that may have the method, and return how long to wait first."""
+        count = len(self._nodes)
+        passes = self._failed // count
         while True:
             self._failed += 1
-            self.node = self._nodes[self._failed % len(self._nodes)]
+            self.node = self._nodes[self._failed % count]
             if self.node not in self._lacking:
-                return
+                break
+        if self._failed // count == passes:
+            return 0.0
+        if self._is_resent:  # without jitter, so that the calls of an event loop share a connection
+            self._is_resent, self._resends = False, self._resends + 1
+            return min(resend_wait_s * (self._resends - 1), resend_wait_s_max)
+        self._rounds += 1
+        return jitter(first_wait_s * 2 ** (self._rounds - 1))
 
 
 def error_at(node: Node, failure: Any) -> RegattaError:

@@ -4,7 +4,6 @@ import asyncio
 import os
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
@@ -12,7 +11,10 @@ from google.protobuf.message import Message
 from regatta_client.address import Address
 from regatta_client.aio.probe import require
 from regatta_client.async_streams import AsyncGrpcStream
+from regatta_client.async_time_limit import time_limit
 from regatta_client.connection import Connection
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NoConnection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import error_of
 from regatta_client.features import Feature
@@ -32,6 +34,9 @@ os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is rais
 import grpc
 
 from regatta_client import clock
+
+# For a channel that replaces a lost one: the first address of a name may be the one that hangs.
+SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
 
 
 class AsyncChannels:
@@ -76,13 +81,20 @@ class AsyncChannels:
             connection = self._connection(tries.node)
             method = connection.method("unary_stream", path, answer)
             call = method(request, timeout=tries.left_s(), metadata=metadata)
+            responses, first_s = call.__aiter__(), tries.first_response_s(self._settings.timeout_s)
             try:
                 with connection.waiting():
-                    async for found in call:
+                    async with time_limit(call, first_s):
+                        found = await anext(responses, None)
+                    has_begun = True
+                    while found is not None:
                         connection.note_answer()
-                        has_begun = True
                         yield found
+                        found = await anext(responses, None)
                 return
+            except TimeoutError:
+                text = f"no response came for {first_s:g} s"
+                wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
             except grpc.RpcError as error:
                 if has_begun:
                     raise error_of(error, tries.node.address.url) from None
@@ -96,7 +108,14 @@ class AsyncChannels:
         connection = self._connection(node)
         refuse_eventlet(connection, "a watch, a mirror or waiting for a lock")
         call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
-        return AsyncGrpcStream(call, connection, partial(error_at, node))
+
+        def explain(failure: BaseException) -> RegattaError:
+            error = error_at(node, failure)
+            if isinstance(error, NoConnection):
+                connection.note_failure(failure)
+            return error
+
+        return AsyncGrpcStream(call, connection, explain)
 
     async def upload(
         self,
@@ -149,14 +168,18 @@ class AsyncChannels:
         with self._opening:
             found = node.connection
             if found is None or found.is_lost or found.loop is not loop:
-                may_share = not node.is_apart and (found is None or not found.is_lost)
-                found = node.connection = Connection(self._open(node, may_share=may_share), loop)
+                channel = self._open(node, was_lost=found is not None and found.is_lost)
+                is_only = len(set(self._settings.addresses)) == 1
+                found = node.connection = Connection(channel, loop, is_only=is_only)
             return found
 
-    def _open(self, node: Node, *, may_share: bool) -> grpc.aio.Channel:
-        # Else gRPC would take a connection that is there.
-        options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
-        return open_channel(self._settings, node.address, [*options, *adapt_grpc()])
+    def _open(self, node: Node, *, was_lost: bool) -> grpc.aio.Channel:
+        options = adapt_grpc()
+        if was_lost or node.is_apart:  # else gRPC would take a connection that is there
+            options.append(("grpc.use_local_subchannel_pool", 1))
+        if was_lost:
+            options.append(("grpc.service_config", SHUFFLED))
+        return open_channel(self._settings, node.address, options)
 
 
 def open_channel(

@@ -4,7 +4,6 @@
 import os
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from typing import Any
 
 from google.protobuf.message import Message
@@ -13,6 +12,8 @@ from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.blocking.probe import require
 from regatta_client.connection import Connection
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NoConnection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import error_of
 from regatta_client.features import Feature
@@ -23,6 +24,7 @@ from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
 from regatta_client.streams import GrpcStream
+from regatta_client.time_limit import time_limit
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
 from regatta_client.tries import error_at
@@ -31,6 +33,9 @@ from regatta_client.trust import system_roots
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
 
 import grpc
+
+# For a channel that replaces a lost one: the first address of a name may be the one that hangs.
+SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}'
 
 
 class Channels:
@@ -73,13 +78,20 @@ class Channels:
             connection = self._connection(tries.node)
             method = connection.method("unary_stream", path, answer)
             call = method(request, timeout=tries.left_s(), metadata=metadata)
+            responses, first_s = call.__iter__(), tries.first_response_s(self._settings.timeout_s)
             try:
                 with connection.waiting():
-                    for found in call:
+                    with time_limit(call, first_s):
+                        found = next(responses, None)
+                    has_begun = True
+                    while found is not None:
                         connection.note_answer()
-                        has_begun = True
                         yield found
+                        found = next(responses, None)
                 return
+            except TimeoutError:
+                text = f"no response came for {first_s:g} s"
+                wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
             except grpc.RpcError as error:
                 if has_begun:
                     raise error_of(error, tries.node.address.url) from None
@@ -93,7 +105,14 @@ class Channels:
         connection = self._connection(node)
         refuse_eventlet(connection, "a watch, a mirror or waiting for a lock")
         call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
-        return GrpcStream(call, connection, partial(error_at, node))
+
+        def explain(failure: BaseException) -> RegattaError:
+            error = error_at(node, failure)
+            if isinstance(error, NoConnection):
+                connection.note_failure(failure)
+            return error
+
+        return GrpcStream(call, connection, explain)
 
     def upload(
         self,
@@ -146,14 +165,18 @@ class Channels:
         with self._opening:
             found = node.connection
             if found is None or found.is_lost or found.loop is not loop:
-                may_share = not node.is_apart and (found is None or not found.is_lost)
-                found = node.connection = Connection(self._open(node, may_share=may_share), loop)
+                channel = self._open(node, was_lost=found is not None and found.is_lost)
+                is_only = len(set(self._settings.addresses)) == 1
+                found = node.connection = Connection(channel, loop, is_only=is_only)
             return found
 
-    def _open(self, node: Node, *, may_share: bool) -> grpc.Channel:
-        # Else gRPC would take a connection that is there.
-        options = [] if may_share else [("grpc.use_local_subchannel_pool", 1)]
-        return open_channel(self._settings, node.address, [*options, *adapt_grpc()])
+    def _open(self, node: Node, *, was_lost: bool) -> grpc.Channel:
+        options = adapt_grpc()
+        if was_lost or node.is_apart:  # else gRPC would take a connection that is there
+            options.append(("grpc.use_local_subchannel_pool", 1))
+        if was_lost:
+            options.append(("grpc.service_config", SHUFFLED))
+        return open_channel(self._settings, node.address, options)
 
 
 def open_channel(

@@ -1,0 +1,30 @@
+"""Limits one wait for a call of gRPC's library, whose own time limit is for the whole call."""
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+
+@contextmanager
+def time_limit(call: Any, seconds: float) -> Iterator[None]:
+    """Cancel *call* and raise TimeoutError if the block takes longer."""
+    expired = threading.Event()
+
+    def expire() -> None:
+        expired.set()
+        call.cancel()
+
+    timer = threading.Timer(seconds, expire)
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    except Exception:
+        if not expired.is_set():
+            raise
+    finally:
+        timer.cancel()
+        timer.join()  # the call must not be cancelled after the block has succeeded
+    if expired.is_set():
+        raise TimeoutError
