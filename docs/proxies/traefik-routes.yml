@@ -20,12 +20,12 @@ http:
           - url: https://kv2.example.com:8443
           - url: https://kv3.example.com:8443
         # A node answers this GET with 405, whoever asks.
-        healthCheck: {path: /v1/kv/range, status: 405, interval: 1s, timeout: 1s}
+        healthCheck: {path: /v1/kv/range, status: 405, interval: 2s, timeout: 2s}
   serversTransports:
     regatta:
       serverName: kv.example.com
       rootCAs: [/etc/regatta/proxy/ca.crt]
-      forwardingTimeouts: {dialTimeout: 1s}
+      forwardingTimeouts: {dialTimeout: 3s}
 
 tls:
   stores:
