@@ -198,7 +198,8 @@ def test_a_write_that_haproxy_refuses_after_forwarding_it_is_not_sent_again(
     shared_nodes: list[Daemon], direct: Client, tmp_path: Path
 ) -> None:
     proxy = HAProxy(tmp_path, shared_nodes[:2])
-    proxy.configuration = proxy.configuration.replace("roundrobin", "first")
+    for old, new in ("roundrobin", "first"), ("rise 1", "rise 1 on-marked-down shutdown-sessions"):
+        proxy.configuration = proxy.configuration.replace(old, new)
     with proxy, Client(**proxy.client_options(), timeout_s=TIMEOUT_S) as db:
         db.table("table").increment("counter")
         with stopped(shared_nodes[0]), pytest.raises(Unavailable, match="may still take effect"):
