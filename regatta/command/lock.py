@@ -75,7 +75,7 @@ def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     arguments, command = split(arguments)
     options = parser().parse_args(arguments)
-    if not command:
+    if not command or not command[0]:
         raise Misread("nothing says what to run", "A command stands behind --, as in -- make test")
     if not options.name:
         raise CommandError("the name of the lock is empty", exit_code=WRONG_USAGE)

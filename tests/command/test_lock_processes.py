@@ -221,8 +221,7 @@ def test_a_signal_ends_the_wait_for_the_lock(user: User, users: Table, number: i
     words = "queue", f"--table={users.name.decode()}", "--ttl=1h", "--"
     with holding(user, *words, "sh", "-c", "echo begin; sleep 600") as holder:
         with user.start("lock", *words, "touch", "ran", stderr=subprocess.PIPE) as waiter:
-            status = Path(f"/proc/{waiter.pid}/status")
-            wait_until(lambda: is_caught(status, signal.SIGALRM) and len(list(users)) > 1)
+            wait_until(lambda: len(list(users)) > 1, "the waiter's key in the queue")
             waiter.send_signal(number)
             assert waiter.communicate(timeout=TIMEOUT_S)[1] == b""
         assert waiter.returncode == (INTERRUPTED if number == signal.SIGINT else -number)
@@ -230,11 +229,6 @@ def test_a_signal_ends_the_wait_for_the_lock(user: User, users: Table, number: i
         holder.wait(TIMEOUT_S)
     assert not (user.home / "ran").exists()
     assert list(users) == []
-
-
-def is_caught(status: Path, number: int) -> bool:
-    """Return whether a process has a handler for a signal."""
-    return bool(int(status.read_text().partition("SigCgt:")[2].split()[0], 16) >> (number - 1) & 1)
 
 
 def test_no_command_starts_with_a_lock_that_is_about_to_expire(user: User) -> None:
