@@ -313,6 +313,7 @@ follower_lines_max = 400  # for the nodes below one, in its status and its repor
 follower_compare_pause_s = 0.02  # between two ranges of a table that is compared with the leader's
 follower_retry_s = 1.0  # at most, after a call or a copy has failed
 leader_silence_s_max = 10.0  # until a follower calls another node; also for data that is so old
+leader_quiet_s = 1.0  # until it probes a silent node; as long again until it probes the others
 leader_wait_s = 2.0  # that a write waits for a connection to the leader's cluster
 original_slice_entries = 256  # that are converted at once, for or from the original Regatta
 original_entry_bytes_max = 5 * MIB  # its log takes 6 MiB: a larger change comes with a snapshot

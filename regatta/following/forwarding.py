@@ -10,6 +10,8 @@ from regatta.errors import DeadlineExceeded
 from regatta.errors import FailedPrecondition
 from regatta.errors import RegattaError
 from regatta.errors import Unavailable
+from regatta.following.link import SILENT
+from regatta.following.link import NotSent
 from regatta.following.original.writes import check_known
 from regatta.following.table import DIVERGED
 from regatta.following.table import stop_reason
@@ -22,6 +24,9 @@ if TYPE_CHECKING:  # only followers load gRPC's client
 
 HeaderOnly = ResetResponse  # reads the header of any response
 table_poll_s = 0.005  # for a table that the write has created
+RENEWAL = "/regatta.v1.KV/Touch"  # the only write that may be applied twice
+attempts_max = 3
+retry_pause_s = 0.05  # in which the follower notices that its own call has failed, too
 time_share = 0.9  # of the caller's time; the rest is for telling it what has happened
 
 
@@ -36,10 +41,13 @@ class Forwarder:
         follower = self._follower
         try:
             async with asyncio.timeout(limits.leader_wait_s):
-                await follower.connected.wait()
+                while not (follower.link.responsive.is_set() and follower.connected.is_set()):
+                    await follower.link.responsive.wait()
+                    await follower.connected.wait()
         except TimeoutError:
+            problem = follower.problem or f"{follower.link.address}: {SILENT}"
             raise Unavailable(
-                f"the leader's cluster is not followed, and nothing was written: {follower.problem}"
+                f"the leader's cluster is not followed, and nothing was written: {problem}"
             ) from None
         if reason := stop_reason(self._origin(name)):
             raise FailedPrecondition(f"nothing was written: the table {reason}")
@@ -62,7 +70,7 @@ class Forwarder:
         if self._follower.follows_original:
             check_known(path, request)
         try:
-            response = await self._follower.link.call(path, request, time_share * left_s, metadata)
+            response = await self._send(path, name, request, end_s, metadata)
         except RegattaError as error:
             code = error.code.name.title().replace("_", "")
             raise type(error)(f"leader error: rpc error: code = {code} desc = {error}") from None
@@ -81,6 +89,34 @@ class Forwarder:
                 "come back in time: see `regatta replication status`"
             ) from None
         return response
+
+    async def _send(
+        self,
+        path: str,
+        name: bytes,
+        request: bytes,
+        end_s: float,
+        metadata: Sequence[tuple[str, str]],
+    ) -> bytes:
+        """Return the leader's response. Only renewals and writes that were not sent are retried.
+
+        A retry waits until the follower has accepted another node, which may be of another cluster.
+        """
+        link, loop = self._follower.link, asyncio.get_running_loop()
+        attempts = attempts_max if link.has_choice else 1
+        while True:
+            try:
+                return await link.call(path, request, end_s - loop.time(), metadata)
+            except Unavailable as error:
+                attempts -= 1
+                if not attempts or not (path == RENEWAL or isinstance(error, NotSent)):
+                    raise
+                try:
+                    async with asyncio.timeout_at(end_s):
+                        await asyncio.sleep(retry_pause_s)
+                        await self.check(name)
+                except (TimeoutError, RegattaError):
+                    raise error from None
 
     async def _wait(self, name: bytes, revision: int) -> None:
         engine = self._engine

@@ -1,4 +1,7 @@
-"""The connection of a follower to one node of its leader's cluster at a time."""
+"""The connection of a follower to one node of its leader's cluster at a time.
+
+If that node falls silent while another one responds, all calls end, so that the follower moves on.
+"""
 
 import asyncio
 import os
@@ -7,6 +10,7 @@ from typing import Any, TypeVar
 
 from google.protobuf.message import Message
 
+from regatta import clock
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
 from regatta.errors import RegattaError
@@ -24,6 +28,7 @@ from regatta.pb.following_pb2 import ReportRequest
 from regatta.printable import printable
 from regatta_client import credentials
 from regatta_client import errors as client_errors
+from regatta_client.address import Address
 from regatta_client.address import parse_address
 from regatta_client.aio.channels import open_channel
 from regatta_client.credentials import CERTIFICATE
@@ -36,7 +41,13 @@ import grpc
 
 Answer = TypeVar("Answer", bound=Message)
 SERVICE = "/regatta.following.v1.Leader"
+HEALTH = "/grpc.health.v1.Health/Check"
+SILENT = "the node has stopped responding"
 reason_characters_max = 500
+
+
+class NotSent(Unavailable):
+    """A call has not reached the node, so that even a write may be sent again."""
 
 
 class Link:
@@ -50,6 +61,11 @@ class Link:
         self._metadata.append((OWN_FOLLOWER, "1"))
         self._channel: grpc.aio.Channel | None = None
         self._opening = asyncio.Lock()
+        self._heard_s = 0.0  # when the node last responded
+        self._monitor: asyncio.Task[None] | None = None
+        self._is_silent = False  # it gets no more calls
+        self.responsive = asyncio.Event()  # not set while the node is suspected of being silent
+        self.responsive.set()
         self._read_files()
 
     @property
@@ -69,6 +85,13 @@ class Link:
 
     async def close(self) -> None:
         """End all calls."""
+        monitor, self._monitor, self._is_silent = self._monitor, None, False
+        if monitor is not None:
+            monitor.cancel()
+        self.responsive.set()
+        await self._close_channel()
+
+    async def _close_channel(self) -> None:
         channel, self._channel = self._channel, None
         if channel is not None:
             await channel.close()
@@ -103,11 +126,13 @@ class Link:
                     response = await call.read()
                 if response is grpc.aio.EOF:
                     return
+                self._note_response()
                 yield response
         except TimeoutError:
             raise Unavailable(f"nothing has come for {silence_s:g} s") from None
         except (grpc.RpcError, asyncio.CancelledError) as failure:
-            raise self._error_of(failure) from None
+            error = self._error_of(failure)
+            raise (Unavailable(SILENT) if self._is_silent else error) from None
         finally:
             call.cancel()
 
@@ -122,6 +147,7 @@ class Link:
             )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
             raise self._error_of(failure) from None
+        self._note_response()
         return response
 
     def _error_of(self, failure: Any) -> RegattaError:
@@ -130,22 +156,90 @@ class Link:
             task = asyncio.current_task()
             if task is None or task.cancelling():
                 raise failure
-            return Unavailable("the connection was closed: a write may still take effect")
+            cause = SILENT if self._is_silent else "the connection was closed"
+            return Unavailable(f"{cause}: a write may still take effect")
         found = client_errors.error_of(failure, self.address)
-        return error_of(failure.code().value[0], printable(found.text[:reason_characters_max]))
+        text = printable(found.text[:reason_characters_max])
+        if isinstance(found, client_errors.NoConnection):
+            return NotSent(text)
+        return error_of(failure.code().value[0], text)
+
+    def _note_response(self) -> None:
+        self._heard_s = clock.monotonic()
+        if not self._is_silent:
+            self.responsive.set()
+
+    async def _watch_for_silence(self) -> None:
+        """End all calls once the node is silent, and another one responds.
+
+        A node sends something twice a second. But silence alone proves little, since a large
+        response on a slow network causes it, too. So the nodes are probed on new connections.
+        """
+        while True:
+            quiet_s = clock.monotonic() - self._heard_s
+            if quiet_s < limits.leader_quiet_s:
+                await asyncio.sleep(limits.leader_quiet_s - quiet_s)
+                continue
+            self.responsive.clear()
+            heard_s, first = self._heard_s, await self._first_to_respond()
+            if first not in (None, self._addresses[0]) and heard_s == self._heard_s:
+                break
+            self._note_response()
+        self._addresses[1:] = sorted(self._addresses[1:], key=lambda address: address != first)
+        self._is_silent = True
+        await asyncio.shield(self._close_channel())  # move_on() cancels this task
+
+    async def _first_to_respond(self) -> Address | None:
+        """Probe all nodes, the present one with a head start; return None if none responds."""
+        probes = [
+            asyncio.create_task(self._probe(address, limits.leader_quiet_s if index else 0.0))
+            for index, address in enumerate(self._addresses)
+        ]
+        try:
+            for probe in asyncio.as_completed(probes):
+                if (address := await probe) is not None:
+                    return address
+            return None
+        finally:
+            for task in probes:
+                task.cancel()
+
+    async def _probe(self, address: Address, delay_s: float) -> Address | None:
+        """Return *address* if its node responds, even with an error."""
+        await asyncio.sleep(delay_s)
+        try:
+            async with await self._connect(address) as channel:
+                check: Any = channel.unary_unary(HEALTH)
+                await check(b"", timeout=limits.leader_silence_s_max, metadata=self._metadata)
+        except NotSent:
+            return None
+        except grpc.aio.AioRpcError as error:
+            if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
+                return None
+        return address
 
     async def _open(self) -> grpc.aio.Channel:
         async with self._opening:
-            if self._channel is None:
-                try:
-                    settings = await asyncio.to_thread(self._read_files)
-                except StartError as error:
-                    raise Unavailable(str(error)) from None
-                self._channel = await self._connect(settings)
+            if self._is_silent:
+                raise NotSent(SILENT)
+            while self._channel is None:
+                address = self._addresses[0]
+                channel = await self._connect(address)
+                if address is not self._addresses[0]:  # the follower has moved on meanwhile
+                    await channel.close()
+                    continue
+                self._channel, self._heard_s = channel, clock.monotonic()
+                if self.has_choice:
+                    self._monitor = asyncio.create_task(self._watch_for_silence())
             return self._channel
 
-    async def _connect(self, settings: Settings) -> grpc.aio.Channel:
-        address, name = self._addresses[0], self._settings.server_name
+    async def _connect(self, address: Address) -> grpc.aio.Channel:
+        """Return a new channel, with the files as they are now. Raises NotSent."""
+        try:
+            settings = await asyncio.to_thread(self._read_files)
+        except StartError as error:
+            raise NotSent(str(error)) from None
+        name = self._settings.server_name
         options: list[tuple[str, Any]] = [("grpc.use_local_subchannel_pool", 1)]
         if self._settings.skips_verification and address.encrypted:
             from regatta_client.insecure import certificate_of  # rarely needed
