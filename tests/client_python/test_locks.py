@@ -1,10 +1,11 @@
-"""Locks, elections, sessions, counters and conditions on revisions."""
+"""Locks, elections, counters and conditions on revisions."""
 
 import asyncio
 import math
 import socket
 import threading
 import time
+from pathlib import Path
 
 import pytest
 
@@ -18,7 +19,7 @@ from regatta_client import Put
 from regatta_client import Table
 from regatta_client import clock
 from regatta_client.address import parse_address
-from regatta_client.blocking.session import job_keys_min
+from regatta_client.blocking.leases import Lease
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
 from testing.daemon import Daemon
@@ -26,6 +27,7 @@ from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from tests.client_python.shared_node import options
 from tests.client_python.shared_node import stopped
+from tests.client_python.waiters import no_polling  # noqa: F401
 
 THREADS, STEPS = 8, 50
 HOUR_S = 3600
@@ -70,8 +72,8 @@ def test_no_step_of_a_counter_is_lost(table: Table) -> None:
         table.increment("a")
 
 
-def test_one_holds_a_lock_at_a_time(db: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("regatta_client.blocking.lock.look_s", 600)  # only the release wakes it
+@pytest.mark.usefixtures("no_polling")
+def test_one_holds_a_lock_at_a_time(db: Client) -> None:
     first, second = db.lock("one", ttl_s=HOUR_S), db.lock("one", ttl_s=HOUR_S, value="the second")
     with first:
         assert first.is_held
@@ -102,11 +104,39 @@ def test_tokens_rise_and_fence(db: Client, table: Table) -> None:
     assert not locks.txn(when=mine, then=Put("result", "2")).succeeded
 
 
-def test_a_lock_that_somebody_deletes_is_lost(db: Client) -> None:
-    with db.lock("lost", ttl_s=0.9) as lock:
+def test_a_holder_notices_a_deletion_before_its_next_renewal(db: Client) -> None:
+    with db.lock("lost", ttl_s=HOUR_S) as lock:
         db.table("locks").delete("lost")
         assert lock.wait_until_lost(TIMEOUT_S)
+        assert (lock.is_held, lock.remaining_s) == (False, 0)
+
+
+@pytest.mark.parametrize("fault", ["restore", "delete"])
+def test_a_holder_notices_that_its_table_is_replaced(
+    db: Client, table: Table, tmp_path: Path, fault: str
+) -> None:
+    name = table.name.decode()
+    db.backup(tmp_path, tables=[name])
+    with db.lock("name", table=name, ttl_s=HOUR_S) as lock:
+        assert not lock.wait_until_lost(0.3)  # the watch has begun
+        db.restore(tmp_path) if fault == "restore" else db.tables.delete(name)
+        assert lock.wait_until_lost(TIMEOUT_S)
+
+
+@pytest.mark.long
+def test_a_lock_that_may_have_expired_is_not_renewed_again(node: Daemon, db: Client) -> None:
+    with db.lock("uncertain", ttl_s=4) as lock:
+        with stopped(node):
+            assert lock.wait_until_lost(TIMEOUT_S)
+        wait_until(lambda: lock.holder() is None, "the expiry")
         assert not lock.is_held
+
+
+@pytest.mark.usefixtures("frozen_time")
+def test_a_silent_node_leaves_a_third_of_the_ttl(table: Table) -> None:
+    for ttl_s in (2, 4, 15, HOUR_S):
+        lease = Lease(table, b"key", 1, ttl_s, clock.monotonic())
+        assert lease.until_s - (lease.due_s + lease._timeout_s() / 2) > ttl_s / 3
 
 
 def test_nobody_holds_a_lock_before_its_table_is_there(db: Client) -> None:
@@ -165,34 +195,6 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
     assert second.is_held
     second.release()
     first.release()  # else it would be renewed beside later tests
-
-
-@pytest.mark.long
-def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> None:
-    with db.session(ttl_s=3) as session:
-        assert session.put(table, "mine", "1")
-        assert not session.put(table, "a", "1")  # it is there
-        time.sleep(7.5)  # one renewal is not enough for that
-        assert table["mine"] == b"1"
-        assert not session.is_lost
-    assert "mine" not in table
-
-
-@pytest.mark.long
-def test_a_session_keeps_more_keys_than_one_job_renews(
-    db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("regatta_client.blocking.session.job_keys_per_s", 0)
-    keys = [f"mine {number}" for number in range(2 * job_keys_min + 1)]
-    with db.session(ttl_s=9) as session:
-        for key in keys:
-            session.put(table, key, "1")
-        first = {pair.key: pair.deadline_ms for pair in table.scan(prefix="mine")}
-        wait_until(
-            lambda: all(pair.deadline_ms > first[pair.key] for pair in table.scan(prefix="mine")),
-            "renewals",
-        )
-        assert table.count(prefix="mine") == len(keys)
 
 
 @pytest.mark.usefixtures("frozen_time")

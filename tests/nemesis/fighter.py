@@ -4,6 +4,7 @@ python -m tests.nemesis.fighter NAME SEED CA ADDRESS...
 """
 
 import json
+import math
 import random
 import sys
 import threading
@@ -22,6 +23,7 @@ TABLE = "locks"
 LOCK, ELECTION = "lock", "election"
 TTL_S = 1.0, 3.0  # from and to
 HOLD_S = 0.1, 5.0
+WAITS_S = 0.0, 0.5, math.inf, math.inf  # so that waiters also leave their queue
 WRITE_PAUSE_S = 0.05
 ERROR_PAUSE_S = 0.2
 
@@ -41,7 +43,8 @@ class Fighter:
             ttl_s = self._draw.uniform(*TTL_S)
             lock = self._make(ttl_s)
             try:
-                lock.acquire()
+                if not lock.acquire(self._draw.choice(WAITS_S)):
+                    continue
                 self._say("held", lock.token, ttl_s=ttl_s)
                 self._hold(lock)
                 self._say("ends", lock.token)

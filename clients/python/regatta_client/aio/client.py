@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Literal, Self
 
 from regatta_client import credentials
 from regatta_client import pb
+from regatta_client.aio.holders import new_holders
 from regatta_client.aio.lock import AsyncElection
 from regatta_client.aio.lock import AsyncLock
-from regatta_client.aio.lock import own_name
 from regatta_client.aio.membership import AsyncMembership
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.session import AsyncSession
@@ -92,6 +92,7 @@ class AsyncClient:
         )
         self._nodes = AsyncNodes(self._settings)
         self._revisions = Revisions()
+        self._holders = new_holders()
         self.tables = AsyncTables(self._nodes)
         self.membership = AsyncMembership(self._nodes)
 
@@ -101,21 +102,21 @@ class AsyncClient:
 
     def session(self, ttl_s: float = ttl_s) -> AsyncSession:
         """Return a session, which keeps pairs alive as long as this program runs."""
-        return AsyncSession(ttl_s)
+        return AsyncSession(ttl_s, self._holders)
 
     def lock(
         self, name: Text, *, table: Text = "locks", ttl_s: float = ttl_s, value: Text | None = None
     ) -> AsyncLock:
         """Return a lock: `async with client.lock("name") as lock:` waits until it is held.
 
-        It is a key of *table* with a *value* that tells others who holds it. If the program fails,
-        others can have it after *ttl_s* seconds.
+        It is a key of *table* with a *value* that shows who holds it, by default the host and the
+        process ID. If the program fails, others can acquire it after *ttl_s* seconds.
         """
-        return AsyncLock(self.table(table), name, own_name() if value is None else value, ttl_s)
+        return AsyncLock(self.table(table), name, value, ttl_s, self._holders)
 
     def election(self, name: Text, *, table: Text = "locks", ttl_s: float = ttl_s) -> AsyncElection:
         """Return an election, for which *table* and *ttl_s* are as those of a lock."""
-        return AsyncElection(self.table(table), name, ttl_s)
+        return AsyncElection(self.table(table), name, ttl_s, self._holders)
 
     async def status(self) -> Status:
         """Return how a node is, and every table there."""
@@ -255,8 +256,17 @@ class AsyncClient:
         return names
 
     async def close(self) -> None:
-        """Close all connections."""
-        await self._nodes.close()
+        """Close all connections, and end the renewals and waits of locks and sessions.
+
+        Their keys are left to expire, since another thread may still be using what a lock protects.
+        """
+        await self._close(is_interrupted=False)
+
+    async def _close(self, *, is_interrupted: bool) -> None:
+        try:
+            await self._holders.reset().close(is_interrupted=is_interrupted)
+        finally:
+            await self._nodes.close(is_interrupted=is_interrupted)
 
     async def __aenter__(self) -> Self:
         return self
@@ -267,7 +277,7 @@ class AsyncClient:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        await self._nodes.close(is_interrupted=isinstance(error, KeyboardInterrupt))
+        await self._close(is_interrupted=isinstance(error, KeyboardInterrupt))
 
 
 def is_sendable(token: str) -> bool:

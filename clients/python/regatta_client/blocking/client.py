@@ -14,9 +14,9 @@ from regatta_client.arguments import Text
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
 from regatta_client.arguments import wrong_type
+from regatta_client.blocking.holders import new_holders
 from regatta_client.blocking.lock import Election
 from regatta_client.blocking.lock import Lock
-from regatta_client.blocking.lock import own_name
 from regatta_client.blocking.membership import Membership
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.session import Session
@@ -93,6 +93,7 @@ class Client:
         )
         self._nodes = Nodes(self._settings)
         self._revisions = Revisions()
+        self._holders = new_holders()
         self.tables = Tables(self._nodes)
         self.membership = Membership(self._nodes)
 
@@ -102,21 +103,21 @@ class Client:
 
     def session(self, ttl_s: float = ttl_s) -> Session:
         """Return a session, which keeps pairs alive as long as this program runs."""
-        return Session(ttl_s)
+        return Session(ttl_s, self._holders)
 
     def lock(
         self, name: Text, *, table: Text = "locks", ttl_s: float = ttl_s, value: Text | None = None
     ) -> Lock:
         """Return a lock: `with client.lock("name") as lock:` waits until it is held.
 
-        It is a key of *table* with a *value* that tells others who holds it. If the program fails,
-        others can have it after *ttl_s* seconds.
+        It is a key of *table* with a *value* that shows who holds it, by default the host and the
+        process ID. If the program fails, others can acquire it after *ttl_s* seconds.
         """
-        return Lock(self.table(table), name, own_name() if value is None else value, ttl_s)
+        return Lock(self.table(table), name, value, ttl_s, self._holders)
 
     def election(self, name: Text, *, table: Text = "locks", ttl_s: float = ttl_s) -> Election:
         """Return an election, for which *table* and *ttl_s* are as those of a lock."""
-        return Election(self.table(table), name, ttl_s)
+        return Election(self.table(table), name, ttl_s, self._holders)
 
     def status(self) -> Status:
         """Return how a node is, and every table there."""
@@ -254,8 +255,17 @@ class Client:
         return names
 
     def close(self) -> None:
-        """Close all connections."""
-        self._nodes.close()
+        """Close all connections, and end the renewals and waits of locks and sessions.
+
+        Their keys are left to expire, since another thread may still be using what a lock protects.
+        """
+        self._close(is_interrupted=False)
+
+    def _close(self, *, is_interrupted: bool) -> None:
+        try:
+            self._holders.reset().close(is_interrupted=is_interrupted)
+        finally:
+            self._nodes.close(is_interrupted=is_interrupted)
 
     def __enter__(self) -> Self:
         return self
@@ -266,7 +276,7 @@ class Client:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self._nodes.close(is_interrupted=isinstance(error, KeyboardInterrupt))
+        self._close(is_interrupted=isinstance(error, KeyboardInterrupt))
 
 
 def is_sendable(token: str) -> bool:

@@ -1,51 +1,117 @@
 # Made from aio/lock.py by `make python-client`: change that.
-"""Locks and elections: who of several programs holds a name."""
+"""Locks and elections: which of several programs holds a name."""
 
 import math
 import os
 import socket
-from contextlib import suppress
+import threading
+import weakref
+from collections import deque
 from types import TracebackType
-from typing import Self
+from typing import NamedTuple, Self
 
 from regatta_client import clock
 from regatta_client.arguments import Text
 from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
-from regatta_client.blocking.session import Session
+from regatta_client.arguments import to_ttl_ms
+from regatta_client.background import Background
+from regatta_client.blocking.claim import Claim
+from regatta_client.blocking.claim import holder_of
+from regatta_client.blocking.holders import Holders
+from regatta_client.blocking.holders import new_holders
+from regatta_client.blocking.key_watch import KeyWatch
+from regatta_client.blocking.leases import Leases
 from regatta_client.blocking.table import Table
 from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NotFound
-from regatta_client.errors import OutOfRange
 from regatta_client.errors import RegattaError
-from regatta_client.tries import PASSING
+from regatta_client.per_process import PerProcess
 from regatta_client.values import Pair
 
-look_s = 5.0  # between two tries, if no change was seen
-PAUSE_S = 0.1  # before the next one, if no node has answered or the table is missing
+withdrawal_wait_s = 5.0  # that a timeout waits until its keys are deleted
+
+
+class Holding(NamedTuple):
+    """A lock from its acquisition to its release."""
+
+    claim: Claim
+    leases: Leases
+    owner: object  # the thread or task that has acquired it
+
+
+class Turns:
+    """The threads or tasks of one process that share a lock object, in the order of their calls."""
+
+    def __init__(self, parent: "Turns | None") -> None:
+        self.holding: Holding | None = None
+        self.is_inherited: bool = parent is not None and bool(parent.holding or parent.is_inherited)
+        self.in_block: weakref.WeakSet[object] = weakref.WeakSet()  # those inside `with`
+        self._claims: deque[Claim] = deque()  # only the first one calls the nodes
+        self._mutex = threading.RLock()  # a signal handler may release the lock
+
+    def join(self, claim: Claim) -> None:
+        """Add a claim at the end."""
+        with self._mutex:
+            self._claims.append(claim)
+
+    def is_first(self, claim: Claim) -> bool:
+        """Return whether it is the turn of a claim that has joined."""
+        return self._claims[0] is claim
+
+    def leave(self, claim: Claim) -> None:
+        """Remove a claim, and wake the one whose turn it is."""
+        with self._mutex:
+            if claim in self._claims:
+                self._claims.remove(claim)
+            first = self._claims[0] if self._claims else None
+        if first is not None:
+            first.wake()
+
+    def pop_holding(self, owner: object = None) -> Holding | None:
+        """Return the holding to a single caller; if *owner* is given, only if it is that one's."""
+        with self._mutex:
+            holding, self.is_inherited = self.holding, False
+            if holding is None or owner not in (None, holding.owner):
+                return None
+            self.holding = None
+            return holding
 
 
 class Lock:
     """A name that one program holds at a time, with a token that is higher each time.
 
-    A holder that stops for too long has lost the lock without knowing it. So what the lock protects
-    should refuse a lower token than it has seen.
+    Waiters acquire it in the order of their arrival. Threads or tasks may share the object, and
+    then take turns. A forked child does not hold its parent's lock.
+
+    A holder that is paused for too long loses the lock without knowing it. So what the lock
+    protects should refuse a lower token than it has seen.
     """
 
-    def __init__(self, table: Table, name: Text, value: Text, ttl_s: float) -> None:
+    def __init__(
+        self,
+        table: Table,
+        name: Text,
+        value: Text | None,
+        ttl_s: float,
+        holders: PerProcess[Holders] | None = None,
+    ) -> None:
+        to_ttl_ms(ttl_s)
         self.name = to_bytes(name, "name")
-        self._table, self._value, self._ttl_s = table, to_bytes(value, "value"), ttl_s
-        self._session = Session(ttl_s)
+        self._table, self._ttl_s = table, ttl_s
+        self._value = None if value is None else to_bytes(value, "value")
+        self._holders = holders or new_holders()
+        self._turns = PerProcess(Turns)
 
     @property
     def token(self) -> int:
-        """The fencing token, 0 if this program has never held the lock."""
-        return self._session.revision
+        """The fencing token from acquire() to release(), also if the lock is lost; else 0."""
+        holding = self._turns.get().holding
+        return holding.leases.revision if holding else 0
 
     @property
     def is_held(self) -> bool:
-        """Whether this program surely holds the lock at this moment."""
-        return self.token > 0 and not self._session.is_lost
+        """Whether this process certainly holds the lock at this moment."""
+        return self.remaining_s > 0
 
     @property
     def remaining_s(self) -> float:
@@ -53,73 +119,73 @@ class Lock:
 
         The time counts from the start of the last successful renewal.
         """
-        return self._session.remaining_s
+        holding = self._turns.get().holding
+        return holding.leases.remaining_s if holding else 0.0
 
     def acquire(self, timeout_s: float = math.inf) -> bool:
-        """Wait until this program holds the lock; return false if that takes longer.
+        """Wait until the caller holds the lock; return false if that takes longer.
 
-        Raises RegattaError if no node answers at first; later, it waits for one.
+        Raises RegattaError if no node responds at first; later, it waits for one. Raises Cancelled
+        if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
         """
         check_seconds("timeout_s", timeout_s)
-        if self.token:
-            raise RuntimeError("the lock is held already: release it first")
         until_s = clock.monotonic() + timeout_s
-        self._session = Session(self._ttl_s)
-        revision = self._take_first()
-        while revision:
-            if clock.monotonic() >= until_s:
-                return False
+        turns, holders, caller = self._turns.get(), self._holders.get(), threading.current_thread()
+        if (holding := turns.holding) is not None and holding.owner is caller:
+            raise RuntimeError("the lock is held already: release it first")
+        value = own_name().encode() if self._value is None else self._value
+        claim = Claim(self._table, self.name, value, self._ttl_s, holders)
+        is_held = False
+        with holders.waiting(claim):
             try:
-                self._wait_for_release(revision, until_s)
-                revision = self._take()
-            except PASSING:
-                clock.sleep(PAUSE_S)
-        return True
-
-    def _take_first(self) -> int:
-        """Do what _take() does, and again at another node if the first one fails."""
-        with suppress(*PASSING):
-            return self._take()
-        return self._take()
-
-    def _take(self) -> int:
-        """Take the lock, or return the revision as of which somebody else has it.
-
-        If the answer is lost, that may be this program: then it has to wait until that has ended.
-        """
-        return self._session.take(self._table, self.name, self._value)
-
-    def _wait_for_release(self, revision: int, until_s: float) -> None:
-        """Return when the name was deleted after a revision, or some seconds later."""
-        left_s = min(until_s - clock.monotonic(), look_s)
-        until_s = clock.monotonic() + left_s
-        watch = self._table.watch(self.name, since=revision, progress_s=max(left_s, 0.1))
-        try:
-            for update in watch.updates():
-                if clock.monotonic() >= until_s or any(
-                    change.value is None for change in update.changes
-                ):
-                    break
-        except (OutOfRange, NotFound):
-            pass  # the changes are gone, or the whole table: it is time for another try
-        finally:
-            watch.close()
+                turns.join(claim)
+                is_first = claim.wait_for(lambda: turns.is_first(claim), until_s)
+                if is_first and (lease := claim.acquire(until_s)) is not None:
+                    leases = Leases(self._ttl_s, holders, is_lock=True)
+                    leases.add(lease)
+                    turns.holding, is_held = Holding(claim, leases, caller), True
+                    turns.is_inherited = False
+            except BaseException as error:
+                if claim.may_have_keys and not isinstance(error, GeneratorExit):
+                    holders.clean_up(claim.withdraw, self._ttl_s)
+                raise
+            else:
+                if claim.may_have_keys and not is_held:
+                    holders.clean_up(claim.withdraw, self._ttl_s, withdrawal_wait_s)
+            finally:
+                if not is_held:
+                    turns.leave(claim)
+        return is_held
 
     def wait_until_lost(self, timeout_s: float = math.inf) -> bool:
-        """Return true once the lock is lost, or false after that time or when it is released."""
-        return self._session.wait_until_lost(timeout_s)
+        """Return true once the lock is lost, or false after that time or when it is released.
+
+        A lock is lost as soon as it may have expired, and is not renewed after that.
+        """
+        turns = self._turns.get()
+        if (holding := turns.holding) is None:
+            return Background().wait_for(lambda: turns.is_inherited, timeout_s)
+        return holding.leases.wait_for(lambda: holding.leases.is_lost, timeout_s)
 
     def release(self) -> None:
-        """Let others have the lock; that it was lost is no error."""
-        session, self._session = self._session, Session(self._ttl_s)
-        session.close()
+        """Let others have the lock, from any thread or task; that it was lost is no error."""
+        self._release(None)
+
+    def _release(self, owner: object) -> None:
+        turns = self._turns.get()
+        if (holding := turns.pop_holding(owner)) is not None:
+            try:
+                holding.leases.close()
+            finally:
+                turns.leave(holding.claim)
 
     def holder(self) -> Pair | None:
-        """Return the pair of whoever holds the lock; its create_revision is the token."""
+        """Return the key of whoever holds the lock; its create_revision is the token."""
         return holder_of(self._table, self.name)
 
     def __enter__(self) -> Self:
         self.acquire()
+        self._turns.get().in_block.add(threading.current_thread())
         return self
 
     def __exit__(
@@ -128,8 +194,12 @@ class Lock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        # If the block has released the lock early, another thread or task may hold it by now.
+        in_block, caller = self._turns.get().in_block, threading.current_thread()
+        owner = caller if caller in in_block else None
+        in_block.discard(caller)
         try:
-            self.release()
+            self._release(owner)
         except RegattaError:
             if error is None:
                 raise
@@ -138,55 +208,41 @@ class Lock:
 class Election:
     """The choice of one of several candidates, which leads until it resigns or fails."""
 
-    def __init__(self, table: Table, name: Text, ttl_s: float) -> None:
+    def __init__(
+        self,
+        table: Table,
+        name: Text,
+        ttl_s: float,
+        holders: PerProcess[Holders] | None = None,
+    ) -> None:
         self.name = to_bytes(name, "name")
-        self._table, self._ttl_s = table, ttl_s
+        self._table, self._ttl_s, self._holders = table, ttl_s, holders
 
     def campaign(self, value: Text) -> Lock:
         """Return a lock: while this candidate holds it, it leads, and others see *value*."""
-        return Lock(self._table, self.name, value, self._ttl_s)
+        value = to_bytes(value, "value")
+        return Lock(self._table, self.name, value, self._ttl_s, self._holders)
 
     def leader(self) -> Pair | None:
-        """Return the pair of the leader, whose create_revision is its token; None without one."""
+        """Return the key of the leader, whose create_revision is its token; None without one."""
         return holder_of(self._table, self.name)
 
     def wait_for_leader(self, timeout_s: float) -> Pair:
-        """Return the pair of the leader as soon as there is one. Raises DeadlineExceeded."""
+        """Return the key of the leader as soon as there is one. Raises DeadlineExceeded."""
         check_seconds("timeout_s", timeout_s)
         until_s = clock.monotonic() + timeout_s
-        while (leader := self._watch_for_leader(until_s)) is None:
-            if clock.monotonic() >= until_s:
-                raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
-            clock.sleep(PAUSE_S)
-        return leader
-
-    def _watch_for_leader(self, until_s: float) -> Pair | None:
-        """Return the pair of the leader; None at that time, or if the table is missing."""
-        left_s = min(until_s - clock.monotonic(), look_s)
-        until_s = clock.monotonic() + left_s
-        watch = self._table.watch(self.name, state=True, progress_s=max(left_s, 0.1))
+        if (leader := self.leader()) is not None:
+            return leader
+        watch = KeyWatch(self._table, self.name)
         try:
-            for update in watch.updates():
-                for change in update.changes:
-                    if change.pair is not None:
-                        return change.pair
-                if update.kind != "state-begin" and clock.monotonic() >= until_s:
-                    break
-        except NotFound:
-            pass  # the first candidate creates it
+            has_leader = watch.wait_for(lambda token: token > 0, until_s - clock.monotonic())
         finally:
             watch.close()
-        return None
-
-
-def holder_of(table: Table, name: bytes) -> Pair | None:
-    """Return the pair of a lock. Its table is missing until the first lock is taken."""
-    try:
-        return table.get(name, linearizable=True)
-    except NotFound:
-        return None
+        if not has_leader or watch.pair is None:
+            raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
+        return watch.pair
 
 
 def own_name() -> str:
-    """Return what others see of a program that holds a lock: its machine and process."""
+    """Return what others see of a program that holds a lock: its host and process."""
     return f"{socket.gethostname()}:{os.getpid()}"

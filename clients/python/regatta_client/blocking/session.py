@@ -1,136 +1,186 @@
 # Made from aio/session.py by `make python-client`: change that.
-"""Sessions: keys that are there as long as the program is."""
+"""Sessions: keys that exist as long as the program runs."""
 
-from functools import partial
+import math
+from contextlib import suppress
 from types import TracebackType
-from typing import Self
+from typing import Literal, Self
 
 from regatta_client import clock
 from regatta_client.arguments import Text
+from regatta_client.arguments import check_seconds
 from regatta_client.arguments import to_bytes
 from regatta_client.arguments import to_ttl_ms
-from regatta_client.background import Background
+from regatta_client.blocking.holders import Holders
+from regatta_client.blocking.holders import new_holders
+from regatta_client.blocking.key_watch import PAUSE_S
+from regatta_client.blocking.key_watch import KeyWatch
+from regatta_client.blocking.leases import Lease
+from regatta_client.blocking.leases import Leases
 from regatta_client.blocking.table import Table
-from regatta_client.errors import NotFound
+from regatta_client.errors import FailedPrecondition
 from regatta_client.errors import RegattaError
 from regatta_client.operations import Delete
 from regatta_client.operations import Key
 from regatta_client.operations import Put
+from regatta_client.per_process import PerProcess
+from regatta_client.tries import PASSING
 
-renewals = 3  # in the time that a key has to live
-retries = 20  # likewise, while no node answers
-job_keys_per_s = 4  # of that time: a renewal may wait for others at the node
-job_keys_min = 16
+look_s = 5.0  # between two attempts of a put that waits, if it sees no change
 
 
-class Kept:
-    """A key of a session."""
+class SessionState:
+    """What a session has in one process."""
 
-    def __init__(self, table: Table, key: bytes, revision: int, until_s: float) -> None:
-        self.table, self.key = table, key
-        self.revision = revision  # that created it
-        self.until_s = until_s  # until when it is there for sure, on the monotonic clock
+    def __init__(self, leases: Leases, parent: "SessionState | None") -> None:
+        self.leases = leases
+        self.own: dict[tuple[object, bytes, bytes], Lease] = {}  # by client, table and key
+        self._is_forked: bool = parent is not None and bool(parent.own or parent._is_forked)
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether the session has keys, but all of them belong to an ancestor of this process."""
+        return self._is_forked and not self.own
 
 
 class Session:
-    """Keeps pairs alive until it is closed, which deletes them, or until the program ends.
+    """Renews keys until it is closed, which deletes them, or until the program ends.
 
-    If a pair can't be renewed in time, or somebody has deleted it, the session is lost.
+    It keeps trying through an outage, and ends only when one of its keys turns out to be gone.
     """
 
-    def __init__(self, ttl_s: float) -> None:
+    def __init__(self, ttl_s: float, holders: PerProcess[Holders] | None = None) -> None:
         to_ttl_ms(ttl_s)
         self.ttl_s = ttl_s
-        self._kept: list[Kept] = []
-        self._background = Background()
-        self._jobs: list[Background] = []  # each renews some keys, one after the other
-        self._job_keys = max(int(ttl_s * job_keys_per_s), job_keys_min)
-        self._is_over = self._lost = False
+        self._holders = current = holders or new_holders()
+        self._states: PerProcess[SessionState] = PerProcess(
+            lambda parent: SessionState(Leases(ttl_s, current.get()), parent)
+        )
 
     @property
     def is_lost(self) -> bool:
-        """Whether a pair is gone, or may be. It stays so."""
-        now_s = clock.monotonic()
-        self._lost = self._lost or any(one.until_s <= now_s for one in self._kept)
-        return self._lost
+        """Whether a key is gone, or may be. It is false again once all keys have been renewed."""
+        state = self._states.get()
+        return state.is_inherited or state.leases.is_lost
+
+    @property
+    def is_gone(self) -> bool:
+        """Whether the session is lost for good: a key is gone, or the client was closed."""
+        state = self._states.get()
+        return state.is_inherited or state.leases.is_given_up
 
     @property
     def remaining_s(self) -> float:
         """For how many more seconds all keys certainly exist; 0 without keys, or if one is lost."""
-        if self.is_lost or not self._kept:
-            return 0.0
-        return max(min(one.until_s for one in self._kept) - clock.monotonic(), 0.0)
-
-    def put(self, table: Table, key: Text, value: Text) -> bool:
-        """Store a pair and keep it alive, unless the key is there; tell whether it was stored."""
-        return self.take(table, key, value) == 0
-
-    def take(self, table: Table, key: Text, value: Text) -> int:
-        """Do the same, and return the revision as of which another one is there, or 0."""
-        key, begun_s = to_bytes(key, "key"), clock.monotonic()
-        done = table.txn(when=Key(key).create_revision == 0, then=Put(key, value, ttl_s=self.ttl_s))
-        if not done.succeeded:
-            return done.revision
-        kept = Kept(table, key, done.revision, begun_s + self.ttl_s)
-        if clock.monotonic() - begun_s > self.ttl_s / renewals:  # it was long on its way
-            self._renew_one(kept, self.ttl_s)
-        self._kept.append(kept)
-        self._background.notify()  # who waits for a loss has to look earlier now
-        if (first := len(self._jobs) * self._job_keys) < len(self._kept):
-            self._jobs.append(job := Background())
-            job.start(partial(self._renew, first))
-        return 0
+        return self._states.get().leases.remaining_s
 
     @property
     def revision(self) -> int:
-        """The revision that created its newest pair, 0 without one."""
-        return self._kept[-1].revision if self._kept else 0
+        """The revision that created its newest key, 0 without one."""
+        return self._states.get().leases.revision
 
-    def wait_until_lost(self, timeout_s: float) -> bool:
-        """Return true once the session is lost, or false after that time or when it is closed."""
-        end_s = clock.monotonic() + timeout_s
-        while not (self.is_lost or self._is_over) and (now_s := clock.monotonic()) < end_s:
-            # Nobody tells when the time of a pair runs out.
-            next_s = min([end_s, *(one.until_s for one in self._kept)])
-            self._background.wait_for(lambda: self.is_lost or self._is_over, next_s - now_s)
-        return self.is_lost
+    def put(
+        self,
+        table: Table,
+        key: Text,
+        value: Text,
+        *,
+        if_exists: Literal["skip", "wait", "replace"] = "skip",
+        timeout_s: float = math.inf,
+    ) -> bool:
+        """Create a key and keep it alive, or update a key of this session; return whether it did.
 
-    def _renew(self, first: int) -> None:
-        pause_s = self.ttl_s / renewals
-        while not self._background.wait_for(lambda: self._is_over, pause_s):
-            answered = [
-                self._renew_one(kept, kept.until_s - clock.monotonic())
-                for kept in self._kept[first : first + self._job_keys]
-            ]
-            if self.is_lost:
-                self._background.notify()
-                return
-            pause_s = self.ttl_s / (renewals if all(answered) else retries)
+        *if_exists* says what happens if somebody else has the key: "skip" returns false, "wait"
+        waits up to *timeout_s* until the key is gone, and "replace" takes it from its owner.
 
-    def _renew_one(self, kept: Kept, timeout_s: float) -> bool:
-        """Renew a pair, or find out that it is gone; tell whether a node has answered."""
-        begun_s = clock.monotonic()
+        Raises FailedPrecondition if the session is closed or gone.
+        """
+        if if_exists not in ("skip", "wait", "replace"):
+            raise ValueError(f'`if_exists` takes "skip", "wait" or "replace", not {if_exists!r}')
+        check_seconds("timeout_s", timeout_s)
+        key, until_s = to_bytes(key, "key"), clock.monotonic() + timeout_s
+        if self._write(table, key, value, replaces=if_exists == "replace") == 0:
+            return True
+        return if_exists == "wait" and self._put_when_free(table, key, value, until_s)
+
+    def take(self, table: Table, key: Text, value: Text) -> int:
+        """Do what put() does by default; return 0, or the revision at which it was refused."""
+        return self._write(table, to_bytes(key, "key"), value)
+
+    def _put_when_free(self, table: Table, key: bytes, value: Text, until_s: float) -> bool:
+        leases = self._states.get().leases
+        while (left_s := until_s - clock.monotonic()) > 0:
+            leases.holders.check()
+            watch = KeyWatch(table, key)
+            try:
+                self._check_usable(leases)
+                watch.wait_for(lambda revision: revision == 0, min(left_s, look_s))
+                leases.holders.check()
+                if self._write(table, key, value) == 0:
+                    return True
+            except PASSING:
+                clock.sleep(PAUSE_S)
+            finally:
+                watch.close()
+        return False
+
+    def _write(self, table: Table, key: bytes, value: Text, *, replaces: bool = False) -> int:
+        """Write a key; return 0, or the revision as of which it is not this session's."""
+        state = self._states.get()
+        leases = state.leases
+        self._check_usable(leases)
+        if not (state.own or leases.holders.is_active):  # a closed client may be used again
+            leases.holders = self._holders.get()
+            leases.holders.add(leases)
+        name, put = (table._nodes, table.name, key), Put(key, value, ttl_s=self.ttl_s)
+        own, begun_s = state.own.get(name), clock.monotonic()
+        if replaces and own is None:
+            # The key gets a new create_revision, so that its owner can't renew or delete it.
+            done = table.txn(then=[Delete(key), put])
+        else:
+            is_expected = Key(key).create_revision == (own.revision if own else 0)
+            done = table.txn(when=is_expected, then=put)
+        if not done.succeeded:
+            if own is not None:
+                leases.give_up()
+            return done.revision
+        if own is None:
+            lease = Lease(table, key, done.revision, self.ttl_s, begun_s)
+            if (first := state.own.setdefault(name, lease)) is lease:
+                self._keep(leases, lease)
+            else:  # two threads or tasks have replaced the key at the same time
+                first.revision = max(first.revision, lease.revision)
+        return 0
+
+    def _keep(self, leases: Leases, lease: Lease) -> None:
         try:
-            is_there = kept.table.renew(
-                kept.key, self.ttl_s, kept.revision, timeout_s=max(timeout_s, 0.0)
+            if clock.monotonic() > lease.due_s:  # the write was slow
+                with suppress(RegattaError):
+                    lease.until_s = lease.renew()
+        finally:
+            is_added = leases.add(lease)
+        if not is_added:
+            lease.delete()
+            self._check_usable(leases)
+
+    def _check_usable(self, leases: Leases) -> None:
+        if leases.is_closed or leases.is_given_up:
+            raise FailedPrecondition(
+                f"the session is {'closed' if leases.is_closed else 'lost'}, and renews no keys",
+                remedy="Create a new one with session().",
             )
-        except NotFound:  # the table
-            is_there = False
-        except RegattaError:
-            return False
-        if is_there:
-            kept.until_s = begun_s + self.ttl_s
-        elif not self._is_over:
-            self._lost = True
-        return True
+
+    def wait_until_lost(self, timeout_s: float = math.inf) -> bool:
+        """Return true once is_lost is, or false after that time or when the session is closed."""
+        return self._states.get().leases.wait_for(lambda: self.is_lost, timeout_s)
+
+    def wait_until_gone(self, timeout_s: float = math.inf) -> bool:
+        """Do the same for is_gone, and so keep waiting through an outage."""
+        return self._states.get().leases.wait_for(lambda: self.is_gone, timeout_s)
 
     def close(self) -> None:
-        """Delete the pairs, unless they are others by now."""
-        self._is_over = True
-        self._background.notify()
-        kept, self._kept = self._kept, []
-        for one in kept:
-            one.table.txn(when=Key(one.key).create_revision == one.revision, then=Delete(one.key))
+        """Delete the keys that are still this session's. It tries all before it raises an error."""
+        self._states.get().leases.close()
 
     def __enter__(self) -> Self:
         return self

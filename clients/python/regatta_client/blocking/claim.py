@@ -1,0 +1,350 @@
+# Made from aio/claim.py by `make python-client`: change that.
+"""One attempt to acquire a lock, with its place in the lock's queue.
+
+docs/expiry.md describes the keys and the transactions. The lock's own key alone decides who holds
+it, so the queue only orders the waiters, and clients that ignore it are still excluded.
+"""
+
+import hashlib
+import math
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from regatta_client import clock
+from regatta_client import features
+from regatta_client import pb
+from regatta_client.background import Background
+from regatta_client.blocking.holders import Holders
+from regatta_client.blocking.key_watch import PAUSE_S
+from regatta_client.blocking.key_watch import KeyWatch
+from regatta_client.blocking.leases import Lease
+from regatta_client.blocking.leases import renewals
+from regatta_client.blocking.table import Table
+from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NoConnection
+from regatta_client.errors import NotFound
+from regatta_client.errors import OutOfRange
+from regatta_client.errors import PermissionDenied
+from regatta_client.errors import RegattaError
+from regatta_client.operations import Condition
+from regatta_client.operations import Delete
+from regatta_client.operations import Get
+from regatta_client.operations import Key
+from regatta_client.operations import Operation
+from regatta_client.operations import Put
+from regatta_client.operations import Scan
+from regatta_client.tries import PASSING
+from regatta_client.values import Pair
+from regatta_client.values import behind_prefix
+from regatta_client.values import key_bytes_max
+
+QUEUES = b"~waiters/"
+TICKET_MAX = 2**64 - 1
+entry_bytes = 33  # behind the queue's prefix: a ticket, a hyphen and an ID
+waiter_ttl_s_max = 15.0  # a dead waiter delays its queue for so long
+waiter_value_bytes_max = 4096
+restricted_s = 600.0  # until a queue outside of the lock's name is tried again; nodes log denials
+receipt_wait_s = 5.0
+
+
+class NoKeys(Condition):
+    """That there is no key from `key` up to `value`."""
+
+    def to_message(self) -> pb.Compare:
+        """Return what is sent."""
+        return pb.Compare(
+            key=self.key,
+            range_end=self.value,
+            result=self.how,
+            target="CREATE_REVISION",
+            create_revision=0,
+        )
+
+
+def queues_of(name: bytes) -> list[bytes]:
+    """Return the prefixes of a lock's queue, in the order in which they are tried.
+
+    The first is apart from the locks, so that listings of a prefix show only those. The second is
+    for subjects with a grant on a prefix.
+    """
+    shared = QUEUES + hashlib.sha256(name).hexdigest()[:32].encode() + b"/"
+    return [one for one in (shared, name + shared) if len(one) + entry_bytes <= key_bytes_max]
+
+
+class Claim:
+    """Waits for a lock, and takes it."""
+
+    def __init__(
+        self, table: Table, name: bytes, value: bytes, ttl_s: float, holders: Holders
+    ) -> None:
+        self._table, self._name, self._value, self._ttl_s = table, name, value, ttl_s
+        self._holders = holders
+        self._id = os.urandom(8).hex().encode()
+        self._queues = queues_of(name)  # the first is used; without any, it waits unqueued
+        if clock.monotonic() < holders.restricted_until_s.get(table.name, 0.0):
+            del self._queues[0]
+        self._waiter_ttl_s = min(ttl_s, waiter_ttl_s_max)
+        self._waiter_value = value if len(value) <= waiter_value_bytes_max else b""
+        self._arrival = 0  # the revision of the first attempt, once that has a response
+        self._may_be_queued = False
+        self._due_s: float | None = None  # to renew the waiter's key; None if it must be written
+        self._is_in_doubt = False  # a write of the lock's key had no response
+        self._is_withdrawn = False
+        self._foreign = 0  # the newest token that is known to be somebody else's
+        self._lease: Lease | None = None
+        self._background = Background()
+        self._watch: KeyWatch | None = None
+        self._watched = b"", 0  # its key, and the create_revision that it waits to see change
+
+    @property
+    def _entry(self) -> bytes:
+        """Later arrivals sort first, so that the next key of the queue is the predecessor."""
+        return b"%016x-%b" % (TICKET_MAX - self._arrival, self._id)
+
+    @property
+    def _key(self) -> bytes:
+        return self._queues[0] + self._entry
+
+    @property
+    def _place(self) -> tuple[tuple[bytes, bytes], bytes]:
+        """The lock, and this claim's place among the waiters of the same client."""
+        return (self._table.name, self._name), self._entry
+
+    def interrupt(self) -> None:
+        """End all waits."""
+        self._background.notify()
+        self._close_watch()
+
+    def wake(self) -> None:
+        """Have wait_for() check its condition again."""
+        self._background.notify()
+
+    def wait_for(self, holds: Callable[[], bool], until_s: float) -> bool:
+        """Wait for a condition in this process. Raises Cancelled if the client is closed."""
+        self._background.wait_for(
+            lambda: holds() or not self._holders.is_active, until_s - clock.monotonic()
+        )
+        self._holders.check()
+        return holds()
+
+    def acquire(self, until_s: float) -> Lease | None:
+        """Return the lock's key once it is taken, or None at that time. Raises RegattaError.
+
+        Unless the caller keeps the lock, it has to run withdraw().
+        """
+        with suppress(*PASSING):  # the next node may work
+            self._arrive()
+        if not self._arrival:
+            self._holders.check()
+            self._arrive()
+        self._holders.queues.join(*self._place, self.wake)
+        try:
+            return self._wait(until_s)
+        finally:
+            self._close_watch()
+            self._holders.queues.leave(*self._place)
+
+    def _wait(self, until_s: float) -> Lease | None:
+        while True:
+            self._holders.check()
+            try:
+                if self._lease is not None and self._confirm(self._lease):
+                    return self._lease
+                if clock.monotonic() < until_s:
+                    self._advance(until_s)
+                if self._lease is not None:
+                    continue
+            except PASSING:
+                self._holders.check()
+                clock.sleep(PAUSE_S)
+            if clock.monotonic() >= until_s:
+                return None
+
+    def _arrive(self) -> None:
+        """Take the lock if it is free and nobody waits, with the first queue that is allowed."""
+        while True:
+            try:
+                return self._take()
+            except RegattaError as error:
+                if not (self._queues and features.may_be_due_to_guard(error)):
+                    raise
+                is_shared = not self._queues.pop(0).startswith(self._name + QUEUES)
+                if is_shared and isinstance(error, PermissionDenied):
+                    until_s = clock.monotonic() + restricted_s
+                    self._holders.restricted_until_s[self._table.name] = until_s
+
+    def _take(self) -> None:
+        """Take the lock if it is free and nobody is ahead. That also leaves the queue."""
+        when = [Key(self._name).create_revision == 0]
+        then: list[Operation] = [Put(self._name, self._value, ttl_s=self._ttl_s)]
+        otherwise: list[Operation] = []
+        if self._queues:
+            key, end = self._key, behind_prefix(self._queues[0])
+            if self._arrival:
+                when += [Key(key).create_revision > 0, NoKeys(key + b"\0", "EQUAL", end)]
+            else:
+                when.append(NoKeys(self._queues[0], "EQUAL", end))
+                then.append(Put(key, self._waiter_value))  # for _adopt()
+            then.append(Delete(key))
+            otherwise.append(Get(self._name))
+        was_in_doubt, self._is_in_doubt = self._is_in_doubt, True
+        begun_s = clock.monotonic()
+        try:
+            done = self._table.txn(when=when, then=then, otherwise=otherwise)
+        except RegattaError as error:
+            if isinstance(error, NoConnection) or not isinstance(error, PASSING):
+                self._is_in_doubt = was_in_doubt
+            raise
+        if done.succeeded:
+            self._lease = Lease(self._table, self._name, done.revision, self._ttl_s, begun_s)
+            self._may_be_queued = False
+        self._is_in_doubt = was_in_doubt
+        if otherwise and not done.succeeded:
+            self._adopt(done.results[0].pair)
+        self._arrival = self._arrival or done.revision
+
+    def _adopt(self, holder: Pair | None) -> None:
+        """Recognize the lock as this claim's if a write without a response has taken it.
+
+        The value proves nothing, since others may have the same. But that write has also deleted
+        a key with this claim's ID, which the table's history shows.
+        """
+        if not (self._is_in_doubt and self._queues and holder and holder.value == self._value):
+            return
+        token = holder.create_revision
+        if token != self._foreign and self._has_written(token):
+            self._lease = Lease(self._table, self._name, token, self._ttl_s, clock.monotonic())
+            self._lease.until_s = -math.inf  # unknown until it is renewed
+        else:
+            self._foreign = token
+
+    def _has_written(self, revision: int) -> bool:
+        until_s = clock.monotonic() + receipt_wait_s
+        watch = self._table.watch(
+            prefix=self._queues[0],
+            since=max(revision - 1, 1),
+            keys_only=True,
+            linearizable=True,
+            progress_s=PAUSE_S,
+        )
+        try:
+            while update := watch.next_update(max(until_s - clock.monotonic(), 0.0)):
+                if any(c.revision == revision and c.key.endswith(self._id) for c in update.changes):
+                    return True
+                if update.position.revision >= revision:
+                    return False
+        except (OutOfRange, NotFound):
+            return False
+        finally:
+            watch.close()
+        raise DeadlineExceeded("no node said in time who has acquired the lock")
+
+    def _confirm(self, lease: Lease) -> bool:
+        """Return whether the lock is still held after a write that was slow or had no response."""
+        if self._may_be_queued:
+            self._table.delete(self._key)
+            self._may_be_queued, self._due_s = False, None
+        if clock.monotonic() > lease.due_s:
+            lease.until_s = lease.renew()
+        if lease.is_gone:
+            self._lease = self._due_s = None
+        return not lease.is_gone
+
+    def _advance(self, until_s: float) -> None:
+        """Wait for the predecessor, or for the holder and then take the lock.
+
+        It returns when the waiter's key is due, so that a silent watch can't stall the queue.
+        """
+        blocker = self._find_blocker()
+        if self._lease is not None or (self._queues and self._due_s is None):
+            return
+        until_s = min(until_s, self._due_s or clock.monotonic() + self._waiter_ttl_s / renewals)
+        is_first = partial(self._holders.queues.is_first, *self._place)
+        if blocker is not None and blocker.key != self._name and not is_first():
+            # An earlier waiter of this client watches for both.
+            self._close_watch()
+            self.wait_for(is_first, until_s)
+            return
+        if blocker is not None:
+            is_deleted = self._wait_for_deletion(blocker, until_s)
+            if not is_deleted or blocker.key != self._name:
+                return
+        self._holders.check()
+        self._take()
+
+    def _find_blocker(self) -> Pair | None:
+        """Join the queue or stay in it; return the predecessor's key, else the holder's."""
+        if not self._queues:
+            return holder_of(self._table, self._name)
+        key, begun_s = self._key, clock.monotonic()
+        end = behind_prefix(self._queues[0])
+        operations: list[Operation] = [Get(self._name), Scan(start=key, end=end, limit=2)]
+        due_s = begun_s + self._waiter_ttl_s / renewals
+        try:
+            if self._due_s is None:  # a waiter whose key has expired gets its place back
+                self._may_be_queued = True
+                operations.insert(0, Put(key, self._waiter_value, ttl_s=self._waiter_ttl_s))
+            elif begun_s >= self._due_s:
+                timeout_s = max(self._waiter_ttl_s / renewals, 1.0)
+                self._table.renew(key, self._waiter_ttl_s, 0, timeout_s=timeout_s)
+            else:
+                due_s = self._due_s
+            *_, holder, queue = (self._table.txn(then=operations)).results
+        except NotFound:
+            if self._due_s is None:  # the node creates no tables
+                raise
+            self._due_s = None
+            return None
+        self._due_s = due_s if queue.pair and queue.pair.key == key else None
+        self._adopt(holder.pair)
+        return next((pair for pair in queue.pairs if pair.key != key), holder.pair)
+
+    def _wait_for_deletion(self, blocker: Pair, until_s: float) -> bool:
+        """Return true once a key is deleted, or false if it is replaced or at that time."""
+        watch, watched = self._watch, (blocker.key, blocker.create_revision)
+        if watch is None or watched != self._watched:
+            self._close_watch()
+            watch = self._watch = KeyWatch(self._table, blocker.key)
+            self._watched = watched
+        self._holders.check()
+        left_s = until_s - clock.monotonic()
+        if not watch.wait_for(lambda revision: revision != blocker.create_revision, left_s):
+            return False
+        self._close_watch()
+        return watch.pair is None
+
+    def _close_watch(self) -> None:
+        watch, self._watch = self._watch, None
+        if watch is not None:
+            watch.close()
+
+    @property
+    def may_have_keys(self) -> bool:
+        """Whether withdraw() has anything to do."""
+        is_in_doubt = self._is_in_doubt and bool(self._queues)
+        return self._may_be_queued or is_in_doubt or self._lease is not None
+
+    def withdraw(self) -> bool:
+        """Delete all that this claim has written; return false if a write may still arrive."""
+        is_in_doubt = self._is_in_doubt and self._lease is None and bool(self._queues)
+        if self._may_be_queued or is_in_doubt:
+            # As a write, this is applied after those that the leader has received.
+            done = self._table.txn(then=[Delete(self._key), Get(self._name)])
+            if is_in_doubt:
+                self._adopt(done.results[1].pair)
+        if self._lease is not None:
+            self._lease.delete()
+            return True
+        # Another node may have been slow to forward a write: look once more.
+        is_last, self._is_withdrawn = self._is_withdrawn, True
+        return is_last or not (is_in_doubt or self._due_s is None)
+
+
+def holder_of(table: Table, name: bytes) -> Pair | None:
+    """Return the key of a lock. Its table is missing until the first lock is taken."""
+    try:
+        return table.get(name, linearizable=True)
+    except NotFound:
+        return None

@@ -1,0 +1,74 @@
+# Made from aio/key_watch.py by `make python-client`: change that.
+"""Waits until one key is created, deleted or replaced."""
+
+from collections.abc import Callable
+
+from regatta_client import clock
+from regatta_client.blocking.table import Table
+from regatta_client.blocking.watch import Watch
+from regatta_client.changes import Update
+from regatta_client.errors import CLOSED
+from regatta_client.errors import Cancelled
+from regatta_client.errors import NotFound
+from regatta_client.errors import RegattaError
+from regatta_client.values import Pair
+
+PAUSE_S = 0.1  # before a retry, if no node has responded or the table is missing
+
+
+class KeyWatch:
+    """Follows a key, also through a restore of its table and while the table is missing."""
+
+    def __init__(self, table: Table, key: bytes) -> None:
+        self.pair: Pair | None = None
+        self.revision = 0  # as of which `pair` is known; 0 without a table
+        self._table, self._key = table, key
+        self._watch: Watch | None = None
+        self._is_known = self._is_closed = False
+
+    def wait_for(self, holds: Callable[[int], bool], timeout_s: float) -> bool:
+        """Return true once *holds* accepts the key's create_revision, or false after that time.
+
+        That of a missing key is 0. Raises RegattaError, after which it may be called again.
+        """
+        until_s = clock.monotonic() + timeout_s
+        while not (self._is_known and holds(self.pair.create_revision if self.pair else 0)):
+            left_s = until_s - clock.monotonic()
+            if left_s <= 0:
+                return False
+            self._advance(left_s)
+        return True
+
+    def _advance(self, left_s: float) -> None:
+        if self._watch is None:
+            if self._is_known:  # the table was missing
+                clock.sleep(min(PAUSE_S, left_s))
+            self._watch = self._table.watch(self._key, state=True, linearizable=True)
+        watch = self._watch
+        try:
+            if self._is_closed:
+                raise Cancelled(CLOSED)
+            update = watch.next_update(left_s)
+        except RegattaError as error:
+            watch.close()
+            self._watch, self.pair, self.revision = None, None, 0
+            self._is_known = isinstance(error, NotFound)
+            if not self._is_known:
+                raise
+        else:
+            if update is not None:
+                self._apply(update)
+
+    def _apply(self, update: Update) -> None:
+        if update.kind == "state-begin":
+            self.pair, self._is_known = None, False
+        for change in update.changes:
+            self.pair = change.pair
+        self._is_known |= update.kind == "state-end"
+        self.revision = update.position.revision
+
+    def close(self) -> None:
+        """End the watch, from any thread; wait_for() then raises Cancelled."""
+        self._is_closed = True
+        if (watch := self._watch) is not None:
+            watch.close()

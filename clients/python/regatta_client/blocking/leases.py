@@ -1,0 +1,260 @@
+# Made from aio/leases.py by `make python-client`: change that.
+"""Renews the keys of a session or a lock, and knows for how long they certainly exist."""
+
+import math
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from regatta_client import clock
+from regatta_client.background import Background
+from regatta_client.blocking.holders import Holders
+from regatta_client.blocking.key_watch import KeyWatch
+from regatta_client.blocking.table import Table
+from regatta_client.errors import NotFound
+from regatta_client.errors import RegattaError
+from regatta_client.errors import ResourceExhausted
+from regatta_client.operations import Delete
+from regatta_client.operations import Key
+from regatta_client.tries import PASSING
+
+renewals = 3  # in one TTL
+retries = 20  # likewise, while no node responds
+# After an outage a key has at most a minute left, however long its TTL is.
+retry_pause_s_max, renewal_s_max = 1.0, 20.0
+renewal_s_min = 1.0
+job_keys_per_s = 4  # of the TTL: a renewal may wait for others at the node
+job_keys_min = 16
+watch_delay_s = 0.2  # a lock that is released sooner is never watched
+
+
+class Lease:
+    """A key with a TTL that this process has created."""
+
+    def __init__(
+        self, table: Table, key: bytes, revision: int, ttl_s: float, begun_s: float
+    ) -> None:
+        """*begun_s* is when the write was sent."""
+        self.table, self.key, self.ttl_s = table, key, ttl_s
+        self.revision = revision  # that created it
+        self.until_s = begun_s + ttl_s  # it certainly exists until then, on the monotonic clock
+        self.is_gone = False
+        self._latency_s = clock.monotonic() - begun_s  # of the last successful write
+        self._has_failed = False  # the last renewal
+
+    @property
+    def due_s(self) -> float:
+        """When it should be renewed."""
+        return self.until_s - self.ttl_s + self.ttl_s / renewals
+
+    def renew(self) -> float:
+        """Renew the key; return its new until_s, or set is_gone. Raises RegattaError."""
+        begun_s, timeout_s = clock.monotonic(), self._timeout_s()
+        self._has_failed = True
+        try:
+            exists = self.table.renew(self.key, self.ttl_s, self.revision, timeout_s=timeout_s)
+        except NotFound:  # the table
+            exists = False
+        self._has_failed, self._latency_s = False, clock.monotonic() - begun_s
+        self.is_gone |= not exists
+        return begun_s + self.ttl_s if exists else self.until_s
+
+    def _timeout_s(self) -> float:
+        """Return the time limit of a renewal, of which a silent node can use up half.
+
+        The first attempt is short, so that over a third of the TTL is left when the next node
+        responds. A retry has the rest of the TTL, in case all nodes are slow.
+        """
+        wanted_s = max(self.ttl_s / 4, 4 * self._latency_s, renewal_s_min)
+        left_s = max(self.until_s - clock.monotonic(), self.ttl_s / renewals)
+        return min(left_s if self._has_failed else wanted_s, left_s, renewal_s_max)
+
+    def delete(self) -> None:
+        """Delete the key unless somebody else has created it since. Raises RegattaError."""
+        if not self.is_gone:
+            with suppress(NotFound):
+                self.table.txn(
+                    when=Key(self.key).create_revision == self.revision, then=Delete(self.key)
+                )
+            self.is_gone = True
+
+
+class Leases:
+    """Keys that are renewed together, until one of them is gone."""
+
+    def __init__(self, ttl_s: float, holders: Holders, *, is_lock: bool = False) -> None:
+        """The key of a lock is watched, and is given up once it is uncertain that it exists."""
+        self._ttl_s, self.holders, self._is_lock = ttl_s, holders, is_lock
+        self.is_closed = False
+        self._leases: list[Lease] = []
+        self._mutex = threading.RLock()
+        self._background = Background()
+        self._jobs: list[Background] = []  # each renews some keys, one after the other
+        self._job_keys = max(int(ttl_s * job_keys_per_s), job_keys_min)
+        self._watcher: Background | None = None
+        self._watch: KeyWatch | None = None
+        self._is_given_up = False
+        holders.add(self)
+
+    @property
+    def revision(self) -> int:
+        """The revision that created the newest key, 0 without one."""
+        return next((lease.revision for lease in self._leases[-1:]), 0)
+
+    @property
+    def remaining_s(self) -> float:
+        """For how many more seconds all keys certainly exist; 0 without keys."""
+        until_s = min((lease.until_s for lease in self._leases), default=-math.inf)
+        return 0.0 if self.is_given_up else max(until_s - clock.monotonic(), 0.0)
+
+    @property
+    def is_given_up(self) -> bool:
+        """Whether the renewals have ended for another reason than close(). It stays true."""
+        if self._leases and (not self.holders.is_active or (self._is_lock and self._is_late())):
+            self._is_given_up = True
+        return self._is_given_up
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether a key is gone, or may be."""
+        return self._is_late() or self.is_given_up
+
+    def _is_late(self) -> bool:
+        now_s = clock.monotonic()
+        return any(lease.until_s <= now_s for lease in self._leases)
+
+    def _has_ended(self) -> bool:
+        return self.is_closed or self.is_given_up
+
+    def add(self, lease: Lease) -> bool:
+        """Renew a key from now on; return false if it is too late for that, after close()."""
+        with self._mutex:
+            if self.is_closed:
+                return False
+            self._leases.append(lease)
+            if (first := len(self._jobs) * self._job_keys) < len(self._leases):
+                self._jobs.append(job := Background())
+                job.start(partial(self._renew, first, lease.due_s))
+        self._background.notify()  # the time of a possible loss has changed
+        return True
+
+    def give_up(self) -> None:
+        """End all renewals, because a key is gone."""
+        self._is_given_up |= not self.is_closed
+        self.interrupt()
+
+    def interrupt(self) -> None:
+        """Wake all that wait for the end."""
+        self._background.notify()
+        if (watch := self._watch) is not None:
+            watch.close()
+
+    def wait_for(self, holds: Callable[[], bool], timeout_s: float) -> bool:
+        """Return true once a kind of loss *holds*, or false after that time or after close()."""
+        end_s = clock.monotonic() + timeout_s
+        count = 0
+
+        def has_changed() -> bool:
+            return holds() or self.is_closed or len(self._leases) != count
+
+        while True:
+            now_s, count = clock.monotonic(), len(self._leases)
+            if (is_lost := holds()) or self.is_closed or now_s >= end_s:
+                return is_lost
+            # Nobody sends a notification when the time of a key runs out.
+            next_s = min([end_s, *(one.until_s for one in self._leases if one.until_s > now_s)])
+            self._background.wait_for(has_changed, next_s - now_s)
+
+    def _renew(self, first: int, due_s: float) -> None:
+        """Renew the keys from the index *first* on, as many as one job may have."""
+        if (
+            self._is_lock
+            and not self._pause(min(watch_delay_s, due_s - clock.monotonic()))
+            and self.holders.watch_slots.acquire(blocking=False)
+        ):
+            self._watcher = Background()
+            self._watcher.start(self._watch_lock)
+        retry_s = min(self._ttl_s / retries, retry_pause_s_max)
+        pending: list[Lease] = []
+        while not self._pause(retry_s if pending else due_s - clock.monotonic()):
+            if not pending or clock.monotonic() >= due_s:
+                pending = self._leases[first : first + self._job_keys]
+                due_s = clock.monotonic() + self._ttl_s / renewals
+            pending = [lease for lease in pending if not self._renew_one(lease)]
+        if self.holders.is_active:
+            self.interrupt()
+
+    def _pause(self, pause_s: float) -> bool:
+        """Sleep; return true as soon as the renewals have ended."""
+        return self._background.wait_for(self._has_ended, pause_s) or self._has_ended()
+
+    def _renew_one(self, lease: Lease) -> bool:
+        """Renew a key, or find out that it is gone; return false if that has to be retried."""
+        if self._has_ended():
+            return True
+        try:
+            until_s = lease.renew()
+        except RegattaError:
+            return False
+        if lease.is_gone:
+            self.give_up()
+        elif not self._has_ended():  # a lock stays lost, even if nobody has looked meanwhile
+            lease.until_s = max(lease.until_s, until_s)
+        return True
+
+    def _watch_lock(self) -> None:
+        """Give up the lock as soon as its key is deleted, without waiting for the next renewal."""
+        try:
+            for lease in self._leases[:1]:
+                while self._watch_once(lease) and not self._pause(retry_pause_s_max):
+                    pass
+        finally:
+            self.holders.watch_slots.release()
+
+    def _watch_once(self, lease: Lease) -> bool:
+        """Wait until the key seems to be gone; return false if it can't be watched."""
+        watch = self._watch = KeyWatch(lease.table, lease.key)
+        try:
+            if self._has_ended():
+                return False
+            watch.wait_for(lambda revision: revision != lease.revision, math.inf)
+        except RegattaError as error:  # without the permission to read, the renewals must do
+            return isinstance(error, (*PASSING, ResourceExhausted))
+        finally:
+            watch.close()
+        if watch.revision > lease.revision:
+            self.give_up()
+        else:  # the table is an older one, or the node is in a follower cluster that lags
+            self._renew_one(lease)
+        return True
+
+    def close(self) -> None:
+        """End the renewals, and delete all keys. Raises the first RegattaError."""
+        with self._mutex:
+            self.is_closed = True
+            leases, self._leases = self._leases, []
+        self.interrupt()
+        try:
+            self._delete(leases)
+        except (RegattaError, GeneratorExit):
+            raise
+        except BaseException:  # a cancellation, or Ctrl-C
+            self.holders.clean_up(partial(self._delete, leases), self._ttl_s)
+            raise
+
+    def _delete(self, leases: list[Lease]) -> bool:
+        errors: list[RegattaError] = []
+        end_s = clock.monotonic() + self._ttl_s
+        for lease in leases:
+            if errors and clock.monotonic() >= end_s:  # the other keys are expiring anyway
+                break
+            try:
+                with suppress(*PASSING):  # the next node may work
+                    lease.delete()
+                lease.delete()
+            except RegattaError as error:
+                errors.append(error)
+        if errors:
+            raise errors[0]
+        return True
