@@ -30,9 +30,10 @@ json_converted_max = 200_000  # escapes, and bytes of characters beyond ASCII
 request_fields_max = 10_000
 short_request_bytes_max = 4 * KIB  # for methods whose requests have at most a name or a number
 
-# To which a table's revision can be raised. Clients that hold numbers as doubles are exact up to
-# nine times that.
-raised_revision_max = 10**15
+# To which a table's revision can be raised on request, and by a restore or recovery. Clients that
+# hold numbers as doubles are exact up to 2**53, which is about 9 * 10**15.
+raised_revision_max = 5 * 10**15
+revision_floor_max = 8 * 10**15
 
 # A page of a range ends before the pair that would make it larger than this.
 page_bytes_max = 4 * MIB - KIB

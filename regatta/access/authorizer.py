@@ -68,7 +68,7 @@ def may_delete(rights: Rights, request: Any) -> bool:
 
 
 def may_touch(rights: Rights, request: Any) -> bool:
-    """Check a Touch."""
+    """Check a Touch. Adding a TTL needs no more than deleting the keys does."""
     return rights.allows(WRITE, request.table, request.key, request.range_end)
 
 
@@ -144,6 +144,7 @@ def call_txn(method: Method, request: Any, context: Context) -> Any:
 
 
 READS = Rule(may_read, "read these keys")
+INCREMENTS = Rule(may_increment, "read and write this key")
 WHOLE_TABLE = Rule(may_back_up, "read the whole table")
 WHOLE_AT_POSITION = Rule(
     lambda rights, request: may_back_up(rights, request.position), "read the whole table"
@@ -162,7 +163,8 @@ RULES = {
         may_delete, "delete these keys, or not with prev_kv", call=call_delete
     ),
     "/regatta.v1.KV/Touch": Rule(may_touch, "write these keys", call=call_touch),
-    "/regatta.v1.KV/Increment": Rule(may_increment, "read and write this key"),
+    "/regatta.v1.KV/Increment": INCREMENTS,
+    "/regatta.v1.KV/IncrementWithTtl": INCREMENTS,
     "/regatta.v1.KV/Txn": Rule(
         may_run, "read or write all that the transaction does", call=call_txn
     ),

@@ -126,6 +126,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     "regatta.v1.DeleteRangeRequest": DELETE,
     "mvcc.v1.RequestOp.DeleteRange": DELETE,
     "regatta.v1.TouchRequest": (
+        Hint("add_ttl", "add_ttl_ms", "set add_ttl_ms instead of ttl_ms"),
         *(TABLE, KEY, TTL, *RANGE),
         Hint("token", "create_revision"),
         *CONDITIONS,
@@ -134,7 +135,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
         *(TABLE, KEY),
         BY,
         Hint("dec decr* subtract", advice="use a negative number for by"),
-        Hint(TTL_NAMES, advice="an increment cannot set a TTL; put the key with ttl_ms first"),
+        TTL,
         Hint("initial default", advice="a missing key counts as 0"),
         *CONDITIONS,
     ),

@@ -8,8 +8,12 @@ from regatta.api import answer_sizes
 from regatta.api.context import Context
 from regatta.api.kv import KV
 from regatta.api.kv import SingleRequest
+from regatta.api.kv import ttl_field
 from regatta.engine import Engine
 from regatta.engine import TxnBytes
+from regatta.errors import FailedPrecondition
+from regatta.errors import InvalidArgument
+from regatta.errors import Unimplemented
 from regatta.following.forwarding import Forwarder
 from regatta.pb.regatta_pb2 import DeleteRangeRequest
 from regatta.pb.regatta_pb2 import IncrementRequest
@@ -46,16 +50,27 @@ class FollowerKV(KV):
         return await self._forward("DeleteRange", request, context)
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
-        """Give a pair, or those in a range, more time to live."""
+        """Extend the TTL of a key or of those in a range, or add one."""
         if self._is_local(request.table):
             return await super().touch(request, context)
-        return TouchResponse.FromString(await self._forward("Touch", request, context))
+        try:
+            return TouchResponse.FromString(await self._forward("Touch", request, context))
+        except InvalidArgument as error:
+            if request.add_ttl_ms and "ttl_ms must be set" in str(error):
+                raise leader_too_old(request) from None
+            raise
 
     async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
         """Add to the number that a value is."""
         if self._is_local(request.table):
             return await super().increment(request, context)
-        return IncrementResponse.FromString(await self._forward("Increment", request, context))
+        method = "IncrementWithTtl" if request.ttl_ms else "Increment"
+        try:
+            return IncrementResponse.FromString(await self._forward(method, request, context))
+        except Unimplemented:
+            if request.ttl_ms:
+                raise leader_too_old(request) from None
+            raise
 
     async def txn(self, request: TxnBytes, context: Context) -> bytes:
         """Run comparisons, and then one of two lists of operations, atomically."""
@@ -79,3 +94,11 @@ class FollowerKV(KV):
         context.proposed = True
         path = f"/{self.descriptor.full_name}/{method}"
         return await self._forwarder.write(path, request.table, encoded, left_s, metadata)
+
+
+def leader_too_old(request: SingleRequest) -> FailedPrecondition:
+    """Return the error for a write that adds a TTL, which the leader's version has refused."""
+    return FailedPrecondition(
+        f"{ttl_field(request)}: the leader runs a version that cannot add a TTL to a key, and "
+        "nothing was written: upgrade the leader's cluster"
+    )

@@ -25,12 +25,15 @@ from regatta.engine import TxnBytes
 from regatta.engine import delete_answer
 from regatta.engine import readable
 from regatta.engine import txn_answer
+from regatta.errors import NO_TABLE_META
 from regatta.errors import TABLE_READ_ONLY
+from regatta.errors import FailedPrecondition
 from regatta.errors import InvalidArgument
 from regatta.errors import NotFound
 from regatta.errors import RegattaError
 from regatta.errors import error_of
 from regatta.errors import too_long
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.pb.members_pb2 import ANSWER_BOUNDS
 from regatta.pb.mvcc_pb2 import CommandResult
 from regatta.pb.regatta_pb2 import DESCRIPTOR
@@ -73,6 +76,7 @@ class KV:
         "Txn": Policy(limits.write_timeout_s, answer_sizes.of_txn, decode=TxnBytes),
         "Touch": Policy(limits.write_timeout_s),
         "Increment": Policy(limits.write_timeout_s),
+        "IncrementWithTtl": Policy(limits.write_timeout_s),
     }
 
     def __init__(
@@ -182,7 +186,7 @@ class KV:
         return head.SerializeToString()
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
-        """Give a pair, or those in a range, more time to live."""
+        """Extend the TTL of a key or of those in a range, or add one."""
         write = self._checked(request)
         try:
             group, applied = await self._write(request.table, write, context)
@@ -206,6 +210,12 @@ class KV:
         value = CommandResult.FromString(applied.result).number
         return IncrementResponse(header=self._header(group.id, applied.revision), value=value)
 
+    async def increment_with_ttl(
+        self, request: IncrementRequest, context: Context
+    ) -> IncrementResponse:
+        """Do the same under a name that nodes which would ignore the TTL don't know."""
+        return await self.increment(request, context)
+
     def _checked(self, request: SingleRequest) -> SingleWrite:
         """Return *request* as a command for the log. Raises an error if it is invalid."""
         method = type(request).__name__.removesuffix("Request")
@@ -213,12 +223,14 @@ class KV:
         if request.key:  # write.check() first reports a missing key, and too long fields last
             self._check_writable(request.table)
         write.check()
+        if write.adds_ttl and not self._engine.peers.all_have(ADDED_TTLS):
+            raise FailedPrecondition(f"{ttl_field(request)}: {NO_TABLE_META}")
         return write
 
     async def _next_step(self, group: Replica, write: SingleWrite, done: str) -> Applied:
         """Propose a write to what is left of a range; *done* says what happened to the rest."""
         try:
-            return await self._engine.propose(group, self._command(write), adds_data=False)
+            return await self._engine.propose(group, self._command(write), adds_data=write.adds_ttl)
         except RegattaError as error:
             raise type(error)(f"{error}: a part of the range is {done}") from None
 
@@ -296,6 +308,11 @@ class KV:
             raft_term=term,
             raft_leader_id=leader,
         )
+
+
+def ttl_field(request: SingleRequest) -> str:
+    """Return the name of the field by which a request adds a TTL."""
+    return "add_ttl_ms" if isinstance(request, TouchRequest) else "ttl_ms"
 
 
 def deleted_by(result: CommandResult) -> int:

@@ -2,11 +2,31 @@
 
 from typing import NamedTuple
 
+from google.protobuf.message import DecodeError
+
 from regatta import limits
 from regatta.backups.frames import Unpacker
+from regatta.backups.revisions import lead_in
+from regatta.errors import FailedPrecondition
 from regatta.errors import InvalidArgument
 from regatta.pb.mvcc_pb2 import Command
+from regatta.store.revision_floors import restored_floor
 from regatta.wire._records import take_records
+
+NO_ADDED_TTLS = (
+    "the backup adds a TTL to a key, which some members cannot do: upgrade all nodes, then retry"
+)
+
+
+class Support(NamedTuple):
+    """What all members of the cluster can apply."""
+
+    ttls: bool = True
+    added_ttls: bool = True
+    revision_floors: bool = True
+
+
+EVERYTHING = Support()
 
 
 class Part(NamedTuple):
@@ -21,19 +41,30 @@ class Records:
     """Reads the records of a backup. Its methods may take some milliseconds."""
 
     def __init__(
-        self, restore_id: bytes, begin: int, position: int, *, allows_ttl: bool = True
+        self,
+        restore_id: bytes,
+        begin: int,
+        position: int,
+        support: Support = EVERYTHING,
+        taken_ms: int = 0,
     ) -> None:
         """The stream begins at *begin*, and the records before *position* are restored.
 
-        Keys with a TTL are refused unless *allows_ttl*. Their expiry times are left unchanged.
+        Records that the cluster has no *support* for are refused. Expiry times are left unchanged.
+        *taken_ms* is the time of the backup, if it is known.
         """
-        self._allows_ttl = allows_ttl
+        self._support, self._taken_ms = support, taken_ms
+        self._lead = 0  # of the backup's revision over the clock
         self.position = position  # after the commands that `take` has returned
         self._id = restore_id
         self._stream = Unpacker()
         self._skipped = position - begin  # bytes left to skip
         self._records, self._at = b"", 0
         self._seen = position  # after the last record, which may need no command
+
+    def revision_floor(self) -> int:
+        """Return the revision that the restored table needs, as of now; 0 if none can be set."""
+        return restored_floor(self._taken_ms, self._lead) if self._support.revision_floors else 0
 
     def add(self, data: bytes) -> None:
         """Take the next bytes of the stream."""
@@ -52,7 +83,7 @@ class Records:
                     parts.append(part)
                 elif not self._unpack():
                     break
-        except ValueError as error:
+        except (ValueError, DecodeError) as error:
             raise InvalidArgument(f"the backup is damaged: {error}") from None
         return parts
 
@@ -65,14 +96,19 @@ class Records:
         kind, fields = int(Command.DUMMY), b""
         while kind == Command.DUMMY:
             size_max = limits.restore_command_bytes
-            kind, fields, end = take_records(self._records, self._at, size_max, self._allows_ttl)
+            kind, fields, end = take_records(self._records, self._at, size_max, self._support.ttls)
             if end == self._at:
                 return None
             self._seen += end - self._at
             self._at = end
+            if kind == Command.DUMMY and fields:
+                self._lead = max(self._lead, lead_in(fields))
+        if kind == Command.ADD_TTL and not self._support.added_ttls:
+            raise FailedPrecondition(NO_ADDED_TTLS)
         previous, self.position = self.position, self._seen
         restore = Command.Restore(id=self._id, previous=previous, next=self.position)
         command = Command(type=Command.CommandType.Name(kind), restore=restore)
+        command.revision_floor = self.revision_floor()
         return Part(previous, self.position, command.SerializeToString() + fields)
 
     def _unpack(self) -> bool:

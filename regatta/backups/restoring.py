@@ -5,6 +5,7 @@ replaces the table with them, on all nodes at the same index. Each command names
 it follows, so it may be proposed twice, by several nodes, and after an interruption.
 
 Keys are staged with the expiry times of the backup; `shifting` moves these just before the swap.
+The swap also raises the table's revision, see `revisions`.
 """
 
 import asyncio
@@ -17,6 +18,9 @@ from regatta import clock
 from regatta import limits
 from regatta.backups.records import Part
 from regatta.backups.records import Records
+from regatta.backups.records import Support
+from regatta.backups.revisions import raise_new_tables
+from regatta.backups.revisions import supports_floors
 from regatta.backups.shifting import SUPERSEDED
 from regatta.backups.shifting import ExpiryShift
 from regatta.backups.shifting import is_shift_position
@@ -28,9 +32,11 @@ from regatta.errors import InvalidArgument
 from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
 from regatta.errors import Unavailable
+from regatta.history.revisions import RevisionMap
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.maintenance_pb2 import RestoreMessage
 from regatta.pb.maintenance_pb2 import RestoreResponse
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import client_name
 from regatta.printable import table_name
@@ -65,7 +71,9 @@ async def restore(
         return RestoreResponse(position=position)
     if info.position > position:
         raise FailedPrecondition(f"position: the restore has come to {position}: go on there")
-    records = Records(table_restore.id, info.position, position, allows_ttl=supports_ttl(engine))
+    has_floors = await supports_floors(engine)
+    support = Support(supports_ttl(engine), engine.peers.all_have(ADDED_TTLS), has_floors)
+    records = Records(table_restore.id, info.position, position, support, info.taken_ms)
     if starts_over:
         await table_restore.cancel()
     async for message in chunks:
@@ -75,8 +83,14 @@ async def restore(
         while parts := await asyncio.to_thread(records.take):
             await table_restore.add(parts)
     records.check_end()
-    answer = await table_restore.finish(records.position)
+    answer = await table_restore.finish(records.position, records.revision_floor())
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
+    if not has_floors:
+        log.warning(
+            "the revisions of table %s may be lower than before its backup, since some members are "
+            "older or have never run: upgrade or start them, and restore it again",
+            table_name(info.table),
+        )
     return answer
 
 
@@ -151,8 +165,12 @@ class TableRestore:
             raise FailedPrecondition(SUPERSEDED)
         return parts[positions.index(position) :]
 
-    async def finish(self, position: int) -> RestoreResponse:
-        """Replace the table with the restored pairs, if their number is right."""
+    async def finish(self, position: int, floor: int) -> RestoreResponse:
+        """Replace the table with the restored keys, if their number is right.
+
+        Its revisions continue above *floor*, and so do those of tables that are created later: the
+        backup's cluster may have had tables that the backup lacks.
+        """
         key_count, expected = (await self.state()).key_count, self._info.key_count
         if self._info.HasField("key_count") and key_count != expected:
             await self.cancel()
@@ -160,6 +178,8 @@ class TableRestore:
                 f"the backup should have {expected} pairs, and has {key_count}: "
                 "the table stays as it was"
             )
+        if floor:
+            await raise_new_tables(self._engine, floor)
         incarnation = secrets.token_bytes(id_bytes)
         staged = RestoreState(self.id, position, key_count)
         shift = ExpiryShift(self._engine, self._group, staged, self._info.taken_ms, self._add_shift)
@@ -169,8 +189,8 @@ class TableRestore:
             replacement = Command.Restore(
                 id=self.id, previous=end, next=end, incarnation=incarnation
             )
-            last = self._engine.encode(Command(type=Command.FINISH_RESTORE, restore=replacement))
-            return [Part(end, end, last)]
+            last = Command(type=Command.FINISH_RESTORE, restore=replacement, revision_floor=floor)
+            return [Part(end, end, self._engine.encode(last))]
 
         async def is_swapped() -> bool:
             await self.state()
@@ -187,7 +207,10 @@ class TableRestore:
                 raise
 
         await self._propose_until_applied(await prepare_swap(), unapplied)
-        return RestoreResponse(position=position, index=self._group.done, key_count=key_count)
+        with self._engine.snapshot() as snapshot:
+            table = snapshot.find(self._info.table)
+        revision = RevisionMap(table).newest if table else 0
+        return RestoreResponse(position=position, index=revision, key_count=key_count)
 
     async def cancel(self) -> None:
         """Cancel any unfinished restore of the table, and delete its pairs."""

@@ -12,6 +12,7 @@ from operator import xor
 from regatta import clock
 from regatta import limits
 from regatta.backups import frames
+from regatta.backups.revisions import revision_record
 from regatta.copies.pieces import HEAD
 from regatta.engine import Engine
 from regatta.engine import ReadSnapshot
@@ -20,6 +21,7 @@ from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
 from regatta.errors import Unavailable
+from regatta.history.revisions import RevisionMap
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
@@ -38,7 +40,11 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     again.
     """
     piece_request = await begin(engine, request)
+    with engine.snapshot() as snapshot:
+        record = revision_record(RevisionMap(readable(snapshot.find(request.table))).newest)
     yield chunk_of(frames.stream_identifier)
+    for data in frames.pack(record, limits.backup_chunk_bytes) if record else ():
+        yield chunk_of(data)
     is_last = False
     while not is_last:
         packed, key_count, is_last = await next_pieces(engine, piece_request)

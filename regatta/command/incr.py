@@ -4,24 +4,30 @@ import os
 from collections.abc import Sequence
 
 from regatta.command.arguments.parser import Parser
+from regatta.command.arguments.times import time_to_live
 from regatta.command.client import target
 from regatta.command.client.connection import connected
 from regatta.command.exits import SUCCESS
+from regatta.command.exits import Misread
 from regatta.command.formats import encoding
 from regatta.command.output.text import print_text
 
-USAGE = "TABLE KEY [BY] [flags]"
+USAGE = "TABLE KEY [BY] [--ttl TIME] [flags]"
 DESCRIPTION = """\
-Add to the number that a value is, and print the new one. No step of others is lost, however many
-count at the same time. A missing key counts as 0."""
+Add to a counter atomically, and print its new value. A missing key counts as 0. With --ttl, a
+counter that is new or has no TTL gets that one, and any other keeps its deadline: so it counts
+within a fixed window."""
 
 
 def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     options = parser().parse_args(arguments)
     key = encoding.decoder(options)(options.pair_key)
+    if not -(1 << 63) <= options.by < 1 << 63:
+        raise Misread(f"BY must be between {-(1 << 63)} and {(1 << 63) - 1}")
     with connected(options) as client:
-        print_text(str(client.table(os.fsencode(options.table)).increment(key, options.by)))
+        table = client.table(os.fsencode(options.table))
+        print_text(str(table.increment(key, options.by, ttl_s=options.ttl)))
     return SUCCESS
 
 
@@ -31,6 +37,9 @@ def parser() -> Parser:
     found.add_argument("table", metavar="TABLE", help="its name")
     found.add_argument("pair_key", metavar="KEY", help="the key of the number")
     found.add_argument("by", nargs="?", type=int, default=1, metavar="BY", help="default: 1")
+    found.add_argument(
+        "--ttl", type=time_to_live, metavar="TIME", help="of a new counter, such as 15s or 1h"
+    )
     encoding.add_flag(found)
     target.add_flags(found)
     return found

@@ -29,6 +29,7 @@ from regatta.kv.snapshots import Reading
 from regatta.kv.snapshots import Snapshots
 from regatta.kv.table_limit import TableLimit
 from regatta.kv.watches import Watches
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.pb.members_pb2 import DEADLINES
 from regatta.pb.members_pb2 import FOLLOWING
 from regatta.pb.members_pb2 import TABLE_META
@@ -225,6 +226,7 @@ class Engine:
                 self._driver.clock,
                 self._driver.renewals.hold,
                 self.tables.followed,
+                partial(self.peers.all_have, ADDED_TTLS),
             ),
         )
 

@@ -23,6 +23,7 @@ from regatta.history.revisions import copied_revision
 from regatta.pb.following_pb2 import CopyRequest
 from regatta.pb.following_pb2 import CopyResponse
 from regatta.pb.following_pb2 import TablePosition
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.replica.table_commands import upstream_command
 from regatta.store.table_meta import Upstream
@@ -80,6 +81,7 @@ class TableCopy:
         revision = self._position // STEPS
         position = TablePosition(table=self._name, incarnation=self._id, revision=revision)
         request = CopyRequest(position=position, last_key=self._last_key, origin=self._cluster)
+        request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
         if table:
             request.known.incarnation, request.known.revision = table.incarnation, known
         return request

@@ -38,6 +38,7 @@ from regatta.history.epochs import log_base
 from regatta.history.epochs import replaces
 from regatta.pb.following_pb2 import FollowRequest
 from regatta.pb.following_pb2 import FollowResponse
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.printable import table_name
 
 log = logging.getLogger("regatta.following")
@@ -204,6 +205,7 @@ class Follower:
         asked = [(one, one.position) for one in self.tables.values() if one.position is not None]
         request = FollowRequest(cluster=own, positions=[position for _, position in asked])
         request.origin = own if self.is_promoted else self._followed_cluster()
+        request.knows_added_ttls = self._engine.peers.all_have(ADDED_TTLS)
         begun_s = clock.monotonic()
         call = asyncio.create_task(self._receive(request, begun_s))
         call.add_done_callback(lambda _: self._wake.set())

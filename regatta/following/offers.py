@@ -176,8 +176,12 @@ class Offers:
 
     def promoted_revision(self, offer: Offer) -> int:
         """Return the last revision that a table has of the cluster that this one replaces, or 0."""
-        takes_writes = self._upstream is None and self.was_promoted
-        return RevisionMap(offer.table).upstream_revision if takes_writes else 0
+        promotion = offer.table.meta.promotion
+        if self._upstream is not None or not self.was_promoted:
+            return 0
+        if promotion is not None and promotion.is_recovery:
+            return 0
+        return RevisionMap(offer.table).upstream_revision
 
     def require(self, snapshot: ReadSnapshot, name: bytes) -> Offer:
         """Return what `find` returns. Raises Unavailable if that is nothing."""

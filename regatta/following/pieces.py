@@ -16,6 +16,7 @@ from regatta.following.known_values import PAIRS_FIELD
 from regatta.following.known_values import leave_out
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
+from regatta.following.older import without_added_ttls
 from regatta.history import pairs_from
 from regatta.history.batches import BatchCursor
 from regatta.history.batches import check_not_parted
@@ -39,6 +40,7 @@ class TableSender:
         self._engine, self._offers = engine, offers
         self._position, self._last_key = request.position, request.last_key
         self._origin, self._known = request.origin, request.known
+        self._knows_added_ttls = request.knows_added_ttls
         self._cursor: BatchCursor | None = None
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
@@ -67,6 +69,8 @@ class TableSender:
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
         position = TablePosition(incarnation=table.incarnation, revision=cursor.revision)
         piece = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
+        if not self._knows_added_ttls:
+            piece.entries = await asyncio.to_thread(without_added_ttls, piece.entries)
         if cursor.index >= table.applied_index:
             await asyncio.to_thread(add_pairs, piece, snapshot, table)
             self._last_key, known = piece.last_key, self._known

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 
 from regatta import limits
+from regatta.backups.revisions import raise_new_tables
 from regatta.engine import Engine
 from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
@@ -14,10 +15,12 @@ from regatta.history.epochs import epoch_of
 from regatta.history.epochs import log_base
 from regatta.history.epochs import next_id
 from regatta.history.epochs import replaces
+from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.mvcc_pb2 import Command
 from regatta.printable import table_name
 from regatta.replica.format6 import promotion_steps
 from regatta.replica.table_commands import upstream_command
+from regatta.store import TableState
 from regatta.store.table_meta import Upstream
 
 log = logging.getLogger("regatta.following")
@@ -48,6 +51,10 @@ async def promote(engine: Engine, *, has_leader: bool) -> dict[bytes, int]:
         raise FailedPrecondition(LEADER_IS_THERE)
     if replaced and not replaces(own, replaced):
         await engine.tables.change_cluster_id(own, next_id(replaced))  # no node follows any more
+    if names and engine.peers.all_have(REVISION_FLOORS):  # for tables that only the leader had
+        with engine.snapshot() as snapshot:
+            floors = [floor_of(engine, table) for table in snapshot.groups() if table.meta.upstream]
+        await raise_new_tables(engine, max(floors, default=0))
     revisions: list[int] = []
     for first in range(0, len(names), limits.reset_tables_together_max):
         some = names[first : first + limits.reset_tables_together_max]
@@ -94,14 +101,21 @@ async def end_following(engine: Engine, name: bytes) -> int:
     if not revision:
         raise FailedPrecondition(f"table {table_name(name)} {IS_INCOMPLETE}")
     if engine.has_table_meta:
-        # The time keeps apart the revisions of followers that are promoted one after the other.
-        floor = max(log_base(revision, 1), log_base(table.first_index, 0)) + engine.time_ms()
+        floor = floor_of(engine, table)
         commands = [Command(type=Command.PROMOTE, previous_revision=revision, revision_floor=floor)]
     else:
         commands = promotion_steps(table)
     for command in commands:
         await engine.change(replica, command)
     return revision
+
+
+def floor_of(engine: Engine, table: TableState) -> int:
+    """Return the revision above which a followed table continues once it is promoted."""
+    assert table.meta.upstream is not None
+    block = max(log_base(table.meta.upstream.revision, 1), log_base(table.first_index, 0))
+    # The time keeps apart the revisions of followers that are promoted one after the other.
+    return block + engine.time_ms()
 
 
 async def step_down(

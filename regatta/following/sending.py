@@ -17,6 +17,8 @@ from regatta.errors import OutOfRange
 from regatta.errors import RegattaError
 from regatta.following.offers import Offer
 from regatta.following.offers import Offers
+from regatta.following.older import CannotAddTtl
+from regatta.following.older import without_added_ttls
 from regatta.history.batches import BatchCursor
 from regatta.history.batches import Parted
 from regatta.history.batches import check_not_parted
@@ -57,6 +59,7 @@ class ChangeStream:
         """*may_read* returns whether the follower has the right to a table."""
         self._engine, self._offers, self._may_read = engine, offers, may_read
         self._cluster, self._origin = request.cluster, request.origin
+        self._knows_added_ttls = request.knows_added_ttls
         self.wanted = {one.table: Wanted(one) for one in request.positions}
         self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
@@ -181,7 +184,8 @@ class ChangeStream:
                     size += self._add_table(response, snapshot, name)
                 except (Diverged, OutOfRange) as error:
                     has_diverged = isinstance(error, Diverged | Parted)
-                    reason = str(error) if has_diverged else NEEDS_COPY
+                    is_explained = has_diverged or isinstance(error, CannotAddTtl)
+                    reason = str(error) if is_explained else NEEDS_COPY
                     response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
                     self._end(name)
                 if size >= limits.follower_batch_bytes:
@@ -199,6 +203,8 @@ class ChangeStream:
         if offer.table.incarnation != wanted.position.incarnation:
             raise OutOfRange
         batches = wanted.cursor.read(snapshot, offer.replica.done)
+        if not self._knows_added_ttls:
+            batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]
         for batch in batches:
             response.batches.add(table=name, **batch._asdict())
         if wanted.cursor.index < offer.replica.done:
@@ -213,6 +219,9 @@ class ChangeStream:
             if self._is_confirmed(wanted):
                 raise Diverged(f"the leader has only revision {offer.revision}")
             return False
+        gap = offer.table.meta.promotion
+        if gap is not None and gap.is_recovery and gap.revision < position.revision < gap.floor:
+            raise Diverged(f"the leader was recovered with only revision {gap.revision}")
         if not is_same:
             raise OutOfRange
         check_not_parted(snapshot, offer.replica, offer.table, position.revision)

@@ -31,6 +31,7 @@ class WriteHandler(NativeHandler):
     too many writes wait, or if *refuse_new* returns an error, the handler refuses a write itself.
     Deadlines are set by *clock*, once it is open. *hold* is called with renewals that may wait, and
     returns whether it will propose them. Writes to tables that are *followed* go to the router.
+    So do writes that add a TTL, until *knows_added_ttls* says that all members can apply them.
     """
 
     def __new__(
@@ -47,6 +48,7 @@ class WriteHandler(NativeHandler):
         clock: ClusterClock | None = None,
         hold: Callable[[Replica, PendingWrite], bool] | None = None,
         followed: set[bytes] | None = None,
+        knows_added_ttls: Callable[[], bool] = ...,
     ) -> Self: ...
     @property
     def calls(self) -> dict[str, NativeCalls]:

@@ -10,6 +10,9 @@ class SingleWrite:
     def is_new(self) -> bool:
         """Whether versions without deadlines would misunderstand the command."""
     @property
+    def adds_ttl(self) -> bool:
+        """Whether the command needs the feature ADDED_TTLS."""
+    @property
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
     @property

@@ -1,6 +1,7 @@
 """Makes the last node of a lost cluster the only member of a new one, with all its data.
 
-All changes become durable in one checkpoint: a crash before it undoes them.
+Revisions jump above those of the writes that the node lacks. All changes become durable in one
+checkpoint: a crash before it undoes them.
 """
 
 import secrets
@@ -11,6 +12,7 @@ from regatta.errors import StartError
 from regatta.members.record import encode
 from regatta.members.record import find
 from regatta.members.record import read
+from regatta.pb.members_pb2 import TABLE_META
 from regatta.pb.members_pb2 import Member
 from regatta.pb.members_pb2 import Members
 from regatta.raft import ConfState
@@ -26,7 +28,9 @@ from regatta.store import StateMachine
 from regatta.store import TableState
 from regatta.store._catalogue import replace_members
 from regatta.store._copy import copies
+from regatta.store._recovery import raise_revisions
 from regatta.store.opening import Stores
+from regatta.store.revision_floors import recovered_floor
 
 piece_bytes = 8 << 20  # of entries that are applied at a time
 index_end = (1 << 64) - 1  # greater than any index
@@ -97,7 +101,9 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     own = Member(id=node, directory_id=stores.node_id)
     own.MergeFrom(find(before, node) or own)
     own.role, own.replaces = Member.VOTER, 0
-    members = Members(members=[own], removed=sorted(others - {node}), features=before.features)
+    features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
+    members = Members(members=[own], removed=sorted(others - {node}), features=features)
+    skip_lost_revisions(stores)
     replace_members(
         stores.data,
         encode_conf_state(ConfState(voters=(node,))),
@@ -109,6 +115,21 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     except OSError as error:
         raise StartError(f"can't write to {stores.data.path}: {error.strerror}") from None
     return damaged
+
+
+def skip_lost_revisions(stores: Stores) -> None:
+    """Raise the revisions of all tables that take writes here, and of future ones."""
+    with ReadSnapshot(stores.data) as snapshot:
+        tables = [one for one in snapshot.groups() if one.name and one.meta.upstream is None]
+        _, deleted_revision = snapshot.counters()
+    raised = []
+    for table in tables:
+        shared = revision = table.applied_index + table.meta.revision_offset
+        earlier = table.meta.promotion
+        if earlier is not None and earlier.is_recovery and earlier.floor == revision:
+            shared = earlier.revision  # an interrupted run has raised it already
+        raised.append((table.group, shared, recovered_floor(revision)))
+    raise_revisions(stores.data, raised, recovered_floor(deleted_revision))
 
 
 def apply_logs(stores: Stores) -> list[bytes]:

@@ -20,14 +20,16 @@ class TablePosition(_message.Message):
     def __init__(self, table: _Optional[bytes] = ..., incarnation: _Optional[bytes] = ..., revision: _Optional[int] = ..., checksum: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("cluster", "positions", "origin")
+    __slots__ = ("cluster", "positions", "origin", "knows_added_ttls")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
     cluster: bytes
     positions: _containers.RepeatedCompositeFieldContainer[TablePosition]
     origin: bytes
-    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ...) -> None: ...
+    knows_added_ttls: bool
+    def __init__(self, cluster: _Optional[bytes] = ..., positions: _Optional[_Iterable[_Union[TablePosition, _Mapping]]] = ..., origin: _Optional[bytes] = ..., knows_added_ttls: _Optional[bool] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("path", "tables", "as_of_ms", "batches", "ends")
@@ -77,16 +79,18 @@ class FollowResponse(_message.Message):
     def __init__(self, path: _Optional[_Iterable[bytes]] = ..., tables: _Optional[_Iterable[_Union[FollowResponse.Table, _Mapping]]] = ..., as_of_ms: _Optional[int] = ..., batches: _Optional[_Iterable[_Union[FollowResponse.Batch, _Mapping]]] = ..., ends: _Optional[_Iterable[_Union[FollowResponse.End, _Mapping]]] = ...) -> None: ...
 
 class CopyRequest(_message.Message):
-    __slots__ = ("position", "last_key", "origin", "known")
+    __slots__ = ("position", "last_key", "origin", "known", "knows_added_ttls")
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_KEY_FIELD_NUMBER: _ClassVar[int]
     ORIGIN_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_ADDED_TTLS_FIELD_NUMBER: _ClassVar[int]
     position: TablePosition
     last_key: bytes
     origin: bytes
     known: TablePosition
-    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ...) -> None: ...
+    knows_added_ttls: bool
+    def __init__(self, position: _Optional[_Union[TablePosition, _Mapping]] = ..., last_key: _Optional[bytes] = ..., origin: _Optional[bytes] = ..., known: _Optional[_Union[TablePosition, _Mapping]] = ..., knows_added_ttls: _Optional[bool] = ...) -> None: ...
 
 class CopyResponse(_message.Message):
     __slots__ = ("position", "entries", "pairs", "last_key", "is_last", "key_count", "known_revision", "known_checksum")

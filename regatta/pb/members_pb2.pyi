@@ -16,6 +16,8 @@ class Feature(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     DEADLINES: _ClassVar[Feature]
     FOLLOWING: _ClassVar[Feature]
     TABLE_META: _ClassVar[Feature]
+    ADDED_TTLS: _ClassVar[Feature]
+    REVISION_FLOORS: _ClassVar[Feature]
 NO_FEATURE: Feature
 MEMBERS: Feature
 ANSWER_BOUNDS: Feature
@@ -23,6 +25,8 @@ TOPIC_ENDS: Feature
 DEADLINES: Feature
 FOLLOWING: Feature
 TABLE_META: Feature
+ADDED_TTLS: Feature
+REVISION_FLOORS: Feature
 
 class Member(_message.Message):
     __slots__ = ("id", "role", "address", "client_url", "name", "directory_id", "features", "version", "replaces", "is_drained")

@@ -11,10 +11,12 @@ from typing import Protocol
 from google.protobuf.message import DecodeError
 
 from regatta import __version__
+from regatta.pb.members_pb2 import ADDED_TTLS
 from regatta.pb.members_pb2 import ANSWER_BOUNDS
 from regatta.pb.members_pb2 import DEADLINES
 from regatta.pb.members_pb2 import FOLLOWING
 from regatta.pb.members_pb2 import MEMBERS
+from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.members_pb2 import TABLE_META
 from regatta.pb.members_pb2 import TOPIC_ENDS
 from regatta.pb.members_pb2 import Members
@@ -28,6 +30,7 @@ from regatta.printable import listed
 protocol_version = 1
 # Of this version.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
+features |= ADDED_TTLS | REVISION_FLOORS
 id_bytes = 16  # of directories and of runs
 # Texts of refusals by version 0.6, which has no kinds.
 old_refusals = {

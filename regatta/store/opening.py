@@ -30,9 +30,10 @@ from regatta.store.crash import CrashReport
 from regatta.store.crash import check_after_crash
 
 # Format 2 added the membership to the applied state, 3 the positions of topics, 4 the checkpoints
-# of the data, 5 those of the log and its journal, 6 the history of tables, and 7 their metadata.
+# of the data, 5 those of the log and its journal, 6 the history of tables, 7 their metadata, and 8
+# commands that add a TTL and the revision floors of restores.
 # Raise it with any change of stored or logged bytes; tests/store/test_format.py checks that.
-format_version = 7
+format_version = 8
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"

@@ -24,11 +24,16 @@ class Upstream(NamedTuple):
 
 
 class Promotion(NamedTuple):
-    """Where a promoted table stopped following."""
+    """Where a promoted table stopped following, or a recovered one lost its cluster."""
 
     revision: int  # the last upstream revision
     last_index: int  # of the log entries that belong to the upstream cluster
     floor: int = 0  # the table's own revisions are above it; 0 stands for `last_index`
+
+    @property
+    def is_recovery(self) -> bool:
+        """Whether `regatta recover` has skipped the revisions between `revision` and `floor`."""
+        return bool(self.floor) and not self.last_index
 
 
 class Options(NamedTuple):

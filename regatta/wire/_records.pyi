@@ -5,6 +5,7 @@ def take_records(
 
     The result is the type of a Command, its encoded fields but for the type, and the end of the
     records that it has. That is *start* if the next record is incomplete. With the type DUMMY there
-    is nothing to do. Raises FailedPrecondition for a key with a TTL unless *allows_ttl*, and
-    ValueError for an invalid record.
+    is nothing to do, and the fields are those of a record that states a revision, if any. Raises
+    FailedPrecondition for a key with a TTL unless *allows_ttl*, and ValueError for an invalid
+    record.
     """

@@ -84,7 +84,13 @@ ROWS = [
     ),
     Row(KV + "Touch", pb.TouchRequest(**ORDERS, key=b"x", ttl_ms=1), ("writer", "operator")),
     Row(KV + "Touch", pb.TouchRequest(**ORDERS, **ALL, ttl_ms=1), ("writer", "operator")),
+    Row(KV + "Touch", pb.TouchRequest(**ORDERS, key=b"x", add_ttl_ms=1), ("writer", "operator")),
     Row(KV + "Increment", pb.IncrementRequest(**ORDERS, key=b"eu/2"), ("operator",)),
+    Row(
+        KV + "IncrementWithTtl",
+        pb.IncrementRequest(**ORDERS, key=b"eu/2", ttl_ms=10**9),
+        ("operator",),
+    ),
     Row(KV + "Txn", txn(), ("reader", "writer", "operator")),
     Row(KV + "Txn", txn(success=[RequestOp()]), ("writer", "operator")),
     Row(KV + "Txn", txn(success=[read]), ("reader", "operator")),

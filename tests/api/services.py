@@ -26,6 +26,7 @@ class Store:
         "Txn": Policy(limits.write_timeout_s),
         "Touch": Policy(limits.write_timeout_s),
         "Increment": Policy(limits.write_timeout_s),
+        "IncrementWithTtl": Policy(limits.write_timeout_s),
     }
 
     def __init__(self) -> None:
@@ -72,6 +73,8 @@ class Store:
 
     async def increment(self, request, context):
         return regatta_pb2.IncrementResponse(header=HEADER)
+
+    increment_with_ttl = increment
 
 
 class Upkeep:

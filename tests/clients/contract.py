@@ -116,21 +116,26 @@ def touches() -> list[Case]:
         case("no key", NO_KEY, key=b""),
         case("no time", (BAD, "ttl_ms must be set"), ttl_ms=0),
         case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
+        case("a first TTL", key=b"none", ttl_ms=0, add_ttl_ms=1000),
+        case("both TTLs", (BAD, "ttl_ms and add_ttl_ms must not be set"), add_ttl_ms=1000),
+        case("a long first TTL", (BAD, "ttl_ms must be at most"), ttl_ms=0, add_ttl_ms=1 << 50),
         case("unknown table", table=b"none"),
         case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
         case("range_end of 1025", too_long("key", "range_end", 1025, 1024), **LONG_END),
     ]
 
 
-def increments() -> list[Case]:
-    """Return the cases of Increment."""
+def increments(method: str) -> list[Case]:
+    """Return the cases of Increment or IncrementWithTtl."""
 
     def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
         request = pb.IncrementRequest(**{"table": TABLE, "key": b"number", "by": 2} | fields)
-        return Case("KV/Increment", what, request, outcome)
+        return Case(f"KV/{method}", what, request, outcome)
 
     return [
         case("a number"),
+        case("a TTL", key=b"number with a TTL", ttl_ms=3_600_000),
+        case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
         case("no number", (PRECONDITION, "the value is not a whole number"), key=b"key"),
         case("no table", NO_TABLE_NAME, table=b"", key=b""),
         case("no key", NO_KEY, key=b""),
@@ -287,7 +292,8 @@ def strangers() -> list[Case]:
 CASES = [
     *puts(),
     *touches(),
-    *increments(),
+    *increments("Increment"),
+    *increments("IncrementWithTtl"),
     *reads("KV/Range"),
     *reads("KV/IterateRange"),
     *watches(),

@@ -65,6 +65,7 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
         "Txn": "unary",
         "Touch": "unary",
         "Increment": "unary",
+        "IncrementWithTtl": "unary",
         "Hash": "unary",
         "Reset": "unary",
         "MemberList": "unary",

@@ -33,6 +33,8 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/kv/put", PAIR | {"value_text": "1", "ttl_ms": "60000"}),
     ("/v1/kv/touch", PAIR | {"ttl_ms": "90000"}),
     ("/v1/kv/increment", PAIR | {"by": "2"}),
+    ("/v1/kv/touch", PAIR | {"add_ttl_ms": "90000"}),
+    ("/v1/kv/increment", PAIR | {"by": "2", "ttl_ms": "60000"}),
     ("/v1/kv/range", PAIR),
     ("/v1/tables/list", {}),
     ("/v1/maintenance/hash", {}),

@@ -207,9 +207,9 @@ def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_p
             node.wait_until_serving()
         assert "all tables have followed" in members(survivor, "list", "--wait")
         with added[1].channel() as channel:
-            KV(channel).put(
-                PutRequest(table=TABLES[0], key=b"later", value=b"later"), timeout=TIMEOUT_S
-            )
+            for table in TABLES[0], b"created later":
+                request = PutRequest(table=table, key=b"later", value=b"later")
+                assert 10**15 < KV(channel).put(request, timeout=TIMEOUT_S).header.revision < 2**53
         wait_until(lambda: len({hash_of(node) for node in (survivor, *added)}) == 1, "equal hashes")
         # Two of the three go on without it, as in any cluster.
         survivor.kill_9()
@@ -229,6 +229,7 @@ STEPS = (
     ("regatta.command.recover", "mark"),
     ("regatta.command.recover", "move"),
     ("regatta.members.recovery", "apply_logs"),
+    ("regatta.members.recovery", "raise_revisions"),
     ("regatta.members.recovery", "replace_members"),
     ("regatta.members.recovery", "force_new_cluster"),
 )

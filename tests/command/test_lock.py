@@ -1,4 +1,4 @@
-"""`regatta lock`, `incr` and `touch`, and what `put` says of times to live and revisions."""
+"""`regatta lock`, and what `put` says of times to live and revisions."""
 
 import signal
 import subprocess
@@ -7,7 +7,6 @@ import pytest
 
 from regatta.command.exits import CONDITION_FALSE
 from regatta.command.exits import FAILED
-from regatta.command.exits import NOT_FOUND
 from regatta.command.exits import SUCCESS
 from regatta.command.exits import WRONG_USAGE
 from regatta_client import Table
@@ -61,22 +60,6 @@ def test_who_loses_the_lock_is_ended(user: User, users: Table) -> None:
 @pytest.mark.parametrize("words", [("name",), ("name", "--"), ("", "--", "true")])
 def test_a_name_and_a_command_are_required(user: User, words: tuple[str, ...]) -> None:
     assert user.run("lock", *words).code == WRONG_USAGE
-
-
-def test_numbers_are_added_to(user: User, table: str) -> None:
-    assert user.run("incr", table, "n") == (SUCCESS, b"1\n", "")
-    assert user.run("incr", table, "n", "-5") == (SUCCESS, b"-4\n", "")
-    user.run("put", table, "text", "one")
-    assert failure(user.run("incr", table, "text"))[0] == FAILED
-
-
-def test_keys_are_renewed(user: User, table: str) -> None:
-    for key in ("t1", "t2"):
-        assert user.run("put", table, key, "1", "--ttl=1h").code == SUCCESS
-    assert user.run("touch", table, "t1", "a", "--ttl=2h") == (SUCCESS, b"1\n", "")
-    assert user.run("touch", table, "--prefix=t", "--ttl=3h") == (SUCCESS, b"2\n", "")
-    assert user.run("touch", table, "a", "--ttl=2h") == (NOT_FOUND, b"0\n", "")
-    assert user.run("touch", table, "--ttl=2h").code == WRONG_USAGE
 
 
 @pytest.mark.parametrize("text", ["0", "-1s", "soon", "1e9d", "nan", ""])

@@ -90,7 +90,9 @@ def write_anything(table: Table, draw: random.Random) -> None:
             lambda: table.delete_range(start=key, end=f"{key[:-1]}~"),
             lambda: table.touch(key, ttl_s),
             lambda: table.touch_range(start=key, ttl_s=ttl_s),
+            lambda: table.touch(key, ttl_s, add_ttl=True),
             lambda: table.increment(key),
+            lambda: table.increment(key, ttl_s=ttl_s),
             lambda: table.txn(
                 when=Key(key) == value,
                 then=[Put(other, "1", ttl_s=ttl_s), Delete(key)],

@@ -50,7 +50,7 @@ def moved(command: Command, later_ms: int) -> Command:
     for pair in (command.kv, *command.batch):
         if pair.deadline_ms > 0:
             pair.deadline_ms += later_ms
-    if command.type in (Command.EXPIRE, Command.TXN):
+    if command.type in (Command.EXPIRE, Command.TXN, Command.INCREMENT_WITH_TTL):
         command.time_ms += later_ms
     for one in command.sequence:
         moved(one, later_ms)

@@ -13,6 +13,7 @@ from google.protobuf.descriptor import Descriptor
 
 from regatta.backups import frames
 from regatta.backups.records import Records
+from regatta.backups.records import Support
 from regatta.copies.pieces import encode_head
 from regatta.engine.tables import Deletion
 from regatta.engine.tables import cluster_id_key
@@ -111,12 +112,12 @@ def topic_batch() -> bytes:
 
 def restore_part() -> bytes:
     pair = Command(kv=KeyValue(key=b"saved", value=b"1", deadline_ms=NOW_MS)).SerializeToString()
-    records = Records(ID, 0, 0)
+    records = Records(ID, 0, 0, Support(revision_floors=False))  # which depend on the clock
     records.add(frames.stream_identifier)
     for packed in frames.pack(len(pair).to_bytes(8, "little") + pair, 1 << 20):
         records.add(packed)
     (part,) = records.take()
-    return part.command
+    return part.command + Command(revision_floor=NOW_MS * 1000).SerializeToString()
 
 
 def catalogue_log() -> Log:
@@ -129,6 +130,7 @@ def catalogue_log() -> Log:
     return log | {
         "create gone": table_creation(b"gone", ID),
         "delete gone": Command(type=Command.DELETE, kv=deleted),
+        "raise the revisions of new tables": Command(type=Command.RAISE_REVISION, revision_floor=9),
         "members": members.replace_command(members.Record(), record_of_members),
         "cluster id": Command(kv=KeyValue(key=cluster_id_key, value=bytes(16) + CLUSTER)),
     }
@@ -143,6 +145,9 @@ def own_log() -> Log:
         "touch a range": single("Touch", key=b"a", range_end=b"z", ttl_ms=3000),
         "renew after an outage": renewal([(NOW_MS + 3000, b"short")], Outage(NOW_MS, NOW_MS + 9)),
         "increment": single("Increment", key=b"counter", by=-5),
+        "increment with a TTL": single("Increment", key=b"window", by=2, ttl_ms=60_000),
+        "add a TTL": single("Touch", key=b"plain", add_ttl_ms=60_000),
+        "add no TTL": single("Touch", key=b"w", range_end=b"x", add_ttl_ms=70_000),
         "transaction": transaction(),
         "expire": Command(type=Command.EXPIRE, time_ms=NOW_MS + 5000),
         "delete": single("DeleteRange", key=b"missing", count=True),
@@ -159,7 +164,7 @@ def topic_log() -> Log:
     return {
         "cancel a restore": Command(type=Command.CANCEL_RESTORE),
         "finish a restore": Command(
-            type=Command.FINISH_RESTORE, restore=restore, positions=positions
+            type=Command.FINISH_RESTORE, restore=restore, positions=positions, revision_floor=1000
         ),
         "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
         "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),

@@ -22,6 +22,12 @@ def touch(key: bytes, deadline_ms: int, range_end: bytes | None = None, **more: 
     return Command(type=Command.TOUCH, kv=pair, range_end=range_end, **more)
 
 
+def add_ttl(key: bytes, deadline_ms: int, range_end: bytes | None = None, **more: int) -> Command:
+    command = touch(key, deadline_ms, range_end, **more)
+    command.type = Command.ADD_TTL
+    return command
+
+
 def expire(until_ms: int, key: bytes = b"\xff" * 3) -> Command:
     return Command(type=Command.EXPIRE, time_ms=until_ms, kv=KeyValue(key=key))
 
@@ -30,12 +36,17 @@ def increment(key: bytes, by: int) -> Command:
     return Command(type=Command.INCREMENT, kv=KeyValue(key=key), by=by)
 
 
+def increment_until(key: bytes, deadline_ms: int, now_ms: int, by: int = 1) -> Command:
+    pair = KeyValue(key=key, deadline_ms=deadline_ms)
+    return Command(type=Command.INCREMENT_WITH_TTL, kv=pair, time_ms=now_ms, by=by)
+
+
 def random_command(random: Random) -> Command:
     """Return a command for a few keys and deadlines."""
     key = bytes([random.choice(b"abcdef")])
     end = random.choice([None, END, bytes([random.choice(b"bcdefg")])])
     deadline_ms = random.randrange(1, 9)
-    kind = random.randrange(10)
+    kind = random.randrange(12)
     if kind == 0:
         return delete(key, end)
     if kind == 1:
@@ -60,6 +71,10 @@ def random_command(random: Random) -> Command:
         )
         command.time_ms = random.randrange(4)
         return command
+    if kind == 10:
+        return add_ttl(key, deadline_ms, end, pairs_max=random.choice([0, 2]))
+    if kind == 11:
+        return increment_until(key, deadline_ms, random.randrange(deadline_ms))
     if kind == 5:
         return Command(type=Command.SEQUENCE, sequence=[put(key, b"2"), put_until(key, 5, b"3")])
     return put_until(key, random.choice([0, -1, deadline_ms]), b"%d" % deadline_ms)

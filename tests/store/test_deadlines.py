@@ -16,8 +16,10 @@ from regatta.store._due import first_deadlines
 from tests.store.commands import END
 from tests.store.commands import txn_of
 from tests.store.random_commands import STEPS
+from tests.store.random_commands import add_ttl
 from tests.store.random_commands import expire
 from tests.store.random_commands import increment
+from tests.store.random_commands import increment_until
 from tests.store.random_commands import put_until
 from tests.store.random_commands import random_command
 from tests.store.random_commands import touch
@@ -88,6 +90,55 @@ def test_a_touch_only_makes_deadlines_later(tmp_path: Path) -> None:
         after = applier.key_values()
     assert [pair.value for pair in after] == [pair.value for pair in before]
     assert [pair.mod_revision for pair in after] == [pair.mod_revision for pair in before]
+
+
+def test_add_ttl_gives_keys_their_first_deadline_and_shortens_none(tmp_path: Path) -> None:
+    with running(StateMachine, tmp_path / "table") as machine:
+        applier = Applier(machine)
+        applier.apply(put(b"a"), put_until(b"b", 90), put(b"c", b"x" * 9000), put(b"d"), put(b"e"))
+        before = applier.key_values()
+        assert result_of(applier.apply(add_ttl(b"missing", 70))).number == 0
+        assert result_of(applier.apply(add_ttl(b"a", 70, created=99))).number == 0
+        assert result_of(applier.apply(add_ttl(b"a", 70))).number == 1
+        step = result_of(applier.apply(add_ttl(b"a", 80, b"e", pairs_max=3)))
+        assert (step.number, step.rest) == (3, b"d")
+        assert check(applier) == {b"a": 80, b"b": 90, b"c": 80, b"d": 0, b"e": 0}
+        after = applier.key_values()
+        assert result_of(applier.apply(expire(80))).number == 2
+    for pair in *before, *after:
+        pair.ClearField("deadline_ms")
+    assert after == before
+
+
+@pytest.mark.parametrize(
+    ("value", "deadline_ms", "expected"),
+    [
+        (None, 0, (3, 200)),
+        (b"5", 101, (8, 101)),
+        (b"5", 900, (8, 900)),
+        (b"5", 0, (8, 200)),
+        (b"5", 100, (3, 200)),
+        (b"text", 50, (3, 200)),
+    ],
+)
+def test_an_increment_with_a_ttl_counts_within_a_window(
+    tmp_path: Path, value: bytes | None, deadline_ms: int, expected: tuple[int, int]
+) -> None:
+    with running(StateMachine, tmp_path / "table") as machine:
+        applier = Applier(machine)
+        if value is not None:
+            applier.apply(put_until(b"a", deadline_ms, value))
+        number = result_of(applier.apply(increment_until(b"a", 200, now_ms=100, by=3))).number
+        assert (number, check(applier)[b"a"]) == expected
+        assert applier.key_values()[0].value == b"%d" % number
+
+
+def test_a_refused_increment_adds_no_ttl(tmp_path: Path) -> None:
+    with running(StateMachine, tmp_path / "table") as machine:
+        applier = Applier(machine)
+        applier.apply(put(b"a", b"text"))
+        ((code, _, _),) = applier.apply(increment_until(b"a", 200, now_ms=100))
+        assert (code, check(applier)) == (Code.FAILED_PRECONDITION, {b"a": 0})
 
 
 def test_what_expires_goes_up_to_a_deadline_and_a_key(tmp_path: Path) -> None:

@@ -7,10 +7,12 @@ import pytest
 
 from regatta.errors import StartError
 from regatta.pb.mvcc_pb2 import Command
+from regatta.store import ReadSnapshot
 from regatta.store._env import Environment
 from regatta.store.opening import format_version
 from regatta.store.opening import open_stores
 from tests.store import golden
+from tests.store.storage import GROUP
 
 ADVICE = (
     "what is stored or logged has changed: raise format_version in regatta/store/opening.py, "
@@ -69,3 +71,21 @@ def test_refusal_of_a_newer_format_marks_neither_directory(tmp_path: Path) -> No
     with pytest.raises(StartError, match="written by a newer version"):
         open_stores(*paths)
     assert formats_in(*paths) == [6, format_version + 1]
+
+
+def test_records_of_format_7_are_read_after_the_upgrade(tmp_path: Path) -> None:
+    stored = golden.PATH.with_name("7.txt").read_text().splitlines()
+    fields = [line.split(" ")[2:] for line in stored if line.startswith("record data/meta")]
+    records = {bytes.fromhex(key[:-1]): bytes.fromhex(value) for key, value in fields}
+    paths = directories(tmp_path, 7, 7)
+    environment = Environment(paths[1], checkpointed=True)
+    environment.write_meta(records)
+    environment.close()
+    stores = open_stores(*paths)
+    with ReadSnapshot(stores.data) as snapshot:
+        names = {table.name for table in snapshot.groups()}
+        staged = snapshot.restoring(GROUP + 1)  # its record lacks the revision floor
+    stores.close()
+    assert names == {b"", b"own", b"topic", b"followed", b"promoted"}
+    assert (staged.id, staged.key_count) == (golden.ID, 1)
+    assert formats_in(*paths) == [format_version] * 2

@@ -1,4 +1,4 @@
-"""Request fields that nodes before version 0.7 would ignore, and how requests are protected."""
+"""Request fields that older nodes would ignore, and how requests are protected."""
 
 from __future__ import annotations
 
@@ -22,13 +22,15 @@ class Feature(NamedTuple):
     name: str  # for errors
     supported_s: float = 0.0  # for how long a successful probe of a node is trusted
     missing_s: float = 0.0  # likewise, a probe that found an old node
+    version: str = "0.7"  # the first that supports it
+    refusal: str = UNKNOWN_TARGET  # in the error of an older node that refuses it by itself
 
     def missing_at(self, address: str) -> Unimplemented:
         """Return the error for a node that does not support the feature."""
         return Unimplemented(
             f"the node does not support {self.name}; nothing was written",
             address,
-            "Upgrade all nodes of the cluster to version 0.7 or later.",
+            f"Upgrade all nodes of the cluster to version {self.version} or later.",
         )
 
 
@@ -37,6 +39,9 @@ KEEP_TTL = Feature("keeping a TTL (keep_ttl)")
 REVISIONS = Feature("conditions on revisions (mod_revision, create_revision)")
 RESTORED_TTLS = Feature("the TTLs of the keys in this backup")
 MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=1.0, missing_s=1.0)
+# Older nodes refuse these by themselves: they lack the method, or find no TTL in the request.
+COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")
+ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="ttl_ms must be set")
 
 
 def guarded(feature: Feature) -> Feature:
@@ -84,6 +89,7 @@ def may_be_due_to_guard(error: RegattaError) -> bool:
 
 
 def explained(error: RegattaError, feature: Feature | None) -> RegattaError:
-    """Return *error*, or Unimplemented if it is the refusal of an old node to compare revisions."""
-    is_old = isinstance(error, InvalidArgument) and UNKNOWN_TARGET in error.text
-    return feature.missing_at(error.address) if feature and is_old else error
+    """Return *error*, or Unimplemented if it is an old node's refusal of *feature*."""
+    if feature is None or not isinstance(error, InvalidArgument | Unimplemented):
+        return error
+    return feature.missing_at(error.address) if feature.refusal in error.text else error

@@ -24,6 +24,7 @@ from regatta.kv._work cimport WORK_SINGLE_US
 from regatta.kv._work cimport txn_work_us
 from regatta.kv._write_request cimport WRITE_DELETE
 from regatta.kv._write_request cimport WRITE_INCREMENT
+from regatta.kv._write_request cimport WRITE_INCREMENT_WITH_TTL
 from regatta.kv._write_request cimport WRITE_PUT
 from regatta.kv._write_request cimport WRITE_TOUCH
 from regatta.kv._write_request cimport WRITE_TXN
@@ -68,6 +69,7 @@ cdef enum:
     DELETE_PATH_SIZE = 26
     TOUCH_PATH_SIZE = 20
     INCREMENT_PATH_SIZE = 24
+    WITH_TTL_PATH_SIZE = 31
     ANSWER_SIZE_MAX = HEADER_SIZE_MAX + 16  # for one more number
 
 cdef const char *PUT_PATH = "/regatta.v1.KV/Put"
@@ -75,6 +77,7 @@ cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
 cdef const char *DELETE_PATH = "/regatta.v1.KV/DeleteRange"
 cdef const char *TOUCH_PATH = "/regatta.v1.KV/Touch"
 cdef const char *INCREMENT_PATH = "/regatta.v1.KV/Increment"
+cdef const char *WITH_TTL_PATH = "/regatta.v1.KV/IncrementWithTtl"
 cdef bytes too_busy = TOO_BUSY.encode()
 cdef bytes too_late = DEADLINE_PASSED.encode()
 cdef bytes too_late_to_tell = DEADLINE_PASSED_IN_WRITE.encode()
@@ -108,6 +111,8 @@ cdef inline int kind_of(const char *path, size_t path_size) noexcept nogil:
         return WRITE_TOUCH
     if path_size == INCREMENT_PATH_SIZE and memcmp(path, INCREMENT_PATH, INCREMENT_PATH_SIZE) == 0:
         return WRITE_INCREMENT
+    if path_size == WITH_TTL_PATH_SIZE and memcmp(path, WITH_TTL_PATH, WITH_TTL_PATH_SIZE) == 0:
+        return WRITE_INCREMENT_WITH_TTL
     return -1
 
 
@@ -195,7 +200,7 @@ cdef class SessionWrite(PendingWrite):
             at = number_write(at, 2, deleted_pairs(payload))
         elif self.kind == WRITE_TXN:
             at = number_write(at, 2, not failure_branch)
-        elif self.kind == WRITE_TOUCH or self.kind == WRITE_INCREMENT:
+        elif self.kind == WRITE_TOUCH or self.kind >= WRITE_INCREMENT:
             at = number_write(at, 2, number_in(payload))
         if buffer_append(&made, head, at - head) < 0:
             return -1
@@ -244,7 +249,7 @@ cdef class WriteHandler(NativeHandler):
     cdef dict groups
     cdef frozenset read_only
     cdef set followed
-    cdef object schedule, refuse_new, hold
+    cdef object schedule, refuse_new, hold, knows_added_ttls
     cdef Access access          # None without an access-control file
     cdef bytes refusal          # the last error text, borrowed by the reply
     cdef uint64_t node
@@ -258,26 +263,31 @@ cdef class WriteHandler(NativeHandler):
     cdef NativeCalls txns
     cdef NativeCalls touches
     cdef NativeCalls increments
+    cdef NativeCalls increments_with_ttl
 
     def __cinit__(self, Backlog backlog not None, dict groups not None, frozenset read_only not None,
                   object schedule not None, uint64_t node,
                   Leaders leaders not None, object refuse_new=None,
                   size_t txn_operations_max=limits.txn_operations_max, Access access=None,
-                  ClusterClock clock=None, object hold=None, set followed=None):
+                  ClusterClock clock=None, object hold=None, set followed=None,
+                  object knows_added_ttls=bool):
         self.backlog, self.groups, self.read_only = backlog, groups, read_only
         self.schedule, self.refuse_new, self.hold = schedule, refuse_new, hold
         self.followed = set() if followed is None else followed
+        self.knows_added_ttls = knows_added_ttls
         self.node, self.leaders = node, leaders
         self.txn_operations_max, self.access = txn_operations_max, access
         self.clock = ClusterClock() if clock is None else clock
         self.puts, self.deletes, self.txns = NativeCalls(), NativeCalls(), NativeCalls()
         self.touches, self.increments = NativeCalls(), NativeCalls()
+        self.increments_with_ttl = NativeCalls()
 
     @property
     def calls(self):
         return {PUT_PATH.decode(): self.puts, DELETE_PATH.decode(): self.deletes,
                 TXN_PATH.decode(): self.txns, TOUCH_PATH.decode(): self.touches,
-                INCREMENT_PATH.decode(): self.increments}
+                INCREMENT_PATH.decode(): self.increments,
+                WITH_TTL_PATH.decode(): self.increments_with_ttl}
 
     cdef inline NativeCalls calls_of(self, int kind):
         if kind == WRITE_PUT:
@@ -286,6 +296,8 @@ cdef class WriteHandler(NativeHandler):
             return self.deletes
         if kind == WRITE_TXN:
             return self.txns
+        if kind == WRITE_INCREMENT_WITH_TTL:
+            return self.increments_with_ttl
         return self.touches if kind == WRITE_TOUCH else self.increments
 
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
@@ -329,7 +341,7 @@ cdef class WriteHandler(NativeHandler):
     cdef bint is_allowed(self, const Write *write, const Reply *reply) noexcept nogil:
         if write.kind == WRITE_TXN:
             return self.access.allow_txn(reply, write.table, write.message)
-        if write.kind == WRITE_INCREMENT and not self.access.allow(
+        if write.kind >= WRITE_INCREMENT and not self.access.allow(
                 reply, READ, write.table, write.key, write.range_end):
             return False        # the response has the new value
         return self.access.allow(reply, WRITE, write.table, write.key, write.range_end)
@@ -346,6 +358,8 @@ cdef class WriteHandler(NativeHandler):
         cdef int taken
         if name in self.read_only or self.followed and name in self.followed or not self.backlog.is_open:
             return FALLBACK
+        if write.adds_ttl and not self.knows_added_ttls():
+            return FALLBACK     # the router returns the error
         if group is None:
             return self.decline_new(name, write.adds_data, calls, reply)
         if self.batch_begun_ns == 0:

@@ -10,6 +10,7 @@ cdef enum:
     WRITE_TXN = 2
     WRITE_TOUCH = 3
     WRITE_INCREMENT = 4
+    WRITE_INCREMENT_WITH_TTL = 5    # the same request, by the method's other name
 
 cdef enum Fault:                # of a request or of a part of a transaction
     SOUND
@@ -26,6 +27,7 @@ cdef enum Fault:                # of a request or of a part of a transaction
     NO_TTL
     LONG_TTL
     TWO_TTLS                    # ttl_ms and keep_ttl are set
+    TWO_TOUCH_TTLS              # ttl_ms and add_ttl_ms are set
 
 cdef struct Write:              # a request; borrows the message's bytes
     int kind                    # WRITE_*
@@ -41,11 +43,13 @@ cdef struct Write:              # a request; borrows the message's bytes
     bint serializable           # for such a transaction: it may read the node's own copy
     bint changes                # for a transaction: an operation writes or deletes
     uint64_t ttl_ms
+    uint64_t add_ttl_ms         # for a touch
     bint keeps_ttl
+    bint adds_ttl               # a touch or an increment that sets the TTL of keys without one
     int64_t by                  # for an increment
     uint64_t create_revision    # for a touch
     uint64_t time_ms            # when times to live begin, set by the caller
-    bint has_ttl                # ttl_ms is set, for a transaction in any operation
+    bint has_ttl                # a TTL is set, for a transaction in any operation
     bint is_new                 # versions without deadlines would misunderstand it
     size_t operations           # for a transaction: their number, with comparisons
     Slice message               # for a transaction: the whole request

@@ -9,10 +9,12 @@ from libc.string cimport memcpy
 from libc.string cimport memset
 
 from regatta.store._record cimport USER_KEY_MAX
+from regatta.wire._command cimport COMMAND_ADD_TTL
 from regatta.wire._command cimport COMMAND_ANSWER_BYTES_MAX_FIELD
 from regatta.wire._command cimport COMMAND_BY_FIELD
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport COMMAND_INCREMENT
+from regatta.wire._command cimport COMMAND_INCREMENT_WITH_TTL
 from regatta.wire._command cimport COMMAND_PAIRS_MAX_FIELD
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_TIME_FIELD
@@ -56,6 +58,7 @@ cdef enum:
     TTL_FIELD = 100             # of requests
     KEEP_TTL_FIELD = 101
     CREATE_REVISION_FIELD = 101     # of a touch
+    ADD_TTL_FIELD = 102         # of a touch
     SERIALIZABLE_FIELD = 100    # of a transaction
 
 cdef size_t value_bytes_max = limits.value_bytes_max
@@ -75,7 +78,7 @@ cdef int write_decode(Slice message, int kind, Write *write) noexcept nogil:
     write.kind = kind
     if kind == WRITE_TXN:
         return _txn_decode(message, write)
-    write.adds_data = kind == WRITE_PUT or kind == WRITE_INCREMENT
+    write.adds_data = kind == WRITE_PUT or kind >= WRITE_INCREMENT
     return _single_decode(message, write)
 
 
@@ -86,7 +89,8 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
     while True:
         code = field_next(&message, &field)
         if code <= 0:
-            write.has_ttl = write.ttl_ms > 0
+            write.has_ttl = write.ttl_ms > 0 or write.add_ttl_ms > 0
+            write.adds_ttl = write.add_ttl_ms > 0 or write.has_ttl and write.kind >= WRITE_INCREMENT
             write.is_new = write.has_ttl or write.keeps_ttl or write.kind >= WRITE_TOUCH
             return code
         if field.kind == KIND_BYTES:
@@ -101,8 +105,10 @@ cdef int _single_decode(Slice message, Write *write) noexcept nogil:
         elif field.kind == KIND_VARINT and write.kind >= WRITE_TOUCH:
             if field.number == 3:
                 write.by = <int64_t>field.value
-            elif field.number == TTL_FIELD and write.kind == WRITE_TOUCH:
+            elif field.number == TTL_FIELD:
                 write.ttl_ms = field.value
+            elif field.number == ADD_TTL_FIELD and write.kind == WRITE_TOUCH:
+                write.add_ttl_ms = field.value
             elif field.number == CREATE_REVISION_FIELD and write.kind == WRITE_TOUCH:
                 write.create_revision = field.value
         elif field.kind == KIND_VARINT:
@@ -187,12 +193,14 @@ cdef Fault fault_of_write(const Write *write, int *value) noexcept nogil:
     if write.range_end.size > USER_KEY_MAX and write.kind == WRITE_TOUCH:
         value[0] = <int>write.range_end.size
         return LONG_RANGE_END
-    if write.kind == WRITE_TOUCH and write.ttl_ms == 0:
+    if write.kind == WRITE_TOUCH and not write.has_ttl:
         return NO_TTL
+    if write.ttl_ms and write.add_ttl_ms:
+        return TWO_TOUCH_TTLS
     value[0] = <int>write.value.size
     if write.value.size > value_bytes_max:
         return LONG_VALUE
-    return fault_of_ttl(write.ttl_ms, write.keeps_ttl)
+    return fault_of_ttl(write.ttl_ms or write.add_ttl_ms, write.keeps_ttl)
 
 
 cdef Fault fault_of_ttl(uint64_t ttl_ms, bint keeps_ttl) noexcept nogil:
@@ -286,6 +294,8 @@ cdef object error_of(Fault fault, int value):
         return InvalidArgument(f"ttl_ms must be at most {ttl_ms_max}, which are 100 years")
     if fault == TWO_TTLS:
         return InvalidArgument("ttl_ms and keep_ttl must not be set at the same time")
+    if fault == TWO_TOUCH_TTLS:
+        return InvalidArgument("ttl_ms and add_ttl_ms must not be set at the same time")
     return InvalidArgument("a part of the request can't be decoded")
 
 
@@ -327,7 +337,7 @@ cdef uint64_t _deadline(const Write *write) noexcept nogil:
     """Return the value of the pair's field for the deadline."""
     if write.keeps_ttl:
         return <uint64_t>-1
-    return write.time_ms + write.ttl_ms if write.has_ttl else 0
+    return write.time_ms + (write.ttl_ms or write.add_ttl_ms) if write.has_ttl else 0
 
 
 cdef size_t _pair_size(const Write *write) noexcept nogil:
@@ -340,7 +350,13 @@ cdef int _command_type(const Write *write) noexcept nogil:
         return COMMAND_PUT
     if write.kind == WRITE_DELETE:
         return COMMAND_DELETE
-    return COMMAND_TOUCH if write.kind == WRITE_TOUCH else COMMAND_INCREMENT
+    if write.kind == WRITE_TOUCH:
+        return COMMAND_ADD_TTL if write.adds_ttl else COMMAND_TOUCH
+    return COMMAND_INCREMENT_WITH_TTL if write.adds_ttl else COMMAND_INCREMENT
+
+
+cdef inline uint64_t _counter_time(const Write *write) noexcept nogil:
+    return write.time_ms if write.adds_ttl and write.kind >= WRITE_INCREMENT else 0
 
 
 cdef size_t _single_size(const Write *write) noexcept nogil:
@@ -351,7 +367,8 @@ cdef size_t _single_size(const Write *write) noexcept nogil:
     size += message_field_size(write.range_end.size) if write.kind == WRITE_DELETE else bytes_size(
         write.range_end.size)
     return (size + number_size(_command_type(write)) + number_size(write.count)
-            + far_number_size(write.pairs_max) + far_number_size(<uint64_t>write.by))
+            + far_number_size(write.pairs_max) + far_number_size(_counter_time(write))
+            + far_number_size(<uint64_t>write.by))
 
 
 cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
@@ -368,6 +385,7 @@ cdef void _single_write(uint8_t *at, const Write *write) noexcept nogil:
     at = number_write(at, 9, write.answers_pairs)
     at = number_write(at, 11, write.count)
     at = far_number_write(at, COMMAND_PAIRS_MAX_FIELD, write.pairs_max)
+    at = far_number_write(at, COMMAND_TIME_FIELD, _counter_time(write))
     far_number_write(at, COMMAND_BY_FIELD, <uint64_t>write.by)
 
 
@@ -401,6 +419,10 @@ cdef class SingleWrite:
     @property
     def is_new(self):
         return self.write.is_new
+
+    @property
+    def adds_ttl(self):
+        return self.write.adds_ttl
 
     @property
     def adds_data(self):

@@ -16,6 +16,7 @@ from regatta.store._replay cimport Sink
 from regatta.wire._buffer cimport Buffer
 from regatta.wire._buffer cimport buffer_free
 from regatta.wire._buffer cimport buffer_reserve
+from regatta.wire._command cimport COMMAND_ADD_TTL
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_TOUCH
@@ -44,9 +45,10 @@ cdef int _add_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision) 
     return record_add(records.buffer, COMMAND_DELETE, records.table, &pair, range_end)
 
 
-cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end) noexcept nogil:
+cdef int _add_touch(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil:
     cdef Records *records = <Records *>sink
-    return record_add(records.buffer, COMMAND_TOUCH, records.table, pair, range_end)
+    return record_add(records.buffer, COMMAND_ADD_TTL if adds_ttl else COMMAND_TOUCH, records.table,
+                      pair, range_end)
 
 
 def records_of(bytes table not None, bytes piece not None, bytes last not None):

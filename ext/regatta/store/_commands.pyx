@@ -10,6 +10,7 @@ from libc.string cimport memset
 from regatta.store._batches cimport ITEM_UNDONE
 from regatta.store._catalogue cimport INCARNATION_SIZE
 from regatta.store._catalogue cimport META_GROUP
+from regatta.store._catalogue cimport REVISION_FLOOR_MAX
 from regatta.store._deadlines cimport deadline_first
 from regatta.store._deletions cimport DeletionMark
 from regatta.store._deletions cimport deletions_add
@@ -24,8 +25,10 @@ from regatta.store._env cimport cursor_open
 from regatta.store._lmdb_h cimport MDB_NOTFOUND
 from regatta.store._lmdb_h cimport MDB_cursor
 from regatta.store._meta_commands cimport meta_change
+from regatta.store._meta_commands cimport revision_raise
 from regatta.store._meta_commands cimport role_update
 from regatta.store._meta_commands cimport upstream_advance
+from regatta.store._numbers cimport DEADLINE_SIZE
 from regatta.store._numbers cimport NOT_A_NUMBER
 from regatta.store._numbers cimport NUMBER_SIZE_MAX
 from regatta.store._numbers cimport number_format
@@ -40,6 +43,7 @@ from regatta.store._outcomes cimport marks_set
 from regatta.store._outcomes cimport marks_set_part
 from regatta.store._pairs cimport Step
 from regatta.store._pairs cimport Table
+from regatta.store._pairs cimport Touched
 from regatta.store._pairs cimport batch_touch
 from regatta.store._pairs cimport pair_expire
 from regatta.store._pairs cimport pair_put
@@ -54,6 +58,7 @@ from regatta.store._positions cimport positions_compare
 from regatta.store._positions cimport positions_drop
 from regatta.store._positions cimport positions_replace
 from regatta.store._record cimport USER_KEY_MAX
+from regatta.store._record cimport number_write
 from regatta.store._replay cimport COMMAND_UNKNOWN
 from regatta.store._replay cimport MARKS_DAMAGED
 from regatta.store._replay cimport Part
@@ -65,6 +70,7 @@ from regatta.store._restoring cimport restoring_drop
 from regatta.store._restoring cimport restoring_store
 from regatta.store._scan cimport Query
 from regatta.store._scan cimport compare_bytes
+from regatta.store._tables cimport counters_need
 from regatta.store._tables cimport members_replace
 from regatta.store._tables cimport restore_claim
 from regatta.store._tables cimport restore_end
@@ -73,6 +79,7 @@ from regatta.store._tables cimport table_delete
 from regatta.store._tables cimport table_empty
 from regatta.store._txn cimport transact
 from regatta.wire._buffer cimport buffer_append
+from regatta.wire._command cimport COMMAND_ADD_TTL
 from regatta.wire._command cimport COMMAND_BATCH_FIELD
 from regatta.wire._command cimport COMMAND_CANCEL_RESTORE
 from regatta.wire._command cimport COMMAND_CLOSE_TABLE
@@ -83,6 +90,7 @@ from regatta.wire._command cimport COMMAND_DELETE_BATCH
 from regatta.wire._command cimport COMMAND_EXPIRE
 from regatta.wire._command cimport COMMAND_FINISH_RESTORE
 from regatta.wire._command cimport COMMAND_INCREMENT
+from regatta.wire._command cimport COMMAND_INCREMENT_WITH_TTL
 from regatta.wire._command cimport COMMAND_PROMOTE
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_PUT_BATCH
@@ -171,11 +179,23 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
         return 0
     if command.type == COMMAND_DELETE:
         return table_delete(run.tables, txn, command.kv, status)
+    if command.type == COMMAND_RAISE_REVISION:
+        return raise_new_tables(run.tables, txn, command.revision_floor)
     if command.type == COMMAND_PUT:
         creation_upgrade(command)
     if command.type != COMMAND_CREATE_TABLE:
         return COMMAND_UNKNOWN
     return table_create(run.tables, txn, catalogue, command, status)
+
+
+cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:
+    """Make the revisions of tables that are created from now on begin above *floor*."""
+    cdef int code = counters_need(tables, txn)
+    if code == 0:
+        tables.counters.deleted_index = max(tables.counters.deleted_index,
+                                            min(floor, REVISION_FLOOR_MAX))
+        tables.counters_dirty = True
+    return code
 
 
 cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,
@@ -245,7 +265,7 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         return run_batch(run, txn, group, message, command.type, revision, status)
     if command.type == COMMAND_SEQUENCE:
         return run_sequence(run, txn, group, message, revision, status)
-    if command.type == COMMAND_TOUCH or command.type == COMMAND_TOUCH_BATCH:
+    if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type == COMMAND_EXPIRE:
         return expire(run, txn, group, command)
@@ -267,7 +287,7 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
 cdef inline bint is_atomic(int type) noexcept nogil:
     """Return whether a command either succeeds or changes nothing."""
     return (type == COMMAND_PUT or type == COMMAND_DELETE or type == COMMAND_TXN
-            or type == COMMAND_INCREMENT)
+            or type == COMMAND_INCREMENT or type == COMMAND_INCREMENT_WITH_TTL)
 
 
 cdef int execute_one(Execution *run, MDB_txn *txn, Group *group, const Command *command,
@@ -277,7 +297,7 @@ cdef int execute_one(Execution *run, MDB_txn *txn, Group *group, const Command *
         return put(run, txn, group, command, revision, status)
     if command.type == COMMAND_DELETE:
         return delete(run, txn, group, command, status)
-    if command.type == COMMAND_INCREMENT:
+    if command.type == COMMAND_INCREMENT or command.type == COMMAND_INCREMENT_WITH_TTL:
         return increment(run, txn, group, command, revision, status)
     return status_from_code(transact(run.env, txn, run.data, &group.table, command, revision,
                                      run.depth > 0, &run.results, &run.deletions, status),
@@ -350,13 +370,17 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
 cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *command,
                    uint64_t revision, CommandStatus *status) noexcept nogil:
     """Add to the number that a value is. A missing key counts as 0."""
-    cdef uint8_t[NUMBER_SIZE_MAX] text
+    cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] room
+    cdef bint has_ttl = command.type == COMMAND_INCREMENT_WITH_TTL
     cdef int64_t number = 0
+    cdef uint64_t deadline_ms = 0
     cdef Pair pair = command.kv
+    cdef Slice outcome
     cdef int code
     if not key_is_valid(pair.key, status):
         return 0
-    code = number_load(txn, run.data, group.table.id, pair.key, &number)
+    code = number_load(txn, run.data, group.table.id, pair.key, command.time_ms if has_ttl else 0,
+                       &number, &deadline_ms)
     if code == NOT_A_NUMBER or code == 0 and not sum_fits(number, command.by):
         status.code = FAILED_PRECONDITION
         status.text = (b"the value is not a whole number of up to 64 bits; nothing was changed"
@@ -366,20 +390,25 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
     if code != 0:
         return status_from_code(code, NULL, status)
     number += command.by
-    pair.value = number_format(number, text)
-    pair.keeps_deadline = True
+    outcome = pair.value = number_format(number, room + DEADLINE_SIZE)
+    pair.keeps_deadline = not has_ttl
+    if has_ttl:
+        pair.deadline_ms = deadline_ms or command.kv.deadline_ms
+        outcome = Slice(pair.value.data - DEADLINE_SIZE, DEADLINE_SIZE + pair.value.size)
+        number_write(<uint8_t *>outcome.data, pair.deadline_ms)
     run.record_count += 1
     code = pair_put(txn, run.data, &group.table, &pair, revision, NULL, 0, NULL)
     if code == 0 and (write_varint(&run.results, RESULT_NUMBER_FIELD, <uint64_t>number) < 0
-                      or marks_set_part(&run.marks, pair.value) < 0):
+                      or marks_set_part(&run.marks, outcome) < 0):
         return ENOMEM
     return code
 
 
 cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
                const Command *command) noexcept nogil:
-    """Give pairs later deadlines, of a range as many as one step may."""
-    cdef uint64_t touched
+    """Extend or add the deadlines of keys; of a range, as many as one step may."""
+    cdef bint adds_ttl = command.type == COMMAND_ADD_TTL
+    cdef Touched touched
     cdef Query query
     cdef Slice rest
     cdef size_t field
@@ -393,11 +422,14 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     else:
         memset(&query, 0, sizeof(query))
         query.key, query.range_end = command.kv.key, command.range_end
-        code = pairs_touch(txn, run.data, &group.table, &query, &command.kv, &step, &touched)
-    if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched) < 0:
+        code = pairs_touch(txn, run.data, &group.table, &query, &command.kv, adds_ttl, &step,
+                           &touched)
+    if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
         return ENOMEM
-    if code == 0 and touched == 0 and command.kv.create_revision:
+    if code == 0 and touched.count == 0 and command.kv.create_revision:
         marks_set(&run.marks, MARK_NOTHING)     # backups don't have the revision
+    elif code == 0 and adds_ttl and touched.added == 0 and step.rest_size == 0:
+        marks_set(&run.marks, MARK_OTHERWISE)   # older followers can apply it as a TOUCH
     if code == 0 and step.rest_size > 0:
         rest.data, rest.size = step.rest, step.rest_size
         if (write_varint(&run.results, RESULT_MORE_FIELD, 1) < 0
@@ -536,10 +568,11 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
     code = restore_claim(run.tables, txn, group.id, part, &found, status)
     if code != 0 or status.code != 0:
         return code
+    found.revision_floor = max(found.revision_floor, min(command.revision_floor, REVISION_FLOOR_MAX))
     if is_last:
         return finish_restore(run, txn, group, message, command, &found, status)
     group.table = found.table
-    code = change(run, txn, group, message, command, revision, status)
+    code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
     deletions_undo(&run.deletions, before)
     found.table, found.position, group.table = group.table, part.next, table
     return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
@@ -560,6 +593,8 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
     if code == 0:               # the log doesn't tell what has changed
         code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
     if code == 0:
+        code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
+    if code == 0:
         code = positions_replace(txn, run.tables.meta, group.id, message)
     return role_update(txn, run.tables.meta, group) if code == 0 else code
 
@@ -573,7 +608,7 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
         return replicate(run, txn, group, message, command.range_end, status)
     if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
         return run_batch(run, txn, group, message, command.type, revision, status)
-    if command.type == COMMAND_TOUCH or command.type == COMMAND_TOUCH_BATCH:
+    if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
         return touch(run, txn, group, message, command)
     if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):
         return 0

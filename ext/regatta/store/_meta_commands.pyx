@@ -36,9 +36,7 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
         if _is_at(group.meta.promotion.revision, command, status):
             group.meta.promotion = command.meta.promotion
     elif command.type == COMMAND_RAISE_REVISION:
-        if _raise_revision(group, group.applied_index, command.revision_floor):
-            # Earlier entries have another offset: no reader may derive revisions from them.
-            return history_begin(txn, meta, group.id, group.applied_index, False)
+        return revision_raise(txn, meta, group, command.revision_floor)
     elif command.type == COMMAND_SET_OPTIONS:
         group.meta.options = command.meta.options
     return 0
@@ -78,14 +76,21 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
         return 0
     # The log of a table that has stepped down has its own revisions already.
     if command.type == COMMAND_PROMOTE and not group.meta.upstream.was_own:
-        _raise_revision(group, last, command.revision_floor)
+        _raise_offset(group, last, command.revision_floor)
         group.meta.promotion = Promotion(group.meta.upstream.revision, last,
                                          last + group.meta.revision_offset)
     group.meta.role = ROLE_ORDINARY
     return role_update(txn, meta, group)
 
 
-cdef bint _raise_revision(Group *group, uint64_t index, uint64_t floor) noexcept nogil:
+cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor) noexcept nogil:
+    if not _raise_offset(group, group.applied_index, floor):
+        return 0
+    # Earlier entries have another offset: no reader may derive revisions from them.
+    return history_begin(txn, meta, group.id, group.applied_index, False)
+
+
+cdef bint _raise_offset(Group *group, uint64_t index, uint64_t floor) noexcept nogil:
     """Map *index* to a revision of at least *floor*. Returns whether the mapping has changed."""
     floor = min(floor, REVISION_FLOOR_MAX)
     if index + group.meta.revision_offset >= floor:

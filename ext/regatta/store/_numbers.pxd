@@ -9,11 +9,13 @@ from regatta.wire._reader cimport Slice
 
 cdef enum:
     NUMBER_SIZE_MAX = 20        # digits and sign of any number of 64 bits
+    DEADLINE_SIZE = 8           # in the outcome of an increment with a TTL, before the number
     NOT_A_NUMBER = -16          # distinct from LMDB's codes
 
-# Read the number that a key has, 0 if there is no such key. Returns 0, NOT_A_NUMBER, PAIRS_DAMAGED or an
-# LMDB code.
-cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, int64_t *number) noexcept nogil
+# Read the number and the deadline of a key. Both are 0 if it is missing, or has a deadline up to *now_ms*.
+# Returns 0, NOT_A_NUMBER, PAIRS_DAMAGED or an LMDB code.
+cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint64_t now_ms,
+                     int64_t *number, uint64_t *deadline_ms) noexcept nogil
 # Write a number to *room*, of NUMBER_SIZE_MAX bytes, and return its text there.
 cdef Slice number_format(int64_t number, uint8_t *room) noexcept nogil
 

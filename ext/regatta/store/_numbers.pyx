@@ -10,17 +10,21 @@ from regatta.store._record cimport stored_key
 cdef uint64_t LARGEST = 0x7FFFFFFFFFFFFFFF
 
 
-cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, int64_t *number) noexcept nogil:
+cdef int number_load(MDB_txn *txn, MDB_dbi dbi, uint64_t table, Slice key, uint64_t now_ms,
+                     int64_t *number, uint64_t *deadline_ms) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, value
     cdef Record record
     stored_key(room, table, key, &stored)
     cdef int code = get(txn, dbi, &stored, &value)
-    number[0] = 0
+    number[0] = deadline_ms[0] = 0
     if code != 0:
         return 0 if code == MDB_NOTFOUND else code
     if record_open(&stored, &value, &record) < 0:
         return PAIRS_DAMAGED
+    if 0 < record.deadline_ms <= now_ms:
+        return 0
+    deadline_ms[0] = record.deadline_ms
     return 0 if _parse(record.value, number) else NOT_A_NUMBER
 
 

@@ -20,9 +20,10 @@ from regatta.wire._reader cimport Slice
 cdef enum:
     MARK_DONE = 0               # executed; of a transaction: its success branch
     MARK_REFUSED = 1            # no pair was changed; the position of its source advances
-    MARK_OTHERWISE = 2          # of a transaction: its failure branch was executed
+    # Of a transaction: its failure branch was executed. Of an ADD_TTL: it only renewed keys.
+    MARK_OTHERWISE = 2
     # A range was deleted or touched up to a key: size (2 bytes) and key follow. Of an increment: the
-    # new number follows likewise, as text.
+    # new number follows likewise, as text; with a TTL, after the key's deadline (8, big-endian).
     MARK_PART = 3
     MARK_NOTHING = 4            # it changed nothing, not even a position
 

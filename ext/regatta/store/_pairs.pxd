@@ -24,6 +24,10 @@ cdef struct Step:               # of a range that is deleted in several steps
     size_t rest_size            # 0 if the whole range is deleted
     uint8_t[USER_KEY_MAX] rest  # else the first key that is left
 
+cdef struct Touched:            # numbers of keys
+    uint64_t count              # that have at least the requested deadline now
+    uint64_t added              # of these, that had no deadline before
+
 cdef enum:                      # distinct from 0 and LMDB's codes, which are errno values or below -30000
     PAIRS_TOO_LARGE = -1        # the previous pairs don't fit into one answer; nothing was changed
     PAIRS_TOO_MANY = -5         # there are more than a step deletes; nothing was changed
@@ -36,13 +40,13 @@ cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, const Pair *pair,
 # The same with a cursor of the transaction, which is quicker if the key is near the cursor.
 cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_t revision,
                      Buffer *previous, uint32_t number, Work *work) noexcept nogil
-# Give the pairs in the range of *query* that have a deadline a later one, and count them. No deadline
-# becomes earlier. *renewal* has the deadline, and for a single key the create_revision that the pair must
-# have. *step* limits the pairs that are visited; NULL for no limit.
+# Extend the deadlines of the keys in the range of *query*; with *adds_ttl* also set those of keys that have
+# none. No deadline becomes earlier. *renewal* has the deadline, and for a single key the create_revision that
+# it must have. *step* limits the keys that are visited; NULL for no limit.
 cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query, const Pair *renewal,
-                     Step *step, uint64_t *count) noexcept nogil
-# The same for the pairs of a command's batch, with their own deadlines.
-cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, uint64_t *count) noexcept nogil
+                     bint adds_ttl, Step *step, Touched *touched) noexcept nogil
+# Extend the deadlines of the keys in a command's batch to those in the batch.
+cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil
 # Delete a pair with that deadline; *expired* says whether there was one.
 cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Slice key,
                      bint *expired) noexcept nogil

@@ -138,9 +138,9 @@ cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint6
     return code
 
 
-cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, Buffer *room,
-                bint *touched) noexcept nogil:
-    """Give a pair a later deadline, if it has one. *room* is used for its value."""
+cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds_ttl, Buffer *room,
+                Touched *touched) noexcept nogil:
+    """Extend the deadline of one key, and count it in *touched*. *room* is used for its value."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
@@ -148,11 +148,15 @@ cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, Buffer *r
     cdef int code
     stored_key(key_bytes, table.id, renewal.key, &stored)
     code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
-    touched[0] = (code == 0 and record_parse(&value, &record) == 0 and record.deadline_ms > 0
-                  and renewal.create_revision in (0, record.create_revision))
-    if not touched[0] or record.deadline_ms >= deadline_ms:
+    # A damaged record is left alone: rewriting it would give it a valid checksum.
+    if not (code == 0 and record_open(&stored, &value, &record) == 0 and (adds_ttl or record.deadline_ms)
+            and renewal.create_revision in (0, record.create_revision)):
         return 0 if code == MDB_NOTFOUND else code
     before_ms = record.deadline_ms
+    touched.count += 1
+    if before_ms >= deadline_ms:
+        return 0
+    touched.added += before_ms == 0
     # The value is read from the page that is about to be written.
     room.size = 0
     if buffer_append(room, record.value.data, record.value.size) < 0:
@@ -173,31 +177,28 @@ cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, Buffer *r
 
 
 cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query, const Pair *renewal,
-                     Step *step, uint64_t *count) noexcept nogil:
+                     bint adds_ttl, Step *step, Touched *touched) noexcept nogil:
     cdef Buffer room = [NULL, 0, 0]
     cdef MDB_cursor *cursor = NULL
-    cdef bint touched = False
     cdef int code = cursor_open(txn, dbi, &cursor)
-    count[0] = 0
+    touched[0] = Touched(0, 0)
     if code != 0:
         return code
     if query.range_end.size:
-        code = _touch_range(cursor, table, query, renewal.deadline_ms, step, &room, count)
+        code = _touch_range(cursor, table, query, renewal.deadline_ms, adds_ttl, step, &room, touched)
     else:
-        code = _touch(cursor, table, renewal, &room, &touched)
-        count[0] = touched
+        code = _touch(cursor, table, renewal, adds_ttl, &room, touched)
     buffer_free(&room)
     cursor_close(cursor)
     return code
 
 
 cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint64_t deadline_ms,
-                      Step *step, Buffer *room, uint64_t *count) noexcept nogil:
+                      bint adds_ttl, Step *step, Buffer *room, Touched *touched) noexcept nogil:
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val key, value
     cdef Record record
     cdef Pair renewal = Pair(query.key, Slice(NULL, 0), deadline_ms, False, 0)
-    cdef bint touched
     cdef int code
     stored_key(key_bytes, table.id, query.key, &key)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
@@ -208,14 +209,13 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
                 return 0
             step.left -= 1
-        if record_parse(&value, &record) == 0 and record.deadline_ms:
+        if record_parse(&value, &record) == 0 and (adds_ttl or record.deadline_ms):
             memcpy(key_bytes, key.mv_data, key.mv_size)
             renewal.key.data = key_bytes + TABLE_ID_SIZE
             renewal.key.size = key.mv_size - TABLE_ID_SIZE
-            code = _touch(cursor, table, &renewal, room, &touched)
+            code = _touch(cursor, table, &renewal, adds_ttl, room, touched)
             if code != 0:
                 return code
-            count[0] += touched
             # The cursor may be at the deadline.
             key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE + renewal.key.size
             code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
@@ -224,20 +224,18 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint
     return 0 if code == MDB_NOTFOUND else code
 
 
-cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, uint64_t *count) noexcept nogil:
+cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil:
     cdef Buffer room = [NULL, 0, 0]
     cdef MDB_cursor *cursor = NULL
     cdef Slice message
     cdef Pair pair
-    cdef bint touched
     cdef int code = cursor_open(txn, dbi, &cursor)
-    count[0] = 0
+    touched[0] = Touched(0, 0)
     if code != 0:
         return code
     while code == 0 and next_message(&command, COMMAND_BATCH_FIELD, &message) > 0:
         if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
-            code = _touch(cursor, table, &pair, &room, &touched)
-            count[0] += touched
+            code = _touch(cursor, table, &pair, False, &room, touched)
     buffer_free(&room)
     cursor_close(cursor)
     return code

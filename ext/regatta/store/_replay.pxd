@@ -22,8 +22,8 @@ ctypedef int (*TakePut)(Sink *sink, const Pair *pair, uint64_t revision) noexcep
 # With a *range_end*, all keys from *key* up to it are deleted: there were too many to note them.
 ctypedef int (*TakeDelete)(Sink *sink, Slice key, Slice range_end, uint64_t revision) noexcept nogil
 
-# Pairs were renewed; a *range_end* as above.
-ctypedef int (*TakeTouch)(Sink *sink, const Pair *pair, Slice range_end) noexcept nogil
+# Keys were renewed, and with *adds_ttl* those without a TTL got one; a *range_end* as above.
+ctypedef int (*TakeTouch)(Sink *sink, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil
 
 cdef struct Sink:
     TakePut put

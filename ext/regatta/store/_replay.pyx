@@ -13,26 +13,31 @@ from regatta.store._env cimport cursor_put
 from regatta.store._lmdb_h cimport MDB_RESERVE
 from regatta.store._lmdb_h cimport MDB_cursor
 from regatta.store._lmdb_h cimport MDB_val
+from regatta.store._numbers cimport DEADLINE_SIZE
 from regatta.store._outcomes cimport MARK_NOTHING
 from regatta.store._outcomes cimport MARK_OTHERWISE
 from regatta.store._outcomes cimport MARK_PART
 from regatta.store._outcomes cimport MARK_REFUSED
 from regatta.store._outcomes cimport mark_next
+from regatta.store._pairs cimport Touched
 from regatta.store._pairs cimport pair_put
 from regatta.store._pairs cimport pairs_delete
 from regatta.store._pairs cimport pairs_touch
 from regatta.store._record cimport STORED_KEY_MAX
 from regatta.store._record cimport USER_KEY_MAX
+from regatta.store._record cimport number_read
 from regatta.store._record cimport record_size
 from regatta.store._record cimport record_write
 from regatta.store._record cimport stored_key
 from regatta.store._scan cimport Query
 from regatta.store._scan cimport compare_bytes
+from regatta.wire._command cimport COMMAND_ADD_TTL
 from regatta.wire._command cimport COMMAND_BATCH_FIELD
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport COMMAND_DELETE_BATCH
 from regatta.wire._command cimport COMMAND_EXPIRE
 from regatta.wire._command cimport COMMAND_INCREMENT
+from regatta.wire._command cimport COMMAND_INCREMENT_WITH_TTL
 from regatta.wire._command cimport COMMAND_PUT
 from regatta.wire._command cimport COMMAND_PUT_BATCH
 from regatta.wire._command cimport COMMAND_REPLICATED
@@ -144,12 +149,19 @@ cdef int _execute(Run *run, Slice message, const Command *command, int mark,
     if command.type == COMMAND_INCREMENT:
         pair = Pair(command.kv.key, rest, 0, True, 0)
         return _put(run, &pair)
+    if command.type == COMMAND_INCREMENT_WITH_TTL:
+        if rest.size <= DEADLINE_SIZE:
+            return MARKS_DAMAGED
+        pair = Pair(command.kv.key, Slice(rest.data + DEADLINE_SIZE, rest.size - DEADLINE_SIZE),
+                    number_read(rest.data), False, 0)
+        return _put(run, &pair)
     if command.type == COMMAND_EXPIRE:
         return _expire(run)
     if command.type == COMMAND_TOUCH_BATCH:
         return _touch_batch(run, message)
-    if command.type == COMMAND_TOUCH:
-        return _touch(run, &command.kv, rest if mark == MARK_PART else command.range_end)
+    if command.type == COMMAND_TOUCH or command.type == COMMAND_ADD_TTL:
+        return _touch(run, &command.kv, rest if mark == MARK_PART else command.range_end,
+                      command.type == COMMAND_ADD_TTL and mark != MARK_OTHERWISE)
     return 0 if is_known(command.type) else COMMAND_UNKNOWN
 
 
@@ -274,24 +286,24 @@ cdef int _touch_batch(Run *run, Slice rest) noexcept nogil:
     cdef int code = 0
     while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
         if pair_decode(message, &pair) == 0:
-            code = _touch(run, &pair, alone)
+            code = _touch(run, &pair, alone, False)
     return code
 
 
-cdef int _touch(Run *run, const Pair *pair, Slice range_end) noexcept nogil:
+cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil:
     """Renew a pair, or with a *range_end* all from its key up to there."""
     cdef Sink *sink = run.part.sink
     cdef Query query
-    cdef uint64_t touched
+    cdef Touched touched
     if not 1 <= pair.key.size <= USER_KEY_MAX:
         return 0                # refused before it was proposed
     if sink != NULL:
         if sink.touch == NULL or range_end.size == 0 and not has_key(run.part, pair.key):
             return 0
-        return sink.touch(sink, pair, range_end)
+        return sink.touch(sink, pair, range_end, adds_ttl)
     if not _clip(run.part, pair.key, range_end, &query):
         return 0
-    return pairs_touch(run.txn, run.data, &run.part.table, &query, pair, NULL, &touched)
+    return pairs_touch(run.txn, run.data, &run.part.table, &query, pair, adds_ttl, NULL, &touched)
 
 
 cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:

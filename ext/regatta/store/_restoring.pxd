@@ -18,6 +18,7 @@ cdef struct Restoring:
     uint8_t[RESTORE_ID_SIZE] id
     uint64_t position           # in bytes of the backup's records
     Table table
+    uint64_t revision_floor     # the highest one of its commands; since format 8
 
 # MDB_NOTFOUND if there is none.
 cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *found) noexcept nogil

@@ -14,6 +14,7 @@ from regatta.store._record cimport checksum_matches
 
 cdef enum:
     KEY_SIZE = 9
+    FLOOR_SIZE = 8              # of the last field, which records before format 8 lack
 
 cdef struct Stored:             # little-endian
     uint32_t checksum           # of the key and of everything after this field
@@ -36,9 +37,11 @@ cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *f
     code = get(txn, meta, &key, &value)
     if code != 0:
         return code
-    if value.mv_size != sizeof(stored) or not checksum_matches(&key, &value):
+    if (value.mv_size not in (sizeof(stored), sizeof(stored) - FLOOR_SIZE)
+            or not checksum_matches(&key, &value)):
         return CATALOGUE_DAMAGED
-    memcpy(&stored, value.mv_data, sizeof(stored))
+    stored.restoring.revision_floor = 0
+    memcpy(&stored, value.mv_data, value.mv_size)
     found[0] = stored.restoring
     return 0
 

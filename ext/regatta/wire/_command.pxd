@@ -31,6 +31,8 @@ cdef enum:
     COMMAND_RAISE_REVISION = 113
     COMMAND_SET_OPTIONS = 114
     COMMAND_CREATE_TABLE = 115
+    COMMAND_INCREMENT_WITH_TTL = 116
+    COMMAND_ADD_TTL = 117
     # The two steps of a promotion in format 6. They only result from decoding.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
@@ -168,13 +170,14 @@ cdef inline Pair pair_of(const Operation *operation, uint64_t time_ms) noexcept 
 # Return whether commands of a type may change pairs.
 cdef inline bint changes_pairs(int type) noexcept nogil:
     return (COMMAND_PUT <= type <= COMMAND_SEQUENCE and type != COMMAND_DUMMY
-            or COMMAND_TOUCH <= type <= COMMAND_REPLICATED)
+            or COMMAND_TOUCH <= type <= COMMAND_REPLICATED
+            or type == COMMAND_INCREMENT_WITH_TTL or type == COMMAND_ADD_TTL)
 
 
 # Return whether this version can apply commands of a type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
-            or COMMAND_TOUCH <= type <= COMMAND_CREATE_TABLE)
+            or COMMAND_TOUCH <= type <= COMMAND_ADD_TTL)
 
 
 # Return the revision in an encoded CommandResult of the entry *index*.

@@ -7,8 +7,10 @@ from libc.string cimport memcpy
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
+from regatta.wire._buffer cimport buffer_append
 from regatta.wire._buffer cimport buffer_free
 from regatta.wire._buffer cimport buffer_reserve
+from regatta.wire._command cimport COMMAND_ADD_TTL
 from regatta.wire._command cimport COMMAND_BATCH_FIELD
 from regatta.wire._command cimport COMMAND_DELETE
 from regatta.wire._command cimport COMMAND_DELETE_BATCH
@@ -119,6 +121,11 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
             return MALFORMED
         if not allows_ttl and deadline_of(&command.kv):
             return HAS_DEADLINE
+        if command.type == COMMAND_DUMMY and command.revision_floor:    # it is returned alone
+            if type[0] != COMMAND_DUMMY:
+                return 0
+            rest[0] = after
+            return ENOMEM if buffer_append(fields, message.data, message.size) < 0 else 0
         wanted = _type_for(&command)
         if wanted != COMMAND_DUMMY and type[0] != COMMAND_DUMMY and type[0] != wanted:
             return 0
@@ -128,7 +135,7 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
             if _add_fields(fields, wanted, &command) < 0:
                 return ENOMEM
         rest[0] = after
-        if wanted == COMMAND_DELETE or wanted == COMMAND_TOUCH:
+        if _is_single(wanted):
             return 0
     return 0
 
@@ -151,7 +158,8 @@ cdef int _next(Slice *rest, Slice *message) noexcept nogil:
 cdef bint _is_good(const Command *command) noexcept nogil:
     if command.type == COMMAND_DUMMY:
         return True             # the last record of a snapshot for followers
-    return (command.type in (COMMAND_PUT, COMMAND_DELETE, COMMAND_TOUCH) and 1 <= command.kv.key.size <= key_size_max
+    return (command.type in (COMMAND_PUT, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_ADD_TTL)
+            and 1 <= command.kv.key.size <= key_size_max
             and command.kv.value.size <= value_size_max and command.range_end.size <= key_size_max)
 
 
@@ -166,14 +174,18 @@ cdef int _type_for(const Command *command) noexcept nogil:
     return command.type
 
 
+cdef inline bint _is_single(int type) noexcept nogil:
+    """Return whether a command of this type takes only one record."""
+    return type == COMMAND_DELETE or type == COMMAND_TOUCH or type == COMMAND_ADD_TTL
+
+
 cdef bint _is_same(Slice a, Slice b) noexcept nogil:
     return a.size == b.size and memcmp(a.data, b.data, a.size) == 0
 
 
 cdef int _add_fields(Buffer *fields, int type, const Command *command) noexcept nogil:
     cdef size_t size = pair_size(&command.kv)
-    cdef bint is_single = type == COMMAND_DELETE or type == COMMAND_TOUCH
-    cdef int number = PAIR_FIELD if is_single else COMMAND_BATCH_FIELD
+    cdef int number = PAIR_FIELD if _is_single(type) else COMMAND_BATCH_FIELD
     cdef uint8_t *at
     if buffer_reserve(fields, message_field_size(size) + bytes_size(command.range_end.size)) < 0:
         return -1

@@ -29,6 +29,7 @@ from regatta_client.settings import endless_s
 METHOD = "/maintenance.v1.Maintenance/Restore"
 retry_s = 1.0
 patience_s = 60.0  # without getting any further, until it is given up
+raised_revision_min = 10**15  # a restore raises revisions to the Unix time in microseconds
 
 
 class AsyncRestore:
@@ -48,6 +49,11 @@ class AsyncRestore:
             raise ValueError(f"{error}: {remedy}") from None
         with about(table.name):
             answer = await self._insist(table)
+        if answer.index < raised_revision_min:
+            self._listener.note(
+                f"{table.name}: revisions and lock tokens may be lower than before the backup, "
+                "since a node is older than version 0.8: upgrade all nodes, and restore it again"
+            )
         done = CopiedTable(table.name, answer.key_count, answer.index)
         self._listener.finished(done)
         return done

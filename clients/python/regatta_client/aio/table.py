@@ -474,12 +474,13 @@ class AsyncTable:
         done = await self.txn(when=Key(key).exists(), otherwise=Put(key, value, ttl_s=ttl_s))
         return not done.succeeded
 
-    async def touch(self, key: Text, ttl_s: float) -> bool:
-        """Give a pair *ttl_s* more seconds from now on; tell whether it is there and had a limit.
+    async def touch(self, key: Text, ttl_s: float, *, add_ttl: bool = False) -> bool:
+        """Keep a key for at least *ttl_s* seconds from now on, and return whether it was renewed.
 
-        That doesn't shorten the time that it has left, and changes no revision.
+        A key without a TTL is left as it is, unless *add_ttl* is set: then it expires, too. A touch
+        never shortens a TTL, and changes no revision.
         """
-        return await self._touch(to_bytes(key, "key"), b"", ttl_s) > 0
+        return await self._touch(to_bytes(key, "key"), b"", ttl_s, add_ttl=add_ttl) > 0
 
     async def renew(
         self, key: Text, ttl_s: float, create_revision: int, *, timeout_s: float | None = None
@@ -495,12 +496,18 @@ class AsyncTable:
         prefix: Text | None = None,
         start: Text | None = None,
         end: Text | None = None,
+        add_ttl: bool = False,
+        everything: bool = False,
     ) -> int:
-        """Do the same for keys that begin with *prefix*, or from *start* up to *end*, or for all.
+        """Touch the keys that begin with *prefix*, or from *start* up to *end*, or all of them.
 
-        Return how many were renewed.
+        Return how many were renewed. *add_ttl* applies to all keys only if *everything* is set.
         """
-        return await self._touch(*key_range(prefix, start, end), ttl_s)
+        if add_ttl or everything:
+            key, range_end = chosen_range(prefix, start, end, everything=everything)
+        else:
+            key, range_end = key_range(prefix, start, end)
+        return await self._touch(key, range_end, ttl_s, add_ttl=add_ttl)
 
     async def _touch(
         self,
@@ -509,6 +516,8 @@ class AsyncTable:
         ttl_s: float,
         create_revision: int = 0,
         timeout_s: float | None = None,
+        *,
+        add_ttl: bool = False,
     ) -> int:
         request = pb.TouchRequest(
             table=self.name,
@@ -517,20 +526,34 @@ class AsyncTable:
             ttl_ms=to_ttl_ms(ttl_s),
             create_revision=create_revision,
         )
+        feature = None
+        if add_ttl and request.ttl_ms:
+            request.ttl_ms, request.add_ttl_ms, feature = 0, request.ttl_ms, features.ADDED_TTL
         answer = await self._nodes.call(
-            "/regatta.v1.KV/Touch", request, pb.TouchResponse, is_renewal=True, timeout_s=timeout_s
+            *("/regatta.v1.KV/Touch", request, pb.TouchResponse),
+            is_renewal=not add_ttl,  # a late duplicate could add a TTL to the key's next value
+            feature=feature,
+            timeout_s=timeout_s,
         )
         return answer.touched
 
-    async def increment(self, key: Text, by: int = 1) -> int:
-        """Add to the number that a value is, and return the new one; a missing key counts as 0.
+    async def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
+        """Add to a counter, and return its new value. A missing key counts as 0.
 
-        Raises FailedPrecondition if the value is no whole number.
+        With *ttl_s*, a counter that is new or has no TTL expires after so many seconds, and one
+        whose TTL has run out starts over; any other keeps its deadline. Raises FailedPrecondition
+        if the value is not an integer, or if the sum needs more than 64 bits.
         """
         check_count("by", by)
-        request = pb.IncrementRequest(table=self.name, key=to_bytes(key, "key"), by=by)
-        answer = await self._write("/regatta.v1.KV/Increment", request, pb.IncrementResponse)
-        return answer.value
+        if by is not None and not -(1 << 63) <= by < 1 << 63:
+            raise ValueError("by: must be between -2**63 and 2**63 - 1")
+        request = pb.IncrementRequest(
+            table=self.name, key=to_bytes(key, "key"), by=by, ttl_ms=to_ttl_ms(ttl_s)
+        )
+        path, feature = "/regatta.v1.KV/Increment", None
+        if request.ttl_ms:
+            path, feature = "/regatta.v1.KV/IncrementWithTtl", features.COUNTER_TTL
+        return (await self._write(path, request, pb.IncrementResponse, feature=feature)).value
 
     async def setdefault(self, key: Text, value: Text) -> bytes:
         """Store a pair unless the key is there, and return the value that it has then."""

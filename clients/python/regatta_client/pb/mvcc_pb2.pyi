@@ -101,6 +101,8 @@ class Command(_message.Message):
         RAISE_REVISION: _ClassVar[Command.CommandType]
         SET_OPTIONS: _ClassVar[Command.CommandType]
         CREATE_TABLE: _ClassVar[Command.CommandType]
+        INCREMENT_WITH_TTL: _ClassVar[Command.CommandType]
+        ADD_TTL: _ClassVar[Command.CommandType]
     PUT: Command.CommandType
     DELETE: Command.CommandType
     DUMMY: Command.CommandType
@@ -124,6 +126,8 @@ class Command(_message.Message):
     RAISE_REVISION: Command.CommandType
     SET_OPTIONS: Command.CommandType
     CREATE_TABLE: Command.CommandType
+    INCREMENT_WITH_TTL: Command.CommandType
+    ADD_TTL: Command.CommandType
     class Source(_message.Message):
         __slots__ = ("topic", "partition", "previous", "next", "skipped", "topic_id", "leader_epoch", "complete_ms", "ttl_ms", "applied")
         TOPIC_FIELD_NUMBER: _ClassVar[int]

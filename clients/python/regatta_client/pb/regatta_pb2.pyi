@@ -134,18 +134,20 @@ class TxnResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., succeeded: _Optional[bool] = ..., responses: _Optional[_Iterable[_Union[_mvcc_pb2.ResponseOp, _Mapping]]] = ...) -> None: ...
 
 class TouchRequest(_message.Message):
-    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision")
+    __slots__ = ("table", "key", "range_end", "ttl_ms", "create_revision", "add_ttl_ms")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     RANGE_END_FIELD_NUMBER: _ClassVar[int]
     TTL_MS_FIELD_NUMBER: _ClassVar[int]
     CREATE_REVISION_FIELD_NUMBER: _ClassVar[int]
+    ADD_TTL_MS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     range_end: bytes
     ttl_ms: int
     create_revision: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ...) -> None: ...
+    add_ttl_ms: int
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., range_end: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ..., create_revision: _Optional[int] = ..., add_ttl_ms: _Optional[int] = ...) -> None: ...
 
 class TouchResponse(_message.Message):
     __slots__ = ("header", "touched")
@@ -156,14 +158,16 @@ class TouchResponse(_message.Message):
     def __init__(self, header: _Optional[_Union[ResponseHeader, _Mapping]] = ..., touched: _Optional[int] = ...) -> None: ...
 
 class IncrementRequest(_message.Message):
-    __slots__ = ("table", "key", "by")
+    __slots__ = ("table", "key", "by", "ttl_ms")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     BY_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
     table: bytes
     key: bytes
     by: int
-    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., by: _Optional[int] = ...) -> None: ...
+    ttl_ms: int
+    def __init__(self, table: _Optional[bytes] = ..., key: _Optional[bytes] = ..., by: _Optional[int] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
 
 class IncrementResponse(_message.Message):
     __slots__ = ("header", "value")
