@@ -33,15 +33,16 @@ every_key = b"\xff" * limits.key_bytes_max  # no key is greater
 
 
 async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[SnapshotChunk]:
-    """Yield a table in chunks; the last one has the log index that the backup is as of.
+    """Yield a table in chunks; the last one has the revision that the backup is as of.
+
+    For a followed table that is an index of this cluster's log instead.
 
     Raises NotFound if the table doesn't exist or is deleted meanwhile, FailedPrecondition if the
     log no longer has the changes since the earlier backup, and Aborted if the backup has to start
     again.
     """
-    piece_request = await begin(engine, request)
-    with engine.snapshot() as snapshot:
-        record = revision_record(RevisionMap(readable(snapshot.find(request.table))).newest)
+    piece_request, revisions = await begin(engine, request)
+    record = revision_record(revisions.newest)
     yield chunk_of(frames.stream_identifier)
     for data in frames.pack(record, limits.backup_chunk_bytes) if record else ():
         yield chunk_of(data)
@@ -51,7 +52,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         for data in packed:
             yield chunk_of(data)
     yield SnapshotChunk(
-        index=piece_request.index,
+        index=piece_request.index + revisions.offset,
         incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
         key_count=key_count,
         taken_ms=time_of(engine),
@@ -101,8 +102,8 @@ async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list
     return packed, key_count, answer.is_last
 
 
-async def begin(engine: Engine, request: BackupRequest) -> PieceRequest:
-    """Return the request for the first piece.
+async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, RevisionMap]:
+    """Return the request for the first piece, and the table's revisions.
 
     The backup will have all writes acknowledged by now.
     """
@@ -114,16 +115,22 @@ async def begin(engine: Engine, request: BackupRequest) -> PieceRequest:
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
+    revisions = RevisionMap(table)
     if request.since_index:
-        piece_request.index = request.since_index
+        # A revision from before the offset was raised maps to an index before the history begins.
+        piece_request.index = max(request.since_index - revisions.offset, 0)
         piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
         piece_request.last_key = every_key
-        if (await engine.peers.sender.make(piece_request, engine.snapshot())).is_too_old:
+        sender = engine.peers.sender
+        if (
+            not piece_request.index
+            or (await sender.make(piece_request, engine.snapshot())).is_too_old
+        ):
             raise FailedPrecondition(
                 "since_index: it is not known any more what has changed since "
                 f"{request.since_index}: take a whole backup"
             )
-    return piece_request
+    return piece_request, revisions
 
 
 async def next_piece(

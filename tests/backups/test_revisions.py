@@ -95,6 +95,25 @@ def test_a_chain_of_restores_does_not_run_ahead_of_the_clock(tmp_path: Path) -> 
     virtual_time.run(run())
 
 
+def test_backups_of_a_restored_table_are_as_of_its_revisions(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await token(engine)
+            await put_back(engine, await backup(engine))
+            chunks = await backup(engine)
+            assert chunks[-1].index == revision_of(engine)
+            revision = await token(engine, key=b"other")
+            chunks += await backup(engine, **moment_of(chunks))
+            assert chunks[-1].index == revision
+            for floor in revision + 2, AHEAD:
+                await engine.tables.raise_revision(TABLE, floor)
+                with pytest.raises(FailedPrecondition, match="take a whole backup"):
+                    await backup(engine, **moment_of(chunks))
+            assert await put_back(engine, chunks) == 2
+
+    virtual_time.run(run())
+
+
 def test_a_resumed_restore_keeps_the_floor_from_the_start_of_its_backup(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path / "lost") as lost:
