@@ -65,13 +65,15 @@ class Resuming:
     ) -> bool:
         """Return whether this node has all that the table's origin had at *asked_s*."""
         engine, follower, name = self._engine, self._follower, request.table
+        if name in engine.tables and not (position.incarnation or request.linearizable):
+            return False  # a bare revision needn't come from a response: it may be about to exist
         if follower is not None and not follower.is_local(name):
             table = follower.tables.get(name)
             if table is None:
                 return follower.heard_s >= asked_s
             return not table.is_stopped and follower.as_of(table) >= asked_s
-        if name in engine.tables and not (position.incarnation or request.linearizable):
-            return False  # a bare revision needn't come from a response: it may be about to exist
+        if engine.tables.is_followed(name):
+            return False  # this node was started without the address of its leader
         with suppress(Unavailable, TimeoutError):
             async with asyncio.timeout(limits.watch_progress_wait_s):
                 await engine.tables.refresh()  # the table may have been deleted and created again

@@ -19,15 +19,15 @@ unknown_age_s = 1e9  # of a copy that no leader has confirmed since the node sta
 
 
 class Confirmation(NamedTuple):
-    """The log up to *index* has all writes that any node had acknowledged at *current_s*."""
+    """The log up to *last_index* has all writes that any node had acknowledged at *current_s*."""
 
-    index: int
+    last_index: int
     current_s: float  # on the monotonic clock; long ago if the leader has not answered
     made_s: float
 
     @property
     def lag_ms(self) -> int:
-        """The lag of a watcher that has all entries up to the index."""
+        """The lag of a watcher that has the log up to `last_index`."""
         return int((clock.monotonic() - self.current_s) * 1000)
 
     @property
@@ -100,7 +100,7 @@ class ProgressTimer:
             return None
         if self._asked is None or (self._asked.done() and self._asked.result().is_outdated):
             self._asked = self._confirmer.confirm(self._due_s)
-        if self._asked.done() and self._asked.result().index <= index:
+        if self._asked.done() and self._asked.result().last_index <= index:
             lag_ms, self._asked = self._asked.result().lag_ms, None
             self.told_s = self._sent_s = now_s
             return watch.progress(lag_ms)

@@ -1,6 +1,7 @@
 """The watchers that wait for changes, of all tables: continues those that are behind."""
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Protocol
@@ -62,6 +63,7 @@ class WaitingWatchers:
         self, watch: TableWatch, selected: tuple[bytes, bytes], timer: ProgressTimer
     ) -> None:
         """Wait until the selected keys may have changed, or the *timer* has something to do."""
+        stop: Callable[[], object]
         if self.join(watch):
             woken = self._loop.create_future()
 
@@ -72,7 +74,7 @@ class WaitingWatchers:
             stop = partial(self.native.wake, self.native.add_sleeper(*selected, on_wake))
         else:  # the data thread has applied entries that are yet to be reported
             woken = asyncio.ensure_future(wait_for_revision(self._replica, self._replica.done + 1))
-            stop = partial(woken.cancel)
+            stop = woken.cancel
         try:
             await timer.wait(woken)
         finally:
