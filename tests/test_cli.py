@@ -92,7 +92,7 @@ def test_version_names_the_release_and_the_python_below_it(argument: str) -> Non
             ["gte", "users", "ada"],
             ['unexpected argument: "gte"', "Did you mean `regatta get users ada`?"],
         ),
-        (["help", "gte"], ['unexpected argument: "gte"', "Did you mean `regatta get`?"]),
+        (["help", "gte"], ['unexpected argument: "gte"', "Did you mean `regatta get --help`?"]),
         (
             ["get", "users"],
             [

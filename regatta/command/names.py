@@ -48,13 +48,6 @@ def module_of(name: str) -> ModuleType:
     return importlib.import_module(f"regatta.command.{MODULES.get(name, name)}")
 
 
-def similar(word: str) -> str:
-    """Return the command that *word* is most like, empty if there is none."""
-    import difflib  # only for a mistake
-
-    return next(iter(difflib.get_close_matches(word, COMMANDS, 1)), "")
-
-
 def listed() -> str:
     """Return a line for each command, in groups."""
     lines: list[str] = []

@@ -14,7 +14,6 @@ from regatta.command.exits import SUCCESS
 from regatta.command.exits import Misread
 from regatta.command.names import COMMANDS
 from regatta.command.names import listed
-from regatta.command.names import similar
 from regatta.command.output.text import discard
 from regatta.config import FLAGS
 from regatta.config import LEADER_DEFAULTS
@@ -133,8 +132,6 @@ def remedy_for(word: str) -> str:
     """Return what to do about an argument that is no flag and no command."""
     if word in ("true", "false"):
         return f"A bool flag takes its value with an equals sign: --flag={word}."
-    if found := similar(word):
-        return f"Did you mean `regatta {found}`?"
     return "`regatta [flags]` starts a node, and `regatta help` lists the commands."
 
 

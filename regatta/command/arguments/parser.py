@@ -107,9 +107,9 @@ class Parser(argparse.ArgumentParser):
             return False
         if word[0] == "-" and " " not in word:
             return True
-        from regatta.command.arguments.typed_flags import flag_meant
+        from regatta.command.arguments.spelling import resembles_flag
 
-        return " " not in name and flag_meant(word, self) is not None
+        return " " not in name and resembles_flag(word, self)
 
     def _read_flag(self, word: str, waiting: deque[str]) -> list[str]:
         """Return a flag and its value, which may be the next word. Raises Misread."""
@@ -144,10 +144,12 @@ class Parser(argparse.ArgumentParser):
 
     def _remedy_for(self, word: str) -> str:
         """Return what to do about a flag that there is not."""
-        from regatta.command.arguments.typed_flags import flag_meant
+        from regatta.command.arguments.notes import flag_note
+        from regatta.command.arguments.spelling import flag_meant
 
-        near = flag_meant(word, self)
-        if near in self.names:
+        if note := flag_note(word, self):
+            return note
+        if near := flag_meant(word, self):
             return f"Did you mean {near}?"
         remedy = "A key or a value that begins with a dash stands behind --."
         return f"`{self.prog} --help` lists them. {remedy}"
