@@ -79,7 +79,7 @@ COMMAND_NOTES = by_word(
         "ping health info endpoint cluster-health": (
             "status shows one node, status --all the health of all, and hash a hash of the data."
         ),
-        "member operator cluster move-leader": (
+        "member members operator cluster move-leader": (
             "members lists and changes the nodes of a cluster, by their decimal ids."
         ),
         "make-mirror replicaof slaveof": (
