@@ -11,9 +11,12 @@ from concurrent.futures import wait
 
 from regatta_client import Client
 from regatta_client import NoConnection
+from regatta_client import PermissionDenied
 from regatta_client import RegattaError
-from regatta_client import Unauthenticated
 from regatta_client import Unavailable
+from regatta_client import Unimplemented
+from regatta_client.errors import IN_DOUBT
+from regatta_client.errors import NOT_WRITTEN
 from regatta_client.errors import DeadlineExceeded
 
 HEALTH_CHECK = "/grpc.health.v1.Health/Check"  # it needs no permission
@@ -81,8 +84,9 @@ def fault_of(client: Client, address: str, timeout_s: float) -> RegattaError | N
     except DeadlineExceeded:
         text = f"no connection to {address}: it doesn't answer"
         return NoConnection(text, address, "Is the node running, and is --timeout long enough?")
-    except (Unavailable, Unauthenticated) as error:
-        return error
-    except RegattaError:
+    except (Unimplemented, PermissionDenied):
         return None  # a proxy may not pass health checks on
+    except RegattaError as error:
+        error.text = error.text.removesuffix(f": {IN_DOUBT}").removesuffix(f": {NOT_WRITTEN}")
+        return error
     return None if response == SERVING else NotServing("the node is starting or stopping", address)
