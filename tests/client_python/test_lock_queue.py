@@ -13,6 +13,7 @@ import pytest
 from regatta_client import AsyncClient
 from regatta_client import Cancelled
 from regatta_client import Client
+from regatta_client import Internal
 from regatta_client import Lock
 from regatta_client import Table
 from regatta_client import TxnResult
@@ -245,11 +246,12 @@ def test_a_lost_request_does_not_claim_another_holder_with_the_same_value(
         assert holder.holder().create_revision == holder.token
 
 
-def test_an_interrupted_write_is_undone(
-    db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("kind", [KeyboardInterrupt, Internal])
+def test_a_write_with_an_unknown_outcome_is_undone(
+    db: Client, table: Table, monkeypatch: pytest.MonkeyPatch, kind: type[BaseException]
 ) -> None:
-    fail_once(monkeypatch, KeyboardInterrupt(), is_applied=True)
-    with pytest.raises(KeyboardInterrupt):
+    fail_once(monkeypatch, kind("injected"), is_applied=True)
+    with pytest.raises(kind):
         lock_in(db, table).acquire()
     wait_until(lambda: list(table) == OTHER_KEYS, "no keys")
 

@@ -22,6 +22,7 @@ from regatta_client.aio.leases import AsyncLease
 from regatta_client.aio.leases import renewals
 from regatta_client.aio.table import AsyncTable
 from regatta_client.async_background import AsyncBackground
+from regatta_client.errors import DOUBTFUL
 from regatta_client.errors import DeadlineExceeded
 from regatta_client.errors import NoConnection
 from regatta_client.errors import NotFound
@@ -194,7 +195,7 @@ class AsyncClaim:
         try:
             done = await self._table.txn(when=when, then=then, otherwise=otherwise)
         except RegattaError as error:
-            if isinstance(error, NoConnection) or not isinstance(error, PASSING):
+            if isinstance(error, NoConnection) or error.code not in DOUBTFUL:
                 self._is_in_doubt = was_in_doubt
             raise
         if done.succeeded:
