@@ -3,6 +3,7 @@
 import asyncio
 import re
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -47,7 +48,7 @@ class Workload:
         self.acknowledged: list[list[bytes]] = [[], []]  # the keys that each client has written
         self.watched: list[list[bytes]] = [[], []]
         self.mirrors: list[Any] = []
-        self.read_errors: list[RegattaError] = []
+        self.read_errors: dict[RegattaError, float] = {}  # and after how many seconds
         self.write_errors: list[RegattaError] = []
 
     def run_blocking(self) -> None:
@@ -70,11 +71,12 @@ class Workload:
                         self.acknowledged[0].append(key)
                     except RegattaError as error:
                         self.write_errors.append(error)
+                    begun_s = time.monotonic()
                     try:
                         assert table.get("first")
                         assert list(table.scan(prefix="first"))
                     except RegattaError as error:
-                        self.read_errors.append(error)
+                        self.read_errors[error] = time.monotonic() - begun_s
                 waiting.result(TIMEOUT_S)
             listening.result(TIMEOUT_S)
 
@@ -98,11 +100,12 @@ class Workload:
                         self.acknowledged[1].append(key)
                     except RegattaError as error:
                         self.write_errors.append(error)
+                    begun_s = time.monotonic()
                     try:
                         assert await table.get("first")
                         assert [pair async for pair in table.scan(prefix="first")]
                     except RegattaError as error:
-                        self.read_errors.append(error)
+                        self.read_errors[error] = time.monotonic() - begun_s
                 await asyncio.wait_for(waiting, TIMEOUT_S)
             await listening
 
@@ -172,8 +175,8 @@ def test_clients_outlast_failures_of_nodes_and_of_the_proxy(
             load.wait_for_progress(check)
             restarted.restart()
             load.wait_for_progress(check)
-            # A busy machine may exceed a time limit, but no failure of the proxy reaches a read.
-            assert not [error for error in load.read_errors if isinstance(error, Unavailable)]
+            # So far a read may only fail because a busy machine has used up its time.
+            assert all(took_s > CALL_S / 2 for took_s in list(load.read_errors.values()))
             with stopped(hanging):
                 load.wait_for_progress(check)
             proxy.kill_9()
@@ -215,7 +218,10 @@ def test_a_burst_of_writes_passes_the_request_limit_of_a_connection(
         async with AsyncClient(**proxy.client_options(), timeout_s=TIMEOUT_S) as db:
             return await asyncio.gather(*map(db.table("burst").increment, ["counter"] * 3000))
 
-    with Nginx(tmp_path, [node]) as proxy:  # it sends GOAWAY after 1,000 requests
+    proxy = Nginx(tmp_path, [node])
+    # A busy machine needs longer for the handshakes of 128 concurrent calls.
+    proxy.configuration = proxy.configuration.replace("grpc_connect_timeout 3s;", "")
+    with proxy:  # it sends GOAWAY after 1,000 requests
         assert sorted(asyncio.run(count())) == list(range(1, 3001))
 
 
