@@ -226,7 +226,7 @@ class Engine:
                 self._driver.clock,
                 self._driver.renewals.hold,
                 self.tables.followed,
-                partial(self.peers.all_have, ADDED_TTLS),
+                lambda: self.peers.all_have(ADDED_TTLS),
             ),
         )
 
