@@ -8,7 +8,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
@@ -18,17 +18,21 @@ from regatta_client import AsyncClient
 from regatta_client import Client
 from regatta_client import DeadlineExceeded
 from regatta_client import Delete
+from regatta_client import DeleteRange
+from regatta_client import InvalidArgument
 from regatta_client import Key
 from regatta_client import KeyNotFound
 from regatta_client import NoConnection
 from regatta_client import NotFound
 from regatta_client import Put
 from regatta_client import Table
+from regatta_client import mirrored
 from testing import virtual_time
 from testing.daemon import Daemon
 from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
+from tests.client_python.shared_node import options
 from tests.client_python.shared_node import stopped
 
 
@@ -176,23 +180,159 @@ def test_a_mirror_keeps_its_pairs_until_a_deleted_table_is_made_anew(db: Client)
         assert mirror.error is None
 
 
-def test_a_forked_process_reads_what_was_there(table: Table) -> None:
-    with table.mirror() as mirror:
-        gc.disable()  # in the fork it would wait for threads of other tests' clients
-        child = os.fork()
-        if child == 0:
-            is_right = False
-            try:
-                age_s = mirror.age_s
-                time.sleep(0.01)
-                is_right = mirror["a"] == b"value of a" and len(mirror) == 3
-                is_right = is_right and mirror.age_s > age_s
-            finally:
-                os._exit(0 if is_right else 1)  # else it would go on with the tests
-        gc.enable()
-        assert os.waitpid(child, 0)[1] == 0
+def in_child(check: Callable[[], bool]) -> bool:
+    """Return what a function returns in a forked process."""
+    gc.disable()  # in the fork it would wait for threads of other tests' clients
+    child = os.fork()
+    if child == 0:
+        is_right = False
+        try:
+            is_right = check()
+        finally:
+            os._exit(0 if is_right else 1)  # else it would go on with the tests
+    gc.enable()
+    return os.waitpid(child, 0)[1] == 0
+
+
+def test_a_mirror_follows_in_a_forked_process_and_in_its_parent(table: Table) -> None:
+    changes = []
+
+    def check() -> bool:
+        table.put("a", "child")
+        is_right = mirror["a"] == b"child" and changes == [(b"a", b"child")]
+        mirror.close()
+        return is_right
+
+    with table.mirror(on_change=lambda *change: changes.append(change)) as mirror:
+        assert in_child(check)
+        table.put("b", "parent")
+        assert changes == [(b"a", b"child"), (b"b", b"parent")]
+    assert in_child(lambda: mirror.is_closed)
+
+
+def test_a_child_gets_the_callbacks_that_were_pending_at_the_fork(table: Table, node) -> None:
+    parent, entered, release, seen = os.getpid(), threading.Event(), threading.Event(), []
+
+    def on_change(key: bytes, _: bytes | None) -> None:
+        if os.getpid() == parent:
+            entered.set()
+            release.wait(TIMEOUT_S)
+        seen.append(key)
+
+    def check() -> bool:
+        mirror.wait_for(revision, TIMEOUT_S)
+        return seen == [b"x", b"y"]
+
+    with table.mirror(on_change=on_change) as mirror, Client(**options(node)) as other:
+        revision = other.table(table.name).put_many({"x": "", "y": ""})
+        assert entered.wait(TIMEOUT_S)
+        assert in_child(check)
+        release.set()
+
+
+def test_a_child_of_a_callback_gets_no_callbacks(table: Table) -> None:
+    keys, results = [], []
+
+    def check() -> bool:
+        mirror.wait_for(table.put("b", "child").revision, TIMEOUT_S)
+        return keys == [b"a"]
+
+    def on_change(key: bytes, _: bytes | None) -> None:
+        keys.append(key)
+        if key == b"a":
+            results.append(in_child(check))
+
+    with table.mirror(on_change=on_change) as mirror:
         table.put("a", "new")
-        assert mirror["a"] == b"new"
+        assert results == [True]
+
+
+def test_a_callback_sees_the_whole_transaction(table: Table) -> None:
+    seen = []
+    with table.mirror(on_change=lambda *_: seen.append(mirror.snapshot())) as mirror:
+        revision = table.txn(then=[Put("a", "1"), Delete("ab"), Put("b", "2")]).revision
+    assert seen == [(revision, {b"a": b"1", b"b": b"2"})] * 3
+
+
+@pytest.mark.parametrize("in_place_max", [10**6, 10], ids=["in place", "in a copy"])
+def test_a_large_delete_is_seen_at_once(table: Table, in_place_max: int, monkeypatch) -> None:
+    monkeypatch.setattr(mirrored, "deleted_in_place_max", in_place_max)
+    table.put_many({f"c{number}": "" for number in range(5000)})
+    sizes = set()
+    with table.mirror(on_change=lambda *_: sizes.add(len(mirror))) as mirror:
+        writes = [DeleteRange(prefix="c"), Put("c1", "again")]
+        (writer := threading.Thread(target=table.txn, kwargs={"then": writes})).start()
+        while writer.is_alive():
+            sizes.add(len(mirror))
+        assert sizes - {5003} == {4}
+        table.delete_range(start="ab")
+        assert list(mirror) == [b"a"]
+
+
+def test_a_mirror_that_is_not_required_starts_before_its_table(db: Client) -> None:
+    table, changes = db.table("not yet"), {}
+    with table.mirror(required=False, on_change=changes.__setitem__) as mirror:
+        assert isinstance(mirror.error, NotFound)
+        assert (mirror.is_loaded, mirror.revision, mirror.age_s) == (False, 0, math.inf)
+        assert (len(mirror), mirror.get("a"), mirror.wait_until_loaded(0)) == (0, None, False)
+        table.put("a", "1")
+        assert mirror.wait_until_loaded(TIMEOUT_S)
+        assert (dict(mirror), changes, mirror.error) == ({b"a": b"1"}, {b"a": b"1"}, None)
+    assert table.mirror(required=False).is_loaded
+
+
+def test_a_mirror_that_is_not_required_starts_without_a_node(table: Table, node: Daemon) -> None:
+    with Client("http://localhost:1") as lost, lost.table("t").mirror(required=False) as mirror:
+        assert isinstance(mirror.error, NoConnection)
+        assert not mirror.is_loaded
+    with stopped(node):
+        mirror = table.mirror(required=False, timeout_s=0.01)
+        assert not mirror.is_loaded
+    assert mirror.wait_until_loaded(TIMEOUT_S)
+    assert mirror["a"] == b"value of a"
+
+
+def test_a_mirror_that_is_not_required_still_refuses_a_wrong_request(db: Client) -> None:
+    with pytest.raises(InvalidArgument, match="table must be set"):
+        db.table("").mirror(required=False)
+
+
+def test_an_async_callback_is_awaited_or_refused(table: Table, node: Daemon) -> None:
+    seen = []
+
+    async def on_change(key: bytes, _: bytes | None) -> None:
+        await asyncio.sleep(0)
+        seen.append(key)
+
+    async def main() -> None:
+        async with AsyncClient(**options(node)) as db:
+            mirror = await db.table(table.name).mirror(on_change=on_change)
+            await mirror.wait_for(table.put_many({"x": "", "y": ""}), TIMEOUT_S)
+            assert seen == [b"x", b"y"]
+            assert in_child(lambda: mirror.is_closed and "fork" in str(mirror.error))
+
+    asyncio.run(main())
+    with pytest.raises(TypeError, match="needs AsyncClient"):
+        table.mirror(on_change=on_change)
+
+
+@pytest.mark.long
+def test_the_age_includes_the_time_in_buffers(table: Table, node: Daemon) -> None:
+    ages = []
+
+    def on_change(key: bytes, _: bytes | None) -> None:
+        if key == b"slow":
+            time.sleep(2.5)  # progress reports queue up
+        else:
+            ages.append(mirror.age_s - (time.monotonic() - written_s))
+
+    with table.mirror(on_change=on_change) as mirror, Client(**options(node)) as other:
+        other.table(table.name).put("slow", "")
+        time.sleep(1.2)
+        other.table(table.name).put("next", "")
+        written_s = time.monotonic()
+        wait_until(lambda: ages, "the second change")
+    assert ages[0] > -0.5  # the report before the write is still older than the write
 
 
 def test_tasks_have_mirrors(node: Daemon) -> None:

@@ -1,14 +1,19 @@
 """Watches of the Python client: changes as they happen, whatever becomes of the node."""
 
 import asyncio
+import os
+import signal
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 
 import pytest
 
 from regatta_client import AsyncClient
+from regatta_client import AsyncWatch
+from regatta_client import Cancelled
 from regatta_client import Change
 from regatta_client import Client
 from regatta_client import Delete
@@ -19,11 +24,14 @@ from regatta_client import Position
 from regatta_client import Put
 from regatta_client import Table
 from regatta_client import Watch
+from regatta_client import direct
 from testing.daemon import Certificate
 from testing.daemon import Daemon
+from testing.nodes import cluster
 from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from testing.waiting import wait_until_async
+from tests.client_python.shared_node import options
 from tests.cluster.filling import FLAGS as SHORT_LOGS
 
 
@@ -281,3 +289,93 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
         assert len(lists[0]) == 1
 
     asyncio.run(main())
+
+
+def test_a_wait_with_a_timeout_loses_nothing(table: Table) -> None:
+    with table.watch(progress_s=TIMEOUT_S) as watch:
+        assert watch.next_update(0).kind == "progress"
+        assert watch.next_update(0) is watch.next_update(0.01) is None
+        table.put("a", "new")
+        assert wait_until(lambda: watch.next_update(0), "the change").changes[0].value == b"new"
+    with pytest.raises(Cancelled, match="closed"):
+        watch.next_update(0)
+
+
+@pytest.mark.parametrize("iterate", [aiter, AsyncWatch.updates])
+def test_a_cancelled_wait_loses_nothing(table: Table, node: Daemon, iterate) -> None:
+    async def main() -> None:
+        async with AsyncClient(**options(node)) as db:
+            own, found = db.table(table.name), []
+            items = iterate(own.watch(since=table.revision, progress_s=TIMEOUT_S))
+            writer = asyncio.gather(*(own.put(str(number), "") for number in range(100)))
+            while len(found) < 100:
+                step = asyncio.ensure_future(anext(items))
+                await asyncio.sleep(0)
+                step.cancel()
+                with suppress(asyncio.CancelledError):
+                    item = await step
+                    found += getattr(item, "changes", [item])
+            revisions = sorted(written.revision for written in await writer)
+            assert [change.revision for change in found] == revisions
+
+    asyncio.run(main())
+
+
+def test_a_watch_resumes_in_another_event_loop(table: Table, node: Daemon) -> None:
+    watch = AsyncClient(**options(node)).table(table.name).watch(since=table.revision)
+
+    async def take_one() -> bytes:
+        return (await anext(watch)).key
+
+    for key in (b"x", b"y"):
+        table.put(key, "")
+        assert asyncio.run(take_one()) == key
+
+
+def test_an_exception_from_a_signal_handler_loses_nothing(table: Table) -> None:
+    def interrupt(*_: object) -> None:
+        raise InterruptedError
+
+    previous = signal.signal(signal.SIGUSR1, interrupt)
+    main = threading.get_ident()
+    with table.watch() as watch:
+        with pytest.raises(InterruptedError):  # noqa: PT012
+            threading.Timer(0.05, signal.pthread_kill, (main, signal.SIGUSR1)).start()
+            next(watch)
+        signal.signal(signal.SIGUSR1, previous)
+        table.put("a", "new")
+        assert next(watch).value == b"new"
+
+
+def test_more_watches_than_links_get_their_changes(table: Table, monkeypatch) -> None:
+    monkeypatch.setattr(direct, "streams_max", 2)
+    watches = [table.watch().__enter__() for _ in range(4)]
+    table.put("a", "new")
+    assert [next(watch).value for watch in watches] == [b"new"] * 4
+
+
+def test_a_watch_that_is_dropped_leaves_its_connection_to_other_calls(table: Table) -> None:
+    def count_sockets() -> int:
+        return len(os.listdir("/proc/self/fd"))
+
+    since = table.revision - 1
+    next(table.watch(since=since))
+    before = count_sockets()
+    for _ in range(20):
+        assert next(table.watch(since=since)).key == b"b"
+        assert table["a"] == b"value of a"
+    assert count_sockets() <= before
+
+
+@pytest.mark.long
+def test_a_watch_leaves_a_node_that_has_lost_its_quorum(tmp_path) -> None:
+    with cluster(tmp_path) as nodes, connect(nodes[0]) as db:
+        db.table("table").put("a", "")
+        with Client(**options(nodes[0], timeout_s=2.0)) as hasty:
+            watch = hasty.table("table").watch(linearizable=False, progress_s=0.1)
+            while watch.next_update().lag_s is None:
+                pass
+            nodes[1].kill_9()
+            nodes[2].kill_9()
+            errors = (update.error for update in watch.updates() if update.error)
+            assert any("cut off" in error.text for error in errors)
