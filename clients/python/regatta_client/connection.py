@@ -29,6 +29,7 @@ class Connection:
         """
         self.channel = channel
         self.loop = loop
+        self.is_green = False  # it was opened for the threads of gevent or eventlet
         self.is_lost = False  # further calls need a new channel
         self._methods: dict[str, Any] = {}
         self._opened_s = clock.monotonic()

@@ -1,7 +1,7 @@
 """Streaming calls for threads, whose reads have a time limit."""
 
-import queue
 import threading
+from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
 
@@ -10,6 +10,7 @@ from regatta_client import forks
 from regatta_client.connection import Connection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
+from regatta_client.green import start_system_thread
 
 read_ahead = 4  # messages
 
@@ -35,16 +36,16 @@ class GrpcStream:
     ) -> None:
         """*explain* converts an error of gRPC."""
         self._call, self._connection, self._explain = call, connection, explain
-        self._received: queue.Queue[bytes | Exception] = queue.Queue()
-        self._room = threading.Semaphore(read_ahead)
-        threading.Thread(target=self._receive, name="regatta-stream", daemon=True).start()
+        # No queue.Queue: gevent replaces it by one that works within one system thread only.
+        self._received: deque[bytes | Exception] = deque()
+        self._ready, self._room = threading.Semaphore(0), threading.Semaphore(read_ahead)
+        start_system_thread(self._receive)
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
-        try:
-            found = self._received.get(timeout=max(until_s - clock.monotonic(), 0.0))
-        except queue.Empty:
+        if not self._ready.acquire(timeout=max(until_s - clock.monotonic(), 0.0)):
             return None
+        found = self._received.popleft()
         if isinstance(found, Exception):
             raise self._explain(found)
         self._room.release()
@@ -63,8 +64,10 @@ class GrpcStream:
     def _receive(self) -> None:
         try:
             for message in self._call:
-                self._received.put(message)
+                self._received.append(message)
+                self._ready.release()
                 self._room.acquire()
-            self._received.put(Unavailable("the node has ended the call"))
+            self._received.append(Unavailable("the node has ended the call"))
         except Exception as error:
-            self._received.put(error)
+            self._received.append(error)
+        self._ready.release()

@@ -18,8 +18,12 @@ from regatta_client.errors import NoConnection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import error_of
 from regatta_client.features import Feature
+from regatta_client.green import GRPC_OPTION
 from regatta_client.green import adapt_grpc
-from regatta_client.green import refuse_eventlet
+from regatta_client.green import check_upload
+from regatta_client.green import check_watch
+from regatta_client.green import uses_eventlet
+from regatta_client.green import uses_gevent
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import Metadata
@@ -106,7 +110,8 @@ class AsyncChannels:
     def listen(self, node: Node, path: str, request: bytes) -> AsyncGrpcStream:
         """Begin a call without a time limit, whose responses are a stream."""
         connection = self._connection(node)
-        refuse_eventlet(connection, "a watch, a mirror or waiting for a lock")
+        if connection.is_green:
+            check_watch()
         call = connection.method("unary_stream", path, None)(request, metadata=self._metadata)
 
         def explain(failure: BaseException) -> RegattaError:
@@ -129,7 +134,8 @@ class AsyncChannels:
         while True:
             await self._find_node(tries, feature)
             connection = self._connection(tries.node)
-            refuse_eventlet(connection, "a restore")
+            if connection.is_green:
+                check_upload()
             method = connection.method("stream_unary", path, answer)
             try:
                 with connection.waiting():
@@ -165,16 +171,22 @@ class AsyncChannels:
     def _connection(self, node: Node) -> Connection:
         """Return the connection to a node, a new one if there is none or it is of no use."""
         loop = asyncio.get_running_loop()
+        is_green = loop is None and (uses_gevent() or uses_eventlet())
         with self._opening:
             found = node.connection
+            if found is not None and found.is_green != is_green:  # patched since it was opened
+                found.is_lost = True
             if found is None or found.is_lost or found.loop is not loop:
-                channel = self._open(node, was_lost=found is not None and found.is_lost)
+                was_lost = found is not None and found.is_lost
+                channel = self._open(node, was_lost=was_lost, is_green=is_green)
                 is_only = len(set(self._settings.addresses)) == 1
                 found = node.connection = Connection(channel, loop, is_only=is_only)
+                found.is_green = is_green
             return found
 
-    def _open(self, node: Node, *, was_lost: bool) -> grpc.aio.Channel:
-        options = adapt_grpc()
+    def _open(self, node: Node, *, was_lost: bool, is_green: bool) -> grpc.aio.Channel:
+        adapt_grpc()
+        options: list[tuple[str, Any]] = [GRPC_OPTION] if is_green else []
         if was_lost or node.is_apart:  # else gRPC would take a connection that is there
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
