@@ -10,6 +10,7 @@ from regatta_client import clock
 from regatta_client._calls import Call
 from regatta_client._link import Link
 from regatta_client.address import Address
+from regatta_client.async_streams import AsyncStream
 from regatta_client.dialer import Dial
 from regatta_client.dialer import Dialer
 from regatta_client.errors import CLOSED
@@ -181,8 +182,9 @@ class AsyncDirect:
             return answer
         raise error_of_call(call, self._url)
 
-    async def listen(self, path: str, request: bytes, until_s: float) -> None:
+    async def listen(self, path: str, request: bytes, until_s: float) -> AsyncStream | None:
         """Leave a watch to gRPC, where all share a connection and each has its own flow control."""
+        return None
 
     def close(self) -> None:
         """Close all links, which cancels their calls."""

@@ -10,6 +10,6 @@ VARIABLE = "REGATTA_CLIENT_GRPC"  # 1 has gRPC make all calls
 
 codec = messages  # the functions that both modules have
 if os.environ.get(VARIABLE, "").lower() not in ("1", "true", "yes"):
-    with suppress(ImportError):  # it was installed from its sources, or for another system
+    with suppress(ImportError):  # it was installed without a compiler, or for another system
         codec = importlib.import_module("regatta_client._messages")
 is_used = codec is not messages

@@ -102,7 +102,7 @@ class Mirrored(Mapping[bytes, bytes]):
         """Return a revision, and a copy of the contents at exactly that revision."""
         # No bytecode runs between the two steps, as in _publish().
         position, contents = chain(map(POSITION, [self]), map(dict.copy, map(BY_KEY, [self])))
-        return position.revision, contents  # type: ignore[union-attr,return-value]
+        return position.revision, contents
 
     @property
     def revision(self) -> int:

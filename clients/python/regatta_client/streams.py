@@ -1,5 +1,6 @@
 """Streaming calls for threads, whose reads have a time limit."""
 
+import atexit
 import threading
 from collections import deque
 from collections.abc import Callable
@@ -11,8 +12,12 @@ from regatta_client.connection import Connection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
 from regatta_client.green import start_system_thread
+from regatta_client.green import uses_gevent
 
 read_ahead = 4  # messages
+exit_s_max = 1.0  # for the threads of streams, when the program ends
+_running: set["GrpcStream"] = set()
+_is_exiting = False
 
 
 class Stream(Protocol):
@@ -39,6 +44,9 @@ class GrpcStream:
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
         self._ready, self._room = threading.Semaphore(0), threading.Semaphore(read_ahead)
+        if _is_exiting:
+            call.cancel()
+        _running.add(self)
         start_system_thread(self._receive)
 
     def read(self, until_s: float) -> bytes | None:
@@ -60,6 +68,7 @@ class GrpcStream:
     def abandon(self) -> None:
         """Leave the connection to the parent of this process."""
         forks.inherited.append(self)
+        _running.discard(self)
 
     def _receive(self) -> None:
         try:
@@ -70,4 +79,19 @@ class GrpcStream:
             self._received.append(Unavailable("the node has ended the call"))
         except Exception as error:
             self._received.append(error)
-        self._ready.release()
+        if not _is_exiting:  # else its reader would reconnect
+            self._ready.release()
+        _running.discard(self)
+
+
+@atexit.register
+def _stop_all() -> None:
+    """End all calls under gevent, where a thread in gRPC's library crashes Python's shutdown."""
+    global _is_exiting
+    if not uses_gevent():
+        return
+    _is_exiting, until_s = True, clock.monotonic() + exit_s_max
+    for stream in list(_running):
+        stream.close()
+    while _running and clock.monotonic() < until_s:
+        clock.sleep(0.001)
