@@ -168,7 +168,7 @@ loop-held: .venv/.built .venv/.requirements-dev ## shows how long the largest re
 # --- What the targets above stand on -------------------------------------------------------------
 
 # Changed options of the compiler are otherwise not noticed.
-FORCE = $(if $(filter setup.py,$?),--force)
+FORCE = $(if $(filter setup.py building/options.py,$?),--force)
 
 # A .venv that was made in another place, or by a Python that is no longer there, is made anew.
 ifneq ($(strip $(CHECKOUT)),$(strip $(shell cat .venv/.checkout 2>/dev/null)))
@@ -197,7 +197,7 @@ endif
 	  $(PIP) install --no-build-isolation --no-deps -e .
 	@touch $@
 
-.venv/.compiled: setup.py $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
+.venv/.compiled: setup.py building/options.py $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
 	$(STEP) "Compiling: this takes a minute or two" $(SETUP) build_ext --inplace $(FORCE)
 	@touch $@
 
@@ -281,7 +281,7 @@ SANITIZED_TESTS_SHORT := tests/wire tests/http2 tests/raft tests/store/test_stat
   tests/store/test_journal.py tests/store/test_replay.py tests/kv/test_read.py \
   tests/client_python/test_calls.py
 
-build/.sanitized: setup.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
+build/.sanitized: setup.py building/options.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
 	$(STEP) "Compiling with sanitizers: this takes a few minutes" env REGATTA_BUILD=sanitize $(SETUP) build $(FORCE) \
 	  --build-lib build/sanitize --build-temp build/sanitize-objects
 	@touch $@

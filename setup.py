@@ -17,6 +17,8 @@ from Cython.Build import cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
+from building import options
+
 LMDB, NGHTTP2 = "third_party/lmdb/lib", "third_party/nghttp2/lib"
 HTTP2 = ("regatta.http2._streams", "regatta.http2._client", "regatta_client._calls")
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
@@ -49,14 +51,11 @@ COMPILE, LINK, MACROS = {
     "sanitize": (["-O0", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
     "none": ([], [], []),  # the package's metadata alone
 }[PROFILE]
-DIRECTIVES = {"language_level": 3, "auto_pickle": False, "wraparound": False, "cdivision": True}
-DIRECTIVES |= {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
+CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
+DIRECTIVES = options.DIRECTIVES | CHECKS
 # A sync that fails is final, and a failed commit does not tell: our wrapper in _env remembers.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
-NGHTTP2_MACROS = [(name, "1") for name in (
-    "NGHTTP2_STATICLIB", "HAVE_ARPA_INET_H", "HAVE_NETINET_IN_H", "HAVE_TIME_H",
-    "HAVE_CLOCK_GETTIME", "HAVE_DECL_CLOCK_MONOTONIC")]  # fmt: skip
 
 if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
     sys.exit("The C libraries are missing: `python3 -m building.sources` fetches them, and so do "
@@ -134,7 +133,7 @@ def extensions():
             extension.libraries += ["nghttp2"]
         elif extension.name in HTTP2:
             extension.sources += sorted(glob(f"{NGHTTP2}/*.c"))
-            extension.define_macros += NGHTTP2_MACROS
+            extension.define_macros += options.NGHTTP2_MACROS
         if PROFILE == "release":
             optimize(extension)
     return made

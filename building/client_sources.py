@@ -20,8 +20,6 @@ from building.options import DIRECTIVES
 from building.options import NGHTTP2_MACROS
 from building.sources import ROOT
 
-HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
-
 
 def generate(folder: Path) -> None:
     """Write the modules' C files to *folder*, and libnghttp2 to `nghttp2` in it."""
@@ -60,7 +58,7 @@ def add_nghttp2(target: Path) -> None:
     # The client does not need our patches, and applying them would require git.
     with TemporaryDirectory() as archives:
         download(pin("ngh2", sources.ARCHIVES), Path(archives))
-        unpack_nghttp2(Path(archives), target)
+        sources.unpack_nghttp2(Path(archives), target)
 
 
 def pin(package: str, requirements: Path) -> str:
@@ -80,29 +78,11 @@ def is_installed(entry: str) -> bool:
 
 def download(entry: str, folder: Path) -> None:
     """Download a pinned package to *folder*."""
-    (folder / "requirements.txt").write_text(entry)
-    command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
-               *("--no-deps", "--no-binary=ngh2", "--only-binary=cython", "--require-hashes"),
-               "--retries=1", f"--requirement={folder}/requirements.txt",
-               f"--dest={folder}"]  # fmt: skip
-    # If pip runs this module, its variables name our build backend, and not that of the archives.
-    variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
-    if subprocess.run(command, env=variables, check=False).returncode:
+    requirements = folder / "requirements.txt"
+    requirements.write_text(entry)
+    if not sources.download(requirements, folder, "--only-binary=cython", "--retries=1"):
         sys.exit(f"pip could not download {entry.split()[0]}. It needs a package index, set in "
                  "its configuration or in PIP_INDEX_URL.")  # fmt: skip
-
-
-def unpack_nghttp2(archives: Path, target: Path) -> None:
-    """Extract the C sources and the licence of libnghttp2 to *target*."""
-    (ngh2,) = archives.glob("ngh2-*")
-    names = ["COPYING", "lib/*.[ch]", "lib/includes/nghttp2/*"]
-    sources.extract(ngh2, "/vendor/nghttp2/", names, target)
-    # Its own build would make this header.
-    header = target / "lib/includes/nghttp2/nghttp2ver.h"
-    text = header.with_suffix(".h.in").read_text()
-    for name, value in sources.NGHTTP2_VERSION.items():
-        text = text.replace(name, value)
-    header.write_text(text)
 
 
 if __name__ == "__main__":

@@ -53,6 +53,7 @@ LMDB_PATCHES = [ROOT / f"ext/regatta/store/lmdb-{name}.patch"
 NGHTTP2_PATCHES = [ROOT / f"ext/regatta/http2/nghttp2-{name}.patch"
                    for name in ("latest", "repeated")]  # fmt: skip
 NGHTTP2_VERSION = {"@PACKAGE_VERSION@": "1.70.0", "@PACKAGE_VERSION_NUM@": "0x014600"}
+HOOK_VARIABLE = re.compile("_?PYPROJECT_HOOKS_|PEP517_")
 COMMENT = re.compile(r"^/\*.*?\*/", re.MULTILINE | re.DOTALL)
 
 
@@ -82,26 +83,37 @@ def state() -> str:
 
 def fetch(folder: Path) -> None:
     """Download the source archives to *folder*."""
-    command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
-               *("--no-deps", "--no-binary=lmdb,ngh2", "--require-hashes"),
-               f"--requirement={ARCHIVES}", f"--dest={folder}"]  # fmt: skip
-    # If pip runs this module, its variables name our build backend, and not that of the archives.
-    variables = {name: text for name, text in os.environ.items() if "PYPROJECT_HOOKS" not in name}
-    # py-lmdb would apply its patches, which needs one more package.
-    if subprocess.run(command, env={**variables, "LMDB_PURE": "1"}, check=False).returncode:
+    if not download(ARCHIVES, folder):
         sys.exit("The C sources of LMDB and nghttp2 can't be fetched. pip says above why: it needs "
                  "the network, and the index of packages that it is set up for.")  # fmt: skip
 
 
+def download(requirements: Path, folder: Path, *options: str) -> bool:
+    """Download the packages that *requirements* pins to *folder*, and return whether pip could."""
+    command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
+               *("--no-deps", "--no-binary=lmdb,ngh2", "--require-hashes", *options),
+               f"--requirement={requirements}", f"--dest={folder}"]  # fmt: skip
+    # If pip runs this module, its variables name our build backend, and not that of the archives.
+    variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
+    # py-lmdb would apply its patches, which needs one more package.
+    return not subprocess.run(command, env={**variables, "LMDB_PURE": "1"}, check=False).returncode
+
+
 def unpack(archives: Path) -> None:
     """Take the C sources and the licences out of the archives."""
-    (lmdb,), (ngh2,) = archives.glob("lmdb-*"), archives.glob("ngh2-*")
+    (lmdb,) = archives.glob("lmdb-*")
     names = ["LICENSE", "lib/lmdb.h", "lib/mdb.c", "lib/midl.[ch]", "lib/py-lmdb/*.patch"]
     extract(lmdb, "/", names, LMDB)
+    unpack_nghttp2(archives, NGHTTP2)
+
+
+def unpack_nghttp2(archives: Path, target: Path) -> None:
+    """Extract the C sources and the licence of libnghttp2 to *target*."""
+    (ngh2,) = archives.glob("ngh2-*")
     names = ["COPYING", "lib/*.[ch]", "lib/includes/nghttp2/*"]
-    extract(ngh2, "/vendor/nghttp2/", names, NGHTTP2)
+    extract(ngh2, "/vendor/nghttp2/", names, target)
     # Its own build would make this header.
-    header = NGHTTP2 / "lib/includes/nghttp2/nghttp2ver.h"
+    header = target / "lib/includes/nghttp2/nghttp2ver.h"
     text = header.with_suffix(".h.in").read_text()
     for name, value in NGHTTP2_VERSION.items():
         text = text.replace(name, value)
