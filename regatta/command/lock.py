@@ -4,13 +4,13 @@ import argparse
 import asyncio
 import math
 import os
-import shutil
 import signal
 from collections.abc import Sequence
 from contextlib import closing
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from regatta.command.arguments.command_words import check_there
 from regatta.command.arguments.command_words import split
 from regatta.command.arguments.parser import Parser
 from regatta.command.arguments.times import time_to_live
@@ -79,21 +79,11 @@ def run(arguments: Sequence[str]) -> int:
         raise Misread("nothing says what to run", "A command stands behind --, as in -- make test")
     if not options.name:
         raise CommandError("the name of the lock is empty", exit_code=WRONG_USAGE)
-    check_executable(command[0])
+    check_there(command)
     found = target.find(options)
     with errors_explained(found, options.lock_table):
         code = asyncio.run(run_locked(found, options, command))
     return exit_by(-code) if code < 0 else code
-
-
-def check_executable(program: str) -> None:
-    """Raise CommandError with the exit code of a shell if a program can't be run."""
-    if shutil.which(program) is not None:
-        return
-    if "/" in program and os.path.exists(program):
-        problem = f"can't run {program}: it is not an executable file"
-        raise CommandError(problem, exit_code=protocol.CANNOT_EXECUTE)
-    raise CommandError(f"there is no command {program}", exit_code=protocol.COMMAND_NOT_FOUND)
 
 
 async def run_locked(found: Target, options: argparse.Namespace, command: Sequence[str]) -> int:

@@ -13,6 +13,7 @@ from google.protobuf.message import Message
 from regatta import clock
 from regatta import limits
 from regatta.config.settings import ReplicationSettings
+from regatta.errors import Code
 from regatta.errors import RegattaError
 from regatta.errors import StartError
 from regatta.errors import Unavailable
@@ -146,11 +147,11 @@ class Link:
                 request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
             )
         except (grpc.RpcError, asyncio.CancelledError) as failure:
-            raise self._error_of(failure) from None
+            raise self._error_of(failure, is_write=True) from None
         self._note_response()
         return response
 
-    def _error_of(self, failure: Any) -> RegattaError:
+    def _error_of(self, failure: Any, *, is_write: bool = False) -> RegattaError:
         """Return the error of a call. Raises CancelledError if its caller was cancelled."""
         if isinstance(failure, asyncio.CancelledError):
             task = asyncio.current_task()
@@ -159,10 +160,12 @@ class Link:
             cause = SILENT if self._is_silent else "the connection was closed"
             return Unavailable(f"{cause}: a write may still take effect")
         found = client_errors.error_of(failure, self.address)
+        if is_write:
+            client_errors.with_outcome(found)
         text = printable(found.text[:reason_characters_max])
         if isinstance(found, client_errors.NoConnection):
             return NotSent(text)
-        return error_of(failure.code().value[0], text)
+        return error_of(Code[found.code], text)
 
     def _note_response(self) -> None:
         self._heard_s = clock.monotonic()

@@ -1,5 +1,6 @@
 """The package of the client: what is made, what is shown, and what it needs."""
 
+import inspect
 import re
 import shutil
 import subprocess
@@ -21,6 +22,7 @@ PACKAGE = CLIENT / "regatta_client"
 EXAMPLE = re.compile(r"^```python\n(.*?)^```\n```text\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 EXAMPLES = EXAMPLE.findall((CLIENT / "README.md").read_text())
 
+FOR_THE_CLIENT_ITSELF = {"Mirror.wait_for_write: wait_for_write"}
 OLD_NAMES = {"Watcher": "BackupListener"}
 PROGRAM_WITH_OLD_NAMES = """
 from regatta_client import Client, CopiedTable, Watcher
@@ -110,6 +112,24 @@ def test_every_public_name_is_where_type_checkers_look_for_it() -> None:
     assert {name: place for place, name in shown} == regatta_client._PLACES
     for name in regatta_client._PLACES:
         assert getattr(regatta_client, name).__name__ == OLD_NAMES.get(name, name)
+
+
+def test_the_readme_names_every_public_call_and_its_options() -> None:
+    text = (CLIENT / "README.md").read_text()
+    named = set(re.findall(r"\w+", " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))))
+    db = regatta_client.Client()
+    names = "Client", "Table", "Batch", "Watch", "Mirror", "Lock", "Election", "Session"
+    kinds = [getattr(regatta_client, name) for name in names]
+    missing = set()
+    for kind in (*kinds, type(db.tables), type(db.membership)):
+        for name, member in inspect.getmembers(kind):
+            if name.startswith("_") and name != "__init__":
+                continue
+            parameters = inspect.signature(member).parameters if inspect.isfunction(member) else {}
+            options = [one.name for one in parameters.values() if one.kind is one.KEYWORD_ONLY]
+            words = {name, *options} - {"__init__"}
+            missing |= {f"{kind.__name__}.{name}: {word}" for word in words - named}
+    assert missing == FOR_THE_CLIENT_ITSELF
 
 
 @pytest.mark.long

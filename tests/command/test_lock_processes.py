@@ -204,14 +204,14 @@ def test_the_fatal_signal_is_reported_without_a_core_dump(user: User, number: in
         assert holder.communicate()[1] == b""
 
 
-def test_programs_that_cannot_run_have_the_exit_codes_of_a_shell(user: User) -> None:
+def test_programs_that_cannot_run_keep_their_exit_codes(user: User) -> None:
     def run(text: str, mode: int) -> int:
         (user.home / "job").write_text(text)
         (user.home / "job").chmod(mode)
         return user.run("lock", "codes", "--", "./job").code
 
-    assert failure(user.run("lock", "codes", "--", "./job")) == (127, "there is no command ./job")
-    assert run("#!/bin/sh\n", 0o644) == 126
+    assert failure(user.run("lock", "codes", "--", "./job")) == (2, "there is no command ./job")
+    assert run("#!/bin/sh\n", 0o644) == 2
     assert run("#!/no/such/shell\n", 0o755) == 126
     assert run("exit 7\n", 0o755) == 7
 

@@ -27,8 +27,7 @@ AWAIT_JOBS = "await-jobs"
 TERMINATING = (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
 grace_s = 10.0  # from such a signal until SIGKILL, where no deadline requires less
 
-# The exit codes of shells.
-CANNOT_EXECUTE, COMMAND_NOT_FOUND = 126, 127
+CANNOT_EXECUTE = 126  # the exit code of shells
 
 
 def encode(name: str, *numbers: float) -> bytes:
