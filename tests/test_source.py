@@ -115,6 +115,7 @@ GO_BY_IT = {
     "regatta/kafka/descriptions.py",
     "regatta/node/authority.py",
     "regatta/net/certificate_expiry.py",
+    "regatta/store/revision_floors.py",
     "regatta/clock.pyi",
     "ext/regatta/clock.pxd",
     "ext/regatta/clock.pyx",

@@ -32,7 +32,6 @@ from regatta.errors import InvalidArgument
 from regatta.errors import RegattaError
 from regatta.errors import ResourceExhausted
 from regatta.errors import Unavailable
-from regatta.history.revisions import RevisionMap
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.maintenance_pb2 import RestoreMessage
 from regatta.pb.maintenance_pb2 import RestoreResponse
@@ -209,7 +208,7 @@ class TableRestore:
         await self._propose_until_applied(await prepare_swap(), unapplied)
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(self._info.table)
-        revision = RevisionMap(table).newest if table else 0
+        revision = table.applied_index + table.meta.revision_offset if table else 0
         return RestoreResponse(position=position, index=revision, key_count=key_count)
 
     async def cancel(self) -> None:

@@ -12,14 +12,18 @@ from regatta.engine import Engine
 from regatta.errors import Unavailable
 from regatta.pb.members_pb2 import REVISION_FLOORS
 from regatta.pb.mvcc_pb2 import Command
+from regatta.store import TableState
 from regatta.store.revision_floors import clock_revision
 
 versions_wait_s = 10.0  # for the members of a new cluster to record their versions
 poll_s = 0.05
 
 
-def revision_record(revision: int) -> bytes:
+def revision_record(table: TableState) -> bytes:
     """Return the record that states a table's revision, or b"" if the backup needs none."""
+    revision, upstream = table.applied_index + table.meta.revision_offset, table.meta.upstream
+    if upstream is not None and not upstream.was_own:
+        revision = upstream.revision
     now_ms = clock_revision() // 1000
     if revision <= now_ms * 1000 + 1000:
         return b""

@@ -21,11 +21,11 @@ from regatta.errors import Aborted
 from regatta.errors import FailedPrecondition
 from regatta.errors import NotFound
 from regatta.errors import Unavailable
-from regatta.history.revisions import RevisionMap
 from regatta.pb.maintenance_pb2 import BackupRequest
 from regatta.pb.peer_pb2 import PieceAnswer
 from regatta.pb.peer_pb2 import PieceRequest
 from regatta.pb.replication_pb2 import SnapshotChunk
+from regatta.store import TableState
 from regatta.store._backup import records_of
 
 retry_s = 0.1
@@ -41,8 +41,8 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
     log no longer has the changes since the earlier backup, and Aborted if the backup has to start
     again.
     """
-    piece_request, revisions = await begin(engine, request)
-    record = revision_record(revisions.newest)
+    piece_request, table = await begin(engine, request)
+    record = revision_record(table)
     yield chunk_of(frames.stream_identifier)
     for data in frames.pack(record, limits.backup_chunk_bytes) if record else ():
         yield chunk_of(data)
@@ -52,7 +52,7 @@ async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[Snapsho
         for data in packed:
             yield chunk_of(data)
     yield SnapshotChunk(
-        index=piece_request.index + revisions.offset,
+        index=piece_request.index + table.meta.revision_offset,
         incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
         key_count=key_count,
         taken_ms=time_of(engine),
@@ -102,8 +102,8 @@ async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list
     return packed, key_count, answer.is_last
 
 
-async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, RevisionMap]:
-    """Return the request for the first piece, and the table's revisions.
+async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
+    """Return the request for the first piece, and the table's state.
 
     The backup will have all writes acknowledged by now.
     """
@@ -115,10 +115,9 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, R
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
-    revisions = RevisionMap(table)
     if request.since_index:
         # A revision from before the offset was raised maps to an index before the history begins.
-        piece_request.index = max(request.since_index - revisions.offset, 0)
+        piece_request.index = max(request.since_index - table.meta.revision_offset, 0)
         piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
         piece_request.last_key = every_key
         sender = engine.peers.sender
@@ -130,7 +129,7 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, R
                 "since_index: it is not known any more what has changed since "
                 f"{request.since_index}: take a whole backup"
             )
-    return piece_request, revisions
+    return piece_request, table
 
 
 async def next_piece(

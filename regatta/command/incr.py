@@ -8,7 +8,6 @@ from regatta.command.arguments.times import time_to_live
 from regatta.command.client import target
 from regatta.command.client.connection import connected
 from regatta.command.exits import SUCCESS
-from regatta.command.exits import Misread
 from regatta.command.formats import encoding
 from regatta.command.output.text import print_text
 
@@ -23,8 +22,6 @@ def run(arguments: Sequence[str]) -> int:
     """Do what *arguments* ask for, and return the exit code."""
     options = parser().parse_args(arguments)
     key = encoding.decoder(options)(options.pair_key)
-    if not -(1 << 63) <= options.by < 1 << 63:
-        raise Misread(f"BY must be between {-(1 << 63)} and {(1 << 63) - 1}")
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
         print_text(str(table.increment(key, options.by, ttl_s=options.ttl)))

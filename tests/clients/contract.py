@@ -224,7 +224,7 @@ def tables() -> list[Case]:
         create("no name", "", (BAD, "name must be set")),
         Case("Tables/List", "all", pb.ListTablesRequest()),
         raising("a table", "made", 50),
-        raising("no number", "made", 0, (BAD, "above must be between 1 and 1000000000000000")),
+        raising("no number", "made", 0, (BAD, "above must be between 1 and 5000000000000000")),
         delete("the table", "made"),
         delete("the same again", "made", (BAD, "table not found")),
         delete("no name", "", (BAD, "name must be set")),

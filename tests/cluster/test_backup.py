@@ -255,13 +255,13 @@ def test_a_cluster_gets_a_table_in_spite_of_interruptions(tmp_path: Path, daemon
 
 
 def put_once_led(node: Daemon, key: bytes) -> None:
-    """Put *key*; until the table has a leader, a node says that nothing was written."""
+    """Put *key*; retry while the table has no leader, or one that has lost its majority."""
 
     def written() -> bool:
         try:
             put(PutRequest(table=b"table", key=key, value=b"1"), timeout=TIMEOUT_S)
         except grpc.RpcError as error:
-            if "nothing was written" not in error.details():
+            if error.code() != grpc.StatusCode.UNAVAILABLE:
                 raise
             return False
         return True

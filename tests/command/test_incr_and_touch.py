@@ -26,7 +26,7 @@ def test_numbers_are_added_to(user: User, table: str) -> None:
 def test_a_number_out_of_range_is_wrong_usage(user: User, number: int) -> None:
     done = user.run("incr", "table", "n", str(number))
     assert (done.code, done.out) == (WRONG_USAGE, b"")
-    assert done.err.startswith("regatta: BY must be between")
+    assert done.err.startswith(f"regatta: argument BY: {number} is out of range")
 
 
 def test_a_counter_keeps_its_first_ttl(user: User, users: Table) -> None:
