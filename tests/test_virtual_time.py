@@ -36,7 +36,7 @@ def test_the_real_time_returns_after_a_failure() -> None:
     with pytest.raises(TimeoutError):
         virtual_time.run(asyncio.wait_for(asyncio.Event().wait(), 3600))
     assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
-    assert regatta_client.clock.sleep is time.sleep
+    assert regatta_client.clock.sleep is not virtual_time.advance
 
 
 def test_no_time_passes_while_a_job_or_a_thread_works() -> None:

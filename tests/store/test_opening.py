@@ -132,15 +132,15 @@ def test_halves_of_two_nodes_are_refused(log_dir: Path, data_dir: Path, tmp_path
 
 def test_a_newer_format_is_refused(log_dir: Path, data_dir: Path) -> None:
     stores = open_stores(log_dir, data_dir)
-    stores.data.write_meta({b"format": (8).to_bytes(4, "little")})
+    stores.data.write_meta({b"format": (9).to_bytes(4, "little")})
     stores.close()
     error = refusal(log_dir, data_dir)
     assert str(error) == (
-        f"{data_dir} was written by a newer version of Regatta (format 8, this one knows 7)"
+        f"{data_dir} was written by a newer version of Regatta (format 9, this one knows 8)"
     )
 
 
-@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6])
+@pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6, 7])
 def test_an_older_format_is_taken_over(log_dir: Path, data_dir: Path, version: int) -> None:
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
@@ -148,7 +148,7 @@ def test_an_older_format_is_taken_over(log_dir: Path, data_dir: Path, version: i
     stores.close()
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
-        assert environment.read_meta(b"format") == (7).to_bytes(4, "little")
+        assert environment.read_meta(b"format") == (8).to_bytes(4, "little")
     stores.close()
 
 
