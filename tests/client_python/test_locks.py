@@ -19,6 +19,7 @@ from regatta_client import Put
 from regatta_client import Table
 from regatta_client import clock
 from regatta_client.address import parse_address
+from regatta_client.blocking import lock as locks
 from regatta_client.blocking.leases import Lease
 from regatta_client.tries import Node
 from regatta_client.tries import Tries
@@ -226,3 +227,18 @@ def test_an_election_has_one_leader(node: Daemon) -> None:
             assert leader.value == b"bob"
 
     asyncio.run(run())
+
+
+@pytest.mark.parametrize("step", ["Holding", "_wait_for_mirrors", "_leave_block"])
+def test_an_interrupted_with_block_leaves_no_lock(db: Client, step: str, monkeypatch) -> None:
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    lock = db.lock(step)
+    place = {"Holding": locks, "_wait_for_mirrors": Table, "_leave_block": lock}[step]
+    with monkeypatch.context() as patch:
+        patch.setattr(place, step, interrupt)
+        with pytest.raises(KeyboardInterrupt), lock:
+            pass
+    assert not lock.is_held
+    wait_until(lambda: lock.holder() is None, "the release")

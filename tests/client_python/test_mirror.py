@@ -26,6 +26,7 @@ from regatta_client import NoConnection
 from regatta_client import NotFound
 from regatta_client import Put
 from regatta_client import Table
+from regatta_client import compiled
 from regatta_client import mirrored
 from testing import virtual_time
 from testing.daemon import Daemon
@@ -180,6 +181,12 @@ def test_a_mirror_keeps_its_pairs_until_a_deleted_table_is_made_anew(db: Client)
         assert mirror.error is None
 
 
+@pytest.fixture
+def forkable() -> None:
+    if not compiled.is_used:
+        pytest.skip("gRPC's library may crash in a child if a thread was using it at the fork")
+
+
 def in_child(check: Callable[[], bool]) -> bool:
     """Return what a function returns in a forked process."""
     gc.disable()  # in the fork it would wait for threads of other tests' clients
@@ -194,6 +201,7 @@ def in_child(check: Callable[[], bool]) -> bool:
     return os.waitpid(child, 0)[1] == 0
 
 
+@pytest.mark.usefixtures("forkable")
 def test_a_mirror_follows_in_a_forked_process_and_in_its_parent(table: Table) -> None:
     changes = []
 
@@ -210,6 +218,7 @@ def test_a_mirror_follows_in_a_forked_process_and_in_its_parent(table: Table) ->
     assert in_child(lambda: mirror.is_closed)
 
 
+@pytest.mark.usefixtures("forkable")
 def test_a_child_gets_the_callbacks_that_were_pending_at_the_fork(table: Table, node) -> None:
     parent, entered, release, seen = os.getpid(), threading.Event(), threading.Event(), []
 
@@ -230,6 +239,7 @@ def test_a_child_gets_the_callbacks_that_were_pending_at_the_fork(table: Table, 
         release.set()
 
 
+@pytest.mark.usefixtures("forkable")
 def test_a_child_of_a_callback_gets_no_callbacks(table: Table) -> None:
     keys, results = [], []
 
@@ -309,11 +319,49 @@ def test_an_async_callback_is_awaited_or_refused(table: Table, node: Daemon) -> 
             mirror = await db.table(table.name).mirror(on_change=on_change)
             await mirror.wait_for(table.put_many({"x": "", "y": ""}), TIMEOUT_S)
             assert seen == [b"x", b"y"]
-            assert in_child(lambda: mirror.is_closed and "fork" in str(mirror.error))
+            db._nodes.after_fork()  # gRPC's library may crash in a real child of an event loop
+            assert mirror.is_closed
+            assert "fork" in str(mirror.error)
 
     asyncio.run(main())
     with pytest.raises(TypeError, match="needs AsyncClient"):
         table.mirror(on_change=on_change)
+
+
+def test_an_async_callback_may_cancel_and_await_tasks_that_write(table: Table, node) -> None:
+    async def main() -> None:
+        async def on_change(key: bytes, _: bytes | None) -> None:
+            if key == b"x":
+                await asyncio.gather(own.put("copy", ""))
+                (job := asyncio.create_task(asyncio.sleep(TIMEOUT_S))).cancel()
+                await job
+
+        async with AsyncClient(**options(node, math.inf), read_your_writes=True) as db:
+            own = db.table(table.name)
+            mirror = await own.mirror(on_change=on_change)
+            await own.put("x", "")
+            await own.put("y", "")
+            assert (list(mirror)[-3:], mirror.error) == ([b"x", b"copy", b"y"], None)
+
+    asyncio.run(main())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["lock", "session"])
+def test_a_key_is_renewed_while_its_write_waits_for_a_mirror(db: Client, table, kind: str) -> None:
+    lock, session = db.lock("key", table=table.name, ttl_s=6), db.session(ttl_s=6)
+
+    def on_change(key: bytes, value: bytes | None) -> None:
+        if key == b"key" and value is not None:
+            first_ms = table.get("key").deadline_ms
+            wait_until(lambda: table.get("key").deadline_ms > first_ms + 1000, "a renewal")
+            renewed.append(key)
+
+    renewed = []
+    with table.mirror(on_change=on_change), session:
+        assert lock.acquire() if kind == "lock" else session.put(table, "key", "")
+        assert renewed == [b"key"]
+        lock.release()
 
 
 @pytest.mark.long

@@ -83,8 +83,9 @@ def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate)
         assert reaches(address, ca=ca, token="operator")
         with Client(address, ca=ca, token="operator") as db:  # calls of all kinds bring it
             db.backup(tmp_path)
-            assert db.restore(tmp_path) == [("orders", 1, 4)]
-            assert db.table("orders").exists("eu/1")
+            ((name, key_count, revision),) = db.restore(tmp_path)
+            assert (name, key_count) == ("orders", 1)
+            assert revision >= db.table("orders").get("eu/1").mod_revision
         with pytest.raises(PermissionDenied):
             reaches(address, ca=ca, token="reader")
         with pytest.raises(Unauthenticated):

@@ -101,13 +101,15 @@ def test_a_session_waits_for_a_key(
 def test_close_deletes_the_other_keys_if_one_fails(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fail(**_: object) -> None:
-        raise Internal("injected")
+    def fail_for_first(self: Table, **arguments):
+        if arguments["when"].key == b"first":
+            raise Internal("injected")
+        return txn(self, **arguments)
 
-    session, broken = db.session(HOUR_S), db.table(table.name)
-    session.put(broken, "first", "")
+    session, txn = db.session(HOUR_S), Table.txn
+    session.put(table, "first", "")
     session.put(table, "second", "")
-    monkeypatch.setattr(broken, "txn", fail)
+    monkeypatch.setattr(Table, "txn", fail_for_first)
     with pytest.raises(Internal):
         session.close()
     assert "second" not in table

@@ -32,6 +32,7 @@ from testing.waiting import TIMEOUT_S
 from testing.waiting import wait_until
 from testing.waiting import wait_until_async
 from tests.client_python.shared_node import options
+from tests.client_python.shared_node import stopped
 from tests.cluster.filling import FLAGS as SHORT_LOGS
 
 
@@ -379,3 +380,12 @@ def test_a_watch_leaves_a_node_that_has_lost_its_quorum(tmp_path) -> None:
             nodes[2].kill_9()
             errors = (update.error for update in watch.updates() if update.error)
             assert any("cut off" in error.text for error in errors)
+
+
+@pytest.mark.long
+def test_a_watch_begins_although_its_first_node_hangs(table: Table, node, own_node) -> None:
+    addresses = [f"localhost:{one.port}" for one in (own_node, node)]
+    with Client(addresses, ca=node.certificate.certificate_path, timeout_s=2.0) as db:
+        db.members(), db.members()  # connects to both
+        with stopped(own_node):
+            assert next(db.table(table.name).watch(state=True)).key == b"a"

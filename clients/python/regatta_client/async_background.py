@@ -3,7 +3,10 @@
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any
+
+_callback: ContextVar[object] = ContextVar("callback", default=None)  # that has started a task
 
 
 class AsyncBackground:
@@ -14,6 +17,7 @@ class AsyncBackground:
     def __init__(self) -> None:
         self._changed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
+        self._running = object()  # identifies the current callback
 
     def start(self, job: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Begin with *job*."""
@@ -30,7 +34,7 @@ class AsyncBackground:
 
     def is_current(self) -> bool:
         """Return whether the caller is the job."""
-        return asyncio.current_task() is self._task
+        return asyncio.current_task() is self._task or _callback.get() is self._running
 
     @staticmethod
     def check_callback(name: str, callback: object) -> None:
@@ -38,10 +42,23 @@ class AsyncBackground:
         if callback is not None and not callable(callback):
             raise TypeError(f"`{name}` must be a function")
 
-    async def finish(self, result: object) -> None:
-        """Run the coroutine that a callback has returned, if any."""
-        if isinstance(result, Coroutine):
-            await result
+    async def call(self, callback: Callable[..., object], *arguments: object) -> None:
+        """Run a callback, and the coroutine that it returns. Meanwhile its tasks count as the job.
+
+        Raises RuntimeError if it lets the cancellation of another task escape.
+        """
+        self._running = object()
+        token = _callback.set(self._running)
+        try:
+            if isinstance(result := callback(*arguments), Coroutine):
+                await result
+        except asyncio.CancelledError as error:
+            if self._task is None or self._task.cancelling():
+                raise
+            raise RuntimeError("the callback has raised CancelledError") from error
+        finally:
+            self._running = object()
+            _callback.reset(token)
 
     def notify(self) -> None:
         """Have those look again who wait."""

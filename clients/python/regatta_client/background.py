@@ -46,9 +46,9 @@ class Background:
         if not callable(callback) or inspect.iscoroutinefunction(callback):
             raise TypeError(f"`{name}` must be a function; an `async def` needs AsyncClient")
 
-    def finish(self, result: object) -> None:
-        """Raise TypeError if a callback has returned a coroutine, which would never run."""
-        if isinstance(result, CoroutineType):
+    def call(self, callback: Callable[..., object], *arguments: object) -> None:
+        """Run a callback. Raises TypeError if it returns a coroutine, which would never run."""
+        if isinstance(result := callback(*arguments), CoroutineType):
             result.close()
             raise TypeError("the callback has returned a coroutine, which needs AsyncClient")
 

@@ -21,7 +21,7 @@ class Reconnects:
     """The attempts of one watch."""
 
     def __init__(self, nodes: Sequence[Node], timeout_s: float) -> None:
-        """*timeout_s* limits the time until the first response. *nodes* are tried in order."""
+        """*nodes* are tried in order. Without any response it gives up after *timeout_s*."""
         self._nodes = nodes
         self._deadline_s = clock.monotonic() + timeout_s
         self._answered_s = math.inf  # when the first response of the current attempt arrived
@@ -39,6 +39,11 @@ class Reconnects:
     def has_tried_all(self) -> bool:
         """Whether every node has failed at least once."""
         return self._tried >= len(self._nodes)
+
+    @property
+    def has_response(self) -> bool:
+        """Whether the node of the current attempt has responded."""
+        return self._answered_s < math.inf
 
     def note_response(self) -> None:
         """Record that the current node has responded."""
@@ -60,7 +65,9 @@ class Reconnects:
         has_lasted = now_s - self._answered_s > longest_wait_s
         self._failed = 1 if has_lasted else self._failed + 1
         self._answered_s = math.inf
-        return is_transient and (self._has_begun or now_s < self._deadline_s)
+        # Nodes that hang may use up the time limit. A proxy may pick another node next time.
+        has_attempts_left = self._tried < max(len(self._nodes), 2)
+        return is_transient and (self._has_begun or has_attempts_left or now_s < self._deadline_s)
 
     def wait_s(self) -> float:
         """Return a random backoff, so that clients don't all return at once."""

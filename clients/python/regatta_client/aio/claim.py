@@ -36,6 +36,7 @@ from regatta_client.operations import Key
 from regatta_client.operations import Operation
 from regatta_client.operations import Put
 from regatta_client.operations import Scan
+from regatta_client.settings import endless_s
 from regatta_client.tries import PASSING
 from regatta_client.values import Pair
 from regatta_client.values import behind_prefix
@@ -48,6 +49,8 @@ waiter_ttl_s_max = 15.0  # a dead waiter delays its queue for so long
 waiter_value_bytes_max = 4096
 restricted_s = 600.0  # until a queue outside of the lock's name is tried again; nodes log denials
 receipt_wait_s = 5.0
+attempt_s_min = 1.0  # for a call of a waiter
+short_attempts = 4
 
 
 class NoKeys(Condition):
@@ -80,7 +83,8 @@ class AsyncClaim:
     def __init__(
         self, table: AsyncTable, name: bytes, value: bytes, ttl_s: float, holders: AsyncHolders
     ) -> None:
-        self._table, self._name, self._value, self._ttl_s = table, name, value, ttl_s
+        self._table, self._lease_table = table._without_mirrors(), table
+        self._name, self._value, self._ttl_s = name, value, ttl_s
         self._holders = holders
         self._id = os.urandom(8).hex().encode()
         self._queues = queues_of(name)  # the first is used; without any, it waits unqueued
@@ -135,21 +139,29 @@ class AsyncClaim:
 
         Unless the caller keeps the lock, it has to run withdraw().
         """
+        begun_s = clock.monotonic()
         with suppress(*PASSING):  # the next node may work
             await self._arrive()
+        latency_s = clock.monotonic() - begun_s if self._arrival else 0.0
         if not self._arrival:
             self._holders.check()
             await self._arrive()
         self._holders.queues.join(*self._place, self.wake)
         try:
-            return await self._wait(until_s)
+            return await self._wait(until_s, max(4 * latency_s, attempt_s_min))
         finally:
             self._close_watch()
             self._holders.queues.leave(*self._place)
 
-    async def _wait(self, until_s: float) -> AsyncLease | None:
+    async def _wait(self, until_s: float, attempt_s: float) -> AsyncLease | None:
+        """Wait in the queue. Calls get *attempt_s*, so that a node that hangs delays it little.
+
+        That time doubles after several timeouts in a row, in case all nodes are slow.
+        """
+        patient, timeouts = self._table, 0
         while True:
             self._holders.check()
+            self._table = patient._with_timeout(attempt_s)
             try:
                 if self._lease is not None and await self._confirm(self._lease):
                     return self._lease
@@ -157,9 +169,15 @@ class AsyncClaim:
                     await self._advance(until_s)
                 if self._lease is not None:
                     continue
-            except PASSING:
+                timeouts = 0
+            except PASSING as error:
+                timeouts += isinstance(error, DeadlineExceeded)
+                if timeouts == short_attempts:
+                    attempt_s, timeouts = min(2 * attempt_s, endless_s), 0
                 self._holders.check()
                 await asyncio.sleep(PAUSE_S)
+            finally:
+                self._table = patient
             if clock.monotonic() >= until_s:
                 return None
 
@@ -199,12 +217,15 @@ class AsyncClaim:
                 self._is_in_doubt = was_in_doubt
             raise
         if done.succeeded:
-            self._lease = AsyncLease(self._table, self._name, done.revision, self._ttl_s, begun_s)
+            self._lease = self._new_lease(done.revision, begun_s)
             self._may_be_queued = False
         self._is_in_doubt = was_in_doubt
         if otherwise and not done.succeeded:
             await self._adopt(done.results[0].pair)
         self._arrival = self._arrival or done.revision
+
+    def _new_lease(self, token: int, begun_s: float) -> AsyncLease:
+        return AsyncLease(self._lease_table, self._name, token, self._ttl_s, begun_s)
 
     async def _adopt(self, holder: Pair | None) -> None:
         """Recognize the lock as this claim's if a write without a response has taken it.
@@ -216,7 +237,7 @@ class AsyncClaim:
             return
         token = holder.create_revision
         if token != self._foreign and await self._has_written(token):
-            self._lease = AsyncLease(self._table, self._name, token, self._ttl_s, clock.monotonic())
+            self._lease = self._new_lease(token, clock.monotonic())
             self._lease.until_s = -math.inf  # unknown until it is renewed
         else:
             self._foreign = token
@@ -288,7 +309,7 @@ class AsyncClaim:
                 self._may_be_queued = True
                 operations.insert(0, Put(key, self._waiter_value, ttl_s=self._waiter_ttl_s))
             elif begun_s >= self._due_s:
-                timeout_s = max(self._waiter_ttl_s / renewals, 1.0)
+                timeout_s = self._table._write_timeout_s
                 await self._table.renew(key, self._waiter_ttl_s, 0, timeout_s=timeout_s)
             else:
                 due_s = self._due_s

@@ -7,6 +7,7 @@ import socket
 import threading
 import weakref
 from collections import deque
+from contextlib import suppress
 from types import TracebackType
 from typing import NamedTuple, Self
 
@@ -129,10 +130,28 @@ class AsyncLock:
         if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
         """
         check_seconds("timeout_s", timeout_s)
-        until_s = clock.monotonic() + timeout_s
-        turns, holders, caller = self._turns.get(), self._holders.get(), asyncio.current_task()
+        return await self._acquire(clock.monotonic() + timeout_s, is_block=False)
+
+    async def _acquire(self, until_s: float, *, is_block: bool) -> bool:
+        turns, caller = self._turns.get(), asyncio.current_task()
         if (holding := turns.holding) is not None and holding.owner is caller:
             raise RuntimeError("the lock is held already: release it first")
+        try:
+            if not await self._take_turn(turns, caller, until_s):
+                return False
+            await self._table._wait_for_mirrors(self.name, self.token)
+            if is_block:
+                turns.in_block.add(caller)
+            return True
+        except GeneratorExit:
+            raise
+        except BaseException:  # such as Ctrl-C, when the lock is already held
+            with suppress(RegattaError):
+                await self._release(caller)
+            raise
+
+    async def _take_turn(self, turns: Turns, caller: object, until_s: float) -> bool:
+        holders = self._holders.get()
         value = own_name().encode() if self._value is None else self._value
         claim = AsyncClaim(self._table, self.name, value, self._ttl_s, holders)
         is_held = False
@@ -184,8 +203,7 @@ class AsyncLock:
         return await holder_of(self._table, self.name)
 
     async def __aenter__(self) -> Self:
-        await self.acquire()
-        self._turns.get().in_block.add(asyncio.current_task())
+        await self._acquire(math.inf, is_block=True)
         return self
 
     async def __aexit__(
@@ -194,15 +212,24 @@ class AsyncLock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        try:
+            await self._leave_block()
+        except RegattaError:
+            if error is None:
+                raise
+        except GeneratorExit:
+            raise
+        except BaseException:  # such as Ctrl-C, before the release has begun
+            with suppress(RegattaError):
+                await self._release(asyncio.current_task())
+            raise
+
+    async def _leave_block(self) -> None:
         # If the block has released the lock early, another thread or task may hold it by now.
         in_block, caller = self._turns.get().in_block, asyncio.current_task()
         owner = caller if caller in in_block else None
         in_block.discard(caller)
-        try:
-            await self._release(owner)
-        except RegattaError:
-            if error is None:
-                raise
+        await self._release(owner)
 
 
 class AsyncElection:

@@ -140,10 +140,10 @@ class AsyncSession:
         own, begun_s = state.own.get(name), clock.monotonic()
         if replaces and own is None:
             # The key gets a new create_revision, so that its owner can't renew or delete it.
-            done = await table.txn(then=[Delete(key), put])
+            done = await table._without_mirrors().txn(then=[Delete(key), put])
         else:
             is_expected = Key(key).create_revision == (own.revision if own else 0)
-            done = await table.txn(when=is_expected, then=put)
+            done = await table._without_mirrors().txn(when=is_expected, then=put)
         if not done.succeeded:
             if own is not None:
                 leases.give_up()
@@ -154,6 +154,7 @@ class AsyncSession:
                 await self._keep(leases, lease)
             else:  # two threads or tasks have replaced the key at the same time
                 first.revision = max(first.revision, lease.revision)
+        await table._wait_for_mirrors(key, done.revision)
         return 0
 
     async def _keep(self, leases: AsyncLeases, lease: AsyncLease) -> None:

@@ -37,6 +37,7 @@ class AsyncWatchCall:
         self.on_fork: Callable[[], None] | None = None  # called in the child
         self._nodes, self._timeout_s = nodes, timeout_s
         self._silent_s_max = request.progress_interval_ms / 1000 + timeout_s
+        self._first_s_max = min(self._silent_s_max, timeout_s + 1.0)  # for a first response
         self._reconnects: Reconnects | None = None
         self._delays = Delays(0.0)
         self._retry_s = -math.inf  # when the next attempt may begin
@@ -112,7 +113,8 @@ class AsyncWatchCall:
         if now_s < self._retry_s:
             await asyncio.sleep(max(min(self._retry_s - now_s, until_s - now_s, check_s), 0.0))
             return None
-        self._due_s = min(self._due_s, now_s + self._silent_s_max)
+        silent_s = self._silent_s_max if reconnects.has_response else self._first_s_max
+        self._due_s = min(self._due_s, now_s + silent_s)
         until_s = min(until_s, self._due_s, now_s + read_s_max)
         stream = self._stream or await self._open(reconnects, min(until_s, now_s + check_s))
         message = None if stream is None or self.is_closed else await stream.read(until_s)
@@ -120,7 +122,7 @@ class AsyncWatchCall:
             return self._accept(reconnects, decode(message, WatchResponse), now_s)
         if clock.monotonic() >= self._due_s:
             url = reconnects.node.address.url
-            raise DeadlineExceeded(f"nothing new came for {self._silent_s_max:g} s", url)
+            raise DeadlineExceeded(f"nothing new came for {silent_s:g} s", url)
         return None
 
     async def _open(self, reconnects: Reconnects, until_s: float) -> AsyncStream | None:

@@ -40,8 +40,8 @@ class Lease:
         self.revision = revision  # that created it
         self.until_s = begun_s + ttl_s  # it certainly exists until then, on the monotonic clock
         self.is_gone = False
-        self._latency_s = clock.monotonic() - begun_s  # of the last successful write
-        self._has_failed = False  # the last renewal
+        self._latency_s = clock.monotonic() - begun_s  # of a write, as far as it is known
+        self._tried_s = math.inf  # when the first renewal since the last success began
 
     @property
     def due_s(self) -> float:
@@ -51,30 +51,42 @@ class Lease:
     def renew(self) -> float:
         """Renew the key; return its new until_s, or set is_gone. Raises RegattaError."""
         begun_s, timeout_s = clock.monotonic(), self._timeout_s()
-        self._has_failed = True
+        self._tried_s = min(self._tried_s, begun_s)
         try:
             exists = self.table.renew(self.key, self.ttl_s, self.revision, timeout_s=timeout_s)
         except NotFound:  # the table
             exists = False
-        self._has_failed, self._latency_s = False, clock.monotonic() - begun_s
+        # The time may include a node that hung, so it counts only if the short attempts failed.
+        took_s = clock.monotonic() - begun_s
+        self._latency_s = min(self._latency_s, took_s) if self._is_early(begun_s) else took_s
+        self._tried_s = math.inf
         self.is_gone |= not exists
         return begun_s + self.ttl_s if exists else self.until_s
 
     def _timeout_s(self) -> float:
         """Return the time limit of a renewal, of which a silent node can use up half.
 
-        The first attempt is short, so that over a third of the TTL is left when the next node
-        responds. A retry has the rest of the TTL, in case all nodes are slow.
+        For a fifth of the TTL the attempts are short, because a proxy may pick a node that hangs
+        several times. Then an attempt has the rest of the TTL, in case all nodes are slow.
         """
-        wanted_s = max(self.ttl_s / 4, 4 * self._latency_s, renewal_s_min)
-        left_s = max(self.until_s - clock.monotonic(), self.ttl_s / renewals)
-        return min(left_s if self._has_failed else wanted_s, left_s, renewal_s_max)
+        now_s = clock.monotonic()
+        wanted_s = max(self.ttl_s / 12, 4 * self._latency_s, renewal_s_min)
+        left_s = max(self.until_s - now_s, self.ttl_s / renewals)
+        return min(wanted_s if self._is_early(now_s) else left_s, left_s, renewal_s_max)
 
-    def delete(self) -> None:
-        """Delete the key unless somebody else has created it since. Raises RegattaError."""
+    def _is_early(self, begun_s: float) -> bool:
+        return begun_s - self._tried_s < self.ttl_s / 5
+
+    def delete(self, *, is_retried: bool = False) -> None:
+        """Delete the key unless somebody else has created it since. Raises RegattaError.
+
+        If it *is_retried* after an error, it does not wait long for a node.
+        """
+        short_s = max(4 * self._latency_s, renewal_s_min)
+        table = self.table._with_timeout(short_s) if is_retried else self.table
         if not self.is_gone:
             with suppress(NotFound):
-                self.table.txn(
+                table.txn(
                     when=Key(self.key).create_revision == self.revision, then=Delete(self.key)
                 )
             self.is_gone = True
@@ -177,11 +189,14 @@ class Leases:
             self._watcher.start(self._watch_lock)
         retry_s = min(self._ttl_s / retries, retry_pause_s_max)
         pending: list[Lease] = []
-        while not self._pause(retry_s if pending else due_s - clock.monotonic()):
+        next_s = due_s
+        while not self._pause(next_s - clock.monotonic()):
+            next_s = clock.monotonic() + retry_s
             if not pending or clock.monotonic() >= due_s:
                 pending = self._leases[first : first + self._job_keys]
                 due_s = clock.monotonic() + self._ttl_s / renewals
             pending = [lease for lease in pending if not self._renew_one(lease)]
+            next_s = next_s if pending else due_s
         if self.holders.is_active:
             self.interrupt()
 
@@ -237,6 +252,9 @@ class Leases:
         self.interrupt()
         try:
             self._delete(leases)
+        except PASSING:  # others would have to wait until the keys expire
+            self.holders.clean_up(partial(self._delete, leases), self._ttl_s, 0.0)
+            raise
         except (RegattaError, GeneratorExit):
             raise
         except BaseException:  # a cancellation, or Ctrl-C
@@ -251,7 +269,7 @@ class Leases:
                 break
             try:
                 with suppress(*PASSING):  # the next node may work
-                    lease.delete()
+                    lease.delete(is_retried=True)
                 lease.delete()
             except RegattaError as error:
                 errors.append(error)

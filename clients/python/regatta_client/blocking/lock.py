@@ -7,6 +7,7 @@ import socket
 import threading
 import weakref
 from collections import deque
+from contextlib import suppress
 from types import TracebackType
 from typing import NamedTuple, Self
 
@@ -129,10 +130,28 @@ class Lock:
         if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
         """
         check_seconds("timeout_s", timeout_s)
-        until_s = clock.monotonic() + timeout_s
-        turns, holders, caller = self._turns.get(), self._holders.get(), threading.current_thread()
+        return self._acquire(clock.monotonic() + timeout_s, is_block=False)
+
+    def _acquire(self, until_s: float, *, is_block: bool) -> bool:
+        turns, caller = self._turns.get(), threading.current_thread()
         if (holding := turns.holding) is not None and holding.owner is caller:
             raise RuntimeError("the lock is held already: release it first")
+        try:
+            if not self._take_turn(turns, caller, until_s):
+                return False
+            self._table._wait_for_mirrors(self.name, self.token)
+            if is_block:
+                turns.in_block.add(caller)
+            return True
+        except GeneratorExit:
+            raise
+        except BaseException:  # such as Ctrl-C, when the lock is already held
+            with suppress(RegattaError):
+                self._release(caller)
+            raise
+
+    def _take_turn(self, turns: Turns, caller: object, until_s: float) -> bool:
+        holders = self._holders.get()
         value = own_name().encode() if self._value is None else self._value
         claim = Claim(self._table, self.name, value, self._ttl_s, holders)
         is_held = False
@@ -184,8 +203,7 @@ class Lock:
         return holder_of(self._table, self.name)
 
     def __enter__(self) -> Self:
-        self.acquire()
-        self._turns.get().in_block.add(threading.current_thread())
+        self._acquire(math.inf, is_block=True)
         return self
 
     def __exit__(
@@ -194,15 +212,24 @@ class Lock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        try:
+            self._leave_block()
+        except RegattaError:
+            if error is None:
+                raise
+        except GeneratorExit:
+            raise
+        except BaseException:  # such as Ctrl-C, before the release has begun
+            with suppress(RegattaError):
+                self._release(threading.current_thread())
+            raise
+
+    def _leave_block(self) -> None:
         # If the block has released the lock early, another thread or task may hold it by now.
         in_block, caller = self._turns.get().in_block, threading.current_thread()
         owner = caller if caller in in_block else None
         in_block.discard(caller)
-        try:
-            self._release(owner)
-        except RegattaError:
-            if error is None:
-                raise
+        self._release(owner)
 
 
 class Election:

@@ -184,7 +184,7 @@ class Mirror(Mirrored):
         while changes and self._on_change is not None and not call.is_closed:
             key, value = changes[0]  # it stays until the end, for a child that is forked meanwhile
             try:
-                self._background.finish(self._on_change(key, value))
+                self._background.call(self._on_change, key, value)
             except Exception:
                 import logging  # rarely needed, and slow to load
 

@@ -35,7 +35,10 @@ def require(feature: Feature, tries: Tries, send: Send) -> None:
     node, now_s = tries.node, clock.monotonic()
     is_supported = node.is_current
     if now_s - node.probed_s >= (feature.supported_s if is_supported else feature.missing_s):
-        is_supported = is_current(node, tries.until_s, send)
+        try:  # a proxy may pass the probe to a node that hangs, and the next one to another node
+            is_supported = is_current(node, now_s + (tries.until_s - now_s) / 3, send)
+        except DeadlineExceeded:
+            is_supported = is_current(node, tries.until_s, send)
         node.is_current, node.probed_s = is_supported, now_s
     if not is_supported:
         raise feature.missing_at(node.address.url)

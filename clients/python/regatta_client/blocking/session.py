@@ -136,10 +136,10 @@ class Session:
         own, begun_s = state.own.get(name), clock.monotonic()
         if replaces and own is None:
             # The key gets a new create_revision, so that its owner can't renew or delete it.
-            done = table.txn(then=[Delete(key), put])
+            done = table._without_mirrors().txn(then=[Delete(key), put])
         else:
             is_expected = Key(key).create_revision == (own.revision if own else 0)
-            done = table.txn(when=is_expected, then=put)
+            done = table._without_mirrors().txn(when=is_expected, then=put)
         if not done.succeeded:
             if own is not None:
                 leases.give_up()
@@ -150,6 +150,7 @@ class Session:
                 self._keep(leases, lease)
             else:  # two threads or tasks have replaced the key at the same time
                 first.revision = max(first.revision, lease.revision)
+        table._wait_for_mirrors(key, done.revision)
         return 0
 
     def _keep(self, leases: Leases, lease: Lease) -> None:

@@ -90,6 +90,8 @@ progress_s = 10.0  # between signs of life from a watch
 class Table:
     """A table of a client. The first put makes it, if it is not there yet."""
 
+    _write_timeout_s: float | None = None  # if it is not the client's
+
     def __init__(self, nodes: Nodes, settings: Settings, name: bytes, revisions: Revisions) -> None:
         self._nodes = nodes
         self._settings = settings
@@ -700,7 +702,7 @@ class Table:
             is_read=is_read,
             needs=needs,
             feature=feature,
-            timeout_s=timeout_s,
+            timeout_s=self._write_timeout_s if timeout_s is None else timeout_s,
         )
         revision = found.header.revision
         self._revisions.note(self.name, revision, known)
@@ -708,6 +710,23 @@ class Table:
             for mirror in self._revisions.mirrors(self.name):
                 mirror.wait_for_write(written_ranges(request, found), revision)
         return found
+
+    def _without_mirrors(self) -> Table:
+        """Return the table with writes that don't wait for mirrors, which may outlast a TTL."""
+        settings = self._settings._replace(read_your_writes=False, linearizable=True)
+        return Table(self._nodes, settings, self.name, self._revisions)
+
+    def _with_timeout(self, timeout_s: float) -> Table:
+        """Return the table with a shorter time limit for transactions, which the caller retries."""
+        table = Table(self._nodes, self._settings, self.name, self._revisions)
+        table._write_timeout_s = min(timeout_s, self._settings.timeout_s)
+        return table
+
+    def _wait_for_mirrors(self, key: bytes, revision: int) -> None:
+        """Make up for that wait, once the key is being renewed."""
+        if self._settings.read_your_writes:
+            for mirror in self._revisions.mirrors(self.name):
+                mirror.wait_for_write([(key, b"")], revision)
 
     def batch(self, *, max_pending: int = 256) -> Batch:
         """Return what takes many writes and sends up to *max_pending* of them at once."""
