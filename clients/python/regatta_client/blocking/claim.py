@@ -5,7 +5,8 @@ docs/expiry.md describes the keys and the transactions. The lock's own key alone
 it, so the queue only orders the waiters, and clients that ignore it are still excluded.
 """
 
-import hashlib
+from __future__ import annotations
+
 import math
 import os
 from collections.abc import Callable
@@ -73,6 +74,8 @@ def queues_of(name: bytes) -> list[bytes]:
     The first is apart from the locks, so that listings of a prefix show only those. The second is
     for subjects with a grant on a prefix.
     """
+    import hashlib  # slow to load
+
     shared = QUEUES + hashlib.sha256(name).hexdigest()[:32].encode() + b"/"
     return [one for one in (shared, name + shared) if len(one) + entry_bytes <= key_bytes_max]
 
