@@ -1,17 +1,22 @@
 # Made from aio/key_watch.py by `make python-client`: change that.
 """Waits until one key is created, deleted or replaced."""
 
+from __future__ import annotations
+
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from regatta_client import clock
 from regatta_client.blocking.table import Table
-from regatta_client.blocking.watch import Watch
-from regatta_client.changes import Update
 from regatta_client.errors import CLOSED
 from regatta_client.errors import Cancelled
 from regatta_client.errors import NotFound
 from regatta_client.errors import RegattaError
 from regatta_client.values import Pair
+
+if TYPE_CHECKING:  # they load protobuf
+    from regatta_client.blocking.watch import Watch
+    from regatta_client.changes import Update
 
 PAUSE_S = 0.1  # before a retry, if no node has responded or the table is missing
 
