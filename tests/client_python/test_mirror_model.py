@@ -2,6 +2,7 @@
 
 import json
 import random
+import signal
 import subprocess
 import sys
 from bisect import bisect_right
@@ -36,8 +37,9 @@ from tests.following.clusters import wait_until_equal
 ONE_WAY = True
 pytestmark = pytest.mark.long
 
-KEYS = [f"key {number:02}" for number in range(60)]
-PADDINGS = (0, 0, 0, 1000, 150_000)  # the large ones split the backlog, and some transactions
+KEYS = [f"key {number:03}" for number in range(150)]
+SMALL = (0, 0, 0, 1000, 100_000)  # paddings of values
+LARGE = (1000, 200_000)  # split a backlog into many responses, whatever they leave out
 
 
 class Model:
@@ -48,7 +50,8 @@ class Model:
         self.revisions = [table.put("step", "0").revision]
         self.states = [{"step": "0"}]
 
-    def write(self, count: int) -> None:
+    def write(self, count: int, paddings: tuple[int, ...] = SMALL) -> None:
+        self.paddings = paddings
         for _ in range(count):
             state = dict(self.states[-1])
             self.commit([self.change(state) for _ in range(self.draw.randint(1, 6))], state)
@@ -60,7 +63,7 @@ class Model:
         key, kind = self.draw.choice(KEYS), self.draw.random()
         if kind < 0.65:
             state[key] = label = f"{self.step}.{self.draw.randrange(1000)}"
-            return Put(key, label.ljust(LABEL_BYTES + self.draw.choice(PADDINGS)))
+            return Put(key, label.ljust(LABEL_BYTES + self.draw.choice(self.paddings)))
         if kind < 0.98:
             state.pop(key, None)
             return Delete(key)
@@ -94,19 +97,33 @@ class Model:
         self.revisions.append(self.revisions[-1] + 1000)
 
 
+class Observer(subprocess.Popen):
+    fork_count = 0
+
+    def fork(self) -> None:
+        self.fork_count += self.stdin.write(b"\n")
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        self.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.send_signal(signal.SIGCONT)
+
+
 @contextmanager
-def observed(model: Model, directory: Path, *nodes: Daemon) -> Iterator:
-    """Run mirrors in this block, and check all their states. Yield a function that forks one."""
+def observed(model: Model, directory: Path, *nodes: Daemon) -> Iterator[Observer]:
+    """Run mirrors in this block, and check all their states. Yield their first process."""
     (place := directory / "states").mkdir()
     addresses = [f"localhost:{node.port}" for node in nodes]
     command = [sys.executable, mirror_observer.__file__, place]
     command += [nodes[0].certificate.certificate_path, *addresses]
-    forks = []
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
-    with subprocess.Popen(command, **pipes) as observer:
+    with Observer(command, **pipes) as observer:
         try:
             assert observer.stdout.readline() == b"started\n"
-            yield lambda: forks.append(observer.stdin.write(b"\n"))
+            yield observer
         finally:
             model.finish()
         observer.stdin.close()
@@ -121,7 +138,7 @@ def observed(model: Model, directory: Path, *nodes: Daemon) -> Iterator:
         revisions = [revision for revision, _ in states]
         assert revisions == sorted(revisions)
         assert states[-1][1] == model.states[-1]
-    assert len(list(place.glob("*.reader"))) == len(forks) + 1
+    assert len(list(place.glob("*.reader"))) == observer.fork_count + 1
     assert status == 0
 
 
@@ -130,22 +147,24 @@ def site(tmp_path: Path, certificate: Certificate) -> Iterator[Site]:
     yield from sites(tmp_path, certificate)
 
 
-def test_mirrors_with_slow_callbacks_and_forks(node: Daemon, db, tmp_path) -> None:
+def test_mirrors_with_a_backlog_slow_callbacks_and_forks(node: Daemon, db, tmp_path) -> None:
     model = Model(db.table(TABLE), seed=1)
-    with observed(model, tmp_path, node) as fork:
+    with observed(model, tmp_path, node) as observer:
+        with observer.paused():  # for far more than the sockets hold
+            model.write(250, LARGE)
         for _ in range(3):
-            model.write(150)
-            fork()
+            observer.fork()
+            model.write(50)
 
 
 def test_mirrors_through_failovers(site: Site, tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         site.certificate = nodes[0].certificate
         model = Model(site.client(*nodes).table(TABLE), seed=2)
-        with observed(model, tmp_path, *nodes) as fork:
+        with observed(model, tmp_path, *nodes) as observer:
             for node in nodes:
                 model.write(80)
-                fork()
+                observer.fork()
                 node.kill_9()
                 model.write(20)
                 node.start()
@@ -156,12 +175,12 @@ def test_mirrors_at_a_lagging_follower_and_through_its_promotion(site: Site, tmp
     site.start(core, region := site.node("region", leaders=(core,)))
     there, here = site.client(core), site.client(region)
     model = Model(there.table(TABLE), seed=3)
-    with observed(model, tmp_path, core, region) as fork:
+    with observed(model, tmp_path, core, region) as observer:
         model.write(50)
         wait_until_equal(there, here, TABLE)
         here.hold()
         model.write(100)
-        fork()
+        observer.fork()
         core.kill_9()  # the mirrors try the follower, which is behind them
         core.start()
         here.release()
@@ -169,7 +188,7 @@ def test_mirrors_at_a_lagging_follower_and_through_its_promotion(site: Site, tmp
         wait_until_equal(there, here, TABLE)
         here.hold()
         model.write(100)  # these are lost
-        fork()
+        observer.fork()
         core.kill_9()
         wait_until(lambda: problem_of(here), "the loss of the leader")
         model.lose_after(here.promote()[TABLE])
