@@ -142,9 +142,10 @@ HINTS: dict[str, tuple[Hint, ...]] = {
     "regatta.v1.WatchRequest": (
         Hint(
             "since* after after_revision start_revision from_revision revision rev index "
-            "wait_index position cursor offset last_event_id resume*",
+            "wait_index offset",
             "since_revision",
         ),
+        Hint("position cursor last_event_id resume*", "resume_token"),
         Hint("from start", advice="use since_revision for a revision, or key for the first key"),
         Hint(
             PREFIX_NAMES,

@@ -84,8 +84,11 @@ def check_not_parted(
             cursor.read(snapshot, found[0], revision)
             shared = cursor.revision
     if shared < revision:
+        promotion = table.meta.promotion
+        is_recovery = promotion is not None and promotion.is_recovery
+        cause = "a node was recovered" if is_recovery else "a follower was promoted"
         raise Parted(
-            f"a follower was promoted that had revision {shared}: "
+            f"{cause} that had revision {shared}: "
             f"the changes from there to revision {revision} are lost"
         )
 
