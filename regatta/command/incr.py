@@ -14,7 +14,7 @@ from regatta.command.output.text import print_text
 USAGE = "TABLE KEY [BY] [--ttl TIME] [flags]"
 DESCRIPTION = """\
 Add to a counter atomically, and print its new value. A missing key counts as 0. With --ttl, a
-counter that is new or has no TTL gets that one, and any other keeps its deadline: so it counts
+counter that is new or has no TTL gets that TTL, and any other keeps its deadline: so it counts
 within a fixed window."""
 
 

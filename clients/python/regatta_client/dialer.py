@@ -53,7 +53,7 @@ class Dial:
 
 
 class Race:
-    """Overlapping attempts at the addresses of a name, so that one that hangs delays no call."""
+    """Tries the addresses of a name concurrently, so that a hanging address delays no call."""
 
     def __init__(self, open_at: Callable[[Place], Link]) -> None:
         self._open_at = open_at

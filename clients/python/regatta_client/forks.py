@@ -32,7 +32,7 @@ def tell(holder: Forked) -> None:
 
 
 def after_preloading(job: Callable[[], object]) -> None:
-    """Have *job* called in each worker of uWSGI, before it serves requests."""
+    """Register *job* to run in each uWSGI worker before the worker serves requests."""
     _after_preloading.append(job)
 
 

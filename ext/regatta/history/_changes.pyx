@@ -102,7 +102,7 @@ cdef struct Encoding:           # of the changes of a table for one reader
     size_t complete_size        # of those among them whose revisions are complete
     size_t response_bytes_max
     uint64_t revision           # of the last change, or 0
-    uint64_t before             # the revision before that one
+    uint64_t before             # the revision that precedes `revision`
     uint64_t change_count       # of that revision so far
     uint64_t resumed_revision   # the reader already has the first changes of this revision
     uint64_t resumed_count

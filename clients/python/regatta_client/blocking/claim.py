@@ -126,7 +126,7 @@ class Claim:
         self._close_watch()
 
     def wake(self) -> None:
-        """Have wait_for() check its condition again."""
+        """Wake wait_for(), which then rechecks its condition."""
         self._background.notify()
 
     def wait_for(self, holds: Callable[[], bool], until_s: float) -> bool:

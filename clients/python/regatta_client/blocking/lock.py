@@ -69,7 +69,7 @@ class Turns:
             first.wake()
 
     def pop_holding(self, owner: object = None) -> Holding | None:
-        """Return the holding to a single caller; if *owner* is given, only if it is that one's."""
+        """Remove and return the holding, or return None if it does not belong to *owner*."""
         with self._mutex:
             holding, self.is_inherited = self.holding, False
             if holding is None or owner not in (None, holding.owner):

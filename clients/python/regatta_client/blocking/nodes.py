@@ -161,7 +161,7 @@ class Nodes:
         return self._in_turn(self._listening)
 
     def add_watch(self, watch: Watching) -> None:
-        """Have close() and forks reach a watch, as long as it lives."""
+        """Register a watch for close() and forks, by a weak reference."""
         with self._watches_lock:
             self._watches.add(watch)
 
