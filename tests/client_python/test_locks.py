@@ -229,13 +229,31 @@ def test_an_election_has_one_leader(node: Daemon) -> None:
     asyncio.run(run())
 
 
-@pytest.mark.parametrize("step", ["Holding", "_wait_for_mirrors", "_leave_block"])
+def test_with_block_calls_the_methods_of_a_subclass(db: Client) -> None:
+    calls = []
+
+    class Logged(locks.Lock):
+        def acquire(self) -> bool:
+            calls.append("acquire")
+            return super().acquire()
+
+        def release(self) -> None:
+            calls.append("release")
+            super().release()
+
+    with Logged(db.table("locks"), "subclass", None, 15) as lock:
+        assert lock.is_held
+    assert calls == ["acquire", "release"]
+    assert lock.holder() is None
+
+
+@pytest.mark.parametrize("step", ["Holding", "_wait_for_mirrors", "release"])
 def test_an_interrupted_with_block_leaves_no_lock(db: Client, step: str, monkeypatch) -> None:
     def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 
     lock = db.lock(step)
-    place = {"Holding": locks, "_wait_for_mirrors": Table, "_leave_block": lock}[step]
+    place = {"Holding": locks, "_wait_for_mirrors": Table, "release": lock}[step]
     with monkeypatch.context() as patch:
         patch.setattr(place, step, interrupt)
         with pytest.raises(KeyboardInterrupt), lock:

@@ -130,9 +130,7 @@ class AsyncLock:
         if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
         """
         check_seconds("timeout_s", timeout_s)
-        return await self._acquire(clock.monotonic() + timeout_s, is_block=False)
-
-    async def _acquire(self, until_s: float, *, is_block: bool) -> bool:
+        until_s = clock.monotonic() + timeout_s
         turns, caller = self._turns.get(), asyncio.current_task()
         if (holding := turns.holding) is not None and holding.owner is caller:
             raise RuntimeError("the lock is held already: release it first")
@@ -140,8 +138,6 @@ class AsyncLock:
             if not await self._take_turn(turns, caller, until_s):
                 return False
             await self._table._wait_for_mirrors(self.name, self.token)
-            if is_block:
-                turns.in_block.add(caller)
             return True
         except GeneratorExit:
             raise
@@ -188,7 +184,9 @@ class AsyncLock:
 
     async def release(self) -> None:
         """Let others have the lock, from any thread or task; that it was lost is no error."""
-        await self._release(None)
+        # If a block has released the lock early, another thread or task may hold it at its end.
+        caller = asyncio.current_task()
+        await self._release(caller if caller in self._turns.get().in_block else None)
 
     async def _release(self, owner: object) -> None:
         turns = self._turns.get()
@@ -203,7 +201,15 @@ class AsyncLock:
         return await holder_of(self._table, self.name)
 
     async def __aenter__(self) -> Self:
-        await self._acquire(math.inf, is_block=True)
+        in_block, caller = self._turns.get().in_block, asyncio.current_task()
+        is_nested = caller in in_block
+        in_block.add(caller)  # first, so that Ctrl-C has no step to interrupt after acquire()
+        try:
+            await self.acquire()
+        except BaseException:
+            if not is_nested:
+                in_block.discard(caller)
+            raise
         return self
 
     async def __aexit__(
@@ -213,7 +219,7 @@ class AsyncLock:
         traceback: TracebackType | None,
     ) -> None:
         try:
-            await self._leave_block()
+            await self.release()
         except RegattaError:
             if error is None:
                 raise
@@ -223,13 +229,8 @@ class AsyncLock:
             with suppress(RegattaError):
                 await self._release(asyncio.current_task())
             raise
-
-    async def _leave_block(self) -> None:
-        # If the block has released the lock early, another thread or task may hold it by now.
-        in_block, caller = self._turns.get().in_block, asyncio.current_task()
-        owner = caller if caller in in_block else None
-        in_block.discard(caller)
-        await self._release(owner)
+        finally:
+            self._turns.get().in_block.discard(asyncio.current_task())
 
 
 class AsyncElection:

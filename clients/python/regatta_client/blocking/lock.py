@@ -130,9 +130,7 @@ class Lock:
         if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
         """
         check_seconds("timeout_s", timeout_s)
-        return self._acquire(clock.monotonic() + timeout_s, is_block=False)
-
-    def _acquire(self, until_s: float, *, is_block: bool) -> bool:
+        until_s = clock.monotonic() + timeout_s
         turns, caller = self._turns.get(), threading.current_thread()
         if (holding := turns.holding) is not None and holding.owner is caller:
             raise RuntimeError("the lock is held already: release it first")
@@ -140,8 +138,6 @@ class Lock:
             if not self._take_turn(turns, caller, until_s):
                 return False
             self._table._wait_for_mirrors(self.name, self.token)
-            if is_block:
-                turns.in_block.add(caller)
             return True
         except GeneratorExit:
             raise
@@ -188,7 +184,9 @@ class Lock:
 
     def release(self) -> None:
         """Let others have the lock, from any thread or task; that it was lost is no error."""
-        self._release(None)
+        # If a block has released the lock early, another thread or task may hold it at its end.
+        caller = threading.current_thread()
+        self._release(caller if caller in self._turns.get().in_block else None)
 
     def _release(self, owner: object) -> None:
         turns = self._turns.get()
@@ -203,7 +201,15 @@ class Lock:
         return holder_of(self._table, self.name)
 
     def __enter__(self) -> Self:
-        self._acquire(math.inf, is_block=True)
+        in_block, caller = self._turns.get().in_block, threading.current_thread()
+        is_nested = caller in in_block
+        in_block.add(caller)  # first, so that Ctrl-C has no step to interrupt after acquire()
+        try:
+            self.acquire()
+        except BaseException:
+            if not is_nested:
+                in_block.discard(caller)
+            raise
         return self
 
     def __exit__(
@@ -213,7 +219,7 @@ class Lock:
         traceback: TracebackType | None,
     ) -> None:
         try:
-            self._leave_block()
+            self.release()
         except RegattaError:
             if error is None:
                 raise
@@ -223,13 +229,8 @@ class Lock:
             with suppress(RegattaError):
                 self._release(threading.current_thread())
             raise
-
-    def _leave_block(self) -> None:
-        # If the block has released the lock early, another thread or task may hold it by now.
-        in_block, caller = self._turns.get().in_block, threading.current_thread()
-        owner = caller if caller in in_block else None
-        in_block.discard(caller)
-        self._release(owner)
+        finally:
+            self._turns.get().in_block.discard(threading.current_thread())
 
 
 class Election:
