@@ -208,7 +208,7 @@ class TableRestore:
         await self._propose_until_applied(await prepare_swap(), unapplied)
         with self._engine.snapshot() as snapshot:
             table = snapshot.find(self._info.table)
-        revision = table.applied_index + table.meta.revision_offset if table else 0
+        revision = table.local_revision if table else 0
         return RestoreResponse(position=position, index=revision, key_count=key_count)
 
     async def cancel(self) -> None:

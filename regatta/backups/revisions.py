@@ -21,7 +21,7 @@ poll_s = 0.05
 
 def revision_record(table: TableState) -> bytes:
     """Return the record that states a table's revision, or b"" if the backup needs none."""
-    revision, upstream = table.applied_index + table.meta.revision_offset, table.meta.upstream
+    revision, upstream = table.local_revision, table.meta.upstream
     if upstream is not None and not upstream.was_own:
         revision = upstream.revision
     now_ms = clock_revision() // 1000

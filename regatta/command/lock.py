@@ -57,7 +57,7 @@ class Schedule(NamedTuple):
     """The times that depend on a lock's TTL.
 
     A renewal is due when two thirds of the TTL remain. It has 38 % of the TTL to succeed, which is
-    enough to give up on a hanging node, at most a third, and to ask another one.
+    enough to give up on a hanging node and to ask another one.
     """
 
     grace_s: float  # from SIGTERM until SIGKILL

@@ -30,7 +30,7 @@ class RevisionMap:
         upstream, promotion = table.meta.upstream, table.meta.promotion
         self._applied_index = table.applied_index
         self.offset = table.meta.revision_offset
-        self.newest = table.applied_index + self.offset  # the table's revision
+        self.newest = table.local_revision  # the table's revision
         # The last upstream revision, the last index of upstream entries, and the revision above
         # which local ones begin. All are 0 for a table that has never followed.
         self.upstream_revision = self.upstream_end = self.floor = 0

@@ -124,7 +124,7 @@ def skip_lost_revisions(stores: Stores) -> None:
         _, deleted_revision = snapshot.counters()
     raised = []
     for table in tables:
-        shared = revision = table.applied_index + table.meta.revision_offset
+        shared = revision = table.local_revision
         earlier = table.meta.promotion
         if earlier is not None and earlier.is_recovery and earlier.floor == revision:
             shared = earlier.revision  # an interrupted run has raised it already

@@ -20,6 +20,10 @@ class TableState(NamedTuple):
     incarnation: bytes = b""
     meta: TableMeta = ...
 
+    @property
+    def local_revision(self) -> int:
+        """The revision of the applied entry, unless the table follows another cluster."""
+
 class Position(NamedTuple):
     """How far the records of a topic's partition are imported into a table."""
 

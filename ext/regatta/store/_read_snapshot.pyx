@@ -105,6 +105,10 @@ class TableState(NamedTuple):
     incarnation: bytes = b""
     meta: table_meta.TableMeta = table_meta.DEFAULT
 
+    @property
+    def local_revision(self):
+        return self.applied_index + self.meta.revision_offset
+
 
 class Position(NamedTuple):
     """How far the records of a topic's partition are imported into a table."""
