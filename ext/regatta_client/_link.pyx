@@ -153,6 +153,9 @@ cdef class Link:
             self.unsent, self.sent_bytes = data if self.tls is None else self.tls.encrypt(data), 0
         except OSError:
             self.fail()
+        except BaseException:       # from a signal handler: the data is lost
+            self.fail()
+            raise
         return self.unsent is not None
 
     cpdef bint receive(self) except -1:
@@ -170,6 +173,9 @@ cdef class Link:
             self.tls.decrypt(data, (<object>self.session).receive)
         except OSError:
             self.fail()
+        except BaseException:       # as in take_output()
+            self.fail()
+            raise
         return not self.session.is_closed
 
     cpdef object wait(self, double timeout_s):

@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
+from pathlib import Path
 
 import pytest
 
@@ -34,6 +35,8 @@ from testing.waiting import wait_until_async
 from tests.client_python.shared_node import options
 from tests.client_python.shared_node import stopped
 from tests.cluster.filling import FLAGS as SHORT_LOGS
+
+WATCH_MODULES = {"changes", "interrupts", "link_stream", "streams", "tls", "watch", "watch_call"}
 
 
 def take(watch: Watch, count: int) -> list[tuple[bytes, bytes | None]]:
@@ -346,6 +349,42 @@ def test_an_exception_from_a_signal_handler_loses_nothing(table: Table) -> None:
         signal.signal(signal.SIGUSR1, previous)
         table.put("a", "new")
         assert next(watch).value == b"new"
+
+
+@pytest.mark.parametrize("iterate", [iter, Watch.updates])
+def test_frequent_exceptions_from_a_signal_handler_lose_nothing(table: Table, iterate) -> None:
+    class Interrupted(BaseException):
+        pass
+
+    def interrupt(_: int, frame) -> None:
+        # The other frames are the test's, or belong to a new connection.
+        if Path(frame.f_code.co_filename).stem in WATCH_MODULES:
+            interruptions.append(frame.f_code.co_name)
+            raise Interrupted
+
+    def take_until(count: int) -> None:
+        for item in items:
+            found.extend(getattr(item, "changes", [item]))
+            if len(found) >= count:
+                break
+
+    expected, found, interruptions = [], [], []
+    previous = signal.signal(signal.SIGALRM, interrupt)
+    with table.watch() as watch:
+        items = iterate(watch)
+        for number in range(200):
+            revision = table.put_many({"x": "", "y": ""})
+            expected += [(b"x", revision), (b"y", revision)]
+            signal.setitimer(signal.ITIMER_REAL, (number + 1) * 1e-6)
+            with suppress(Interrupted):
+                take_until(len(expected))
+            signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, previous)
+        expected.append((b"last", table.put("last", "").revision))
+        while not found or found[-1].key != b"last":
+            take_until(0)
+    assert [(change.key, change.revision) for change in found] == expected
+    assert interruptions
 
 
 def test_more_watches_than_links_get_their_changes(table: Table, monkeypatch) -> None:

@@ -84,6 +84,11 @@ class Reader:
         self._begun.clear()
         return Update("interrupted", self.position, error=error)
 
+    def rewind(self, position: Position) -> None:
+        """Go back to an earlier position, from which the call begins again."""
+        self._request.since_revision, self._request.incarnation = position
+        self._is_in_state, self._begun = False, []
+
     def read(self, response: WatchResponse) -> Iterator[Update]:
         """Yield what a response says."""
         before = self.position

@@ -11,6 +11,7 @@ from regatta_client.errors import CLOSED
 from regatta_client.errors import Cancelled
 from regatta_client.errors import Unavailable
 from regatta_client.errors import error_of_call
+from regatta_client.interrupts import take_first
 
 
 class LinkStream:
@@ -46,7 +47,7 @@ class LinkStream:
                     if call.code < 0:
                         link.wait(wait_s)
                 link.send()
-        return messages.popleft()
+        return take_first(messages)
 
     def close(self, *, is_lost: bool = False) -> None:
         """End the call, from any thread. With *is_lost* its connection is not used again."""

@@ -1,7 +1,6 @@
 """Streaming calls for threads, whose reads have a time limit."""
 
 import atexit
-import threading
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
@@ -13,6 +12,7 @@ from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
 from regatta_client.green import start_system_thread
 from regatta_client.green import uses_gevent
+from regatta_client.interrupts import Wakeup
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # for the threads of streams, when the program ends
@@ -43,7 +43,8 @@ class GrpcStream:
         self._call, self._connection, self._explain = call, connection, explain
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
-        self._ready, self._room = threading.Semaphore(0), threading.Semaphore(read_ahead)
+        self._ready, self._room = Wakeup(), Wakeup()
+        self._is_closed = False
         if _is_exiting:
             call.cancel()
         _running.add(self)
@@ -51,19 +52,22 @@ class GrpcStream:
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
-        if not self._ready.acquire(timeout=max(until_s - clock.monotonic(), 0.0)):
-            return None
-        found = self._received.popleft()
+        while not self._received:
+            if not self._ready.wait(until_s - clock.monotonic()):
+                return None
+        found = self._received[0]
         if isinstance(found, Exception):
             raise self._explain(found)
-        self._room.release()
+        self._room.send()
+        del self._received[0]  # last, so that a signal handler can't lose the message
         return found
 
     def close(self, *, is_lost: bool = False) -> None:
         """End the call, from any thread. With *is_lost* its connection is not used again."""
         self._connection.is_lost |= is_lost
+        self._is_closed = True
         self._call.cancel()
-        self._room.release()
+        self._room.send()
 
     def abandon(self) -> None:
         """Leave the connection to the parent of this process."""
@@ -74,13 +78,14 @@ class GrpcStream:
         try:
             for message in self._call:
                 self._received.append(message)
-                self._ready.release()
-                self._room.acquire()
+                self._ready.send()
+                while len(self._received) >= read_ahead and not self._is_closed:
+                    self._room.wait()
             self._received.append(Unavailable("the node has ended the call"))
         except Exception as error:
             self._received.append(error)
         if not _is_exiting:  # else its reader would reconnect
-            self._ready.release()
+            self._ready.send()
         _running.discard(self)
 
 

@@ -16,6 +16,7 @@ from regatta_client.changes import Reader
 from regatta_client.changes import Update
 from regatta_client.errors import Cancelled
 from regatta_client.errors import RegattaError
+from regatta_client.interrupts import take_first
 from regatta_client.pb.regatta_pb2 import WatchRequest
 
 
@@ -24,7 +25,7 @@ class Watch:
 
     It begins with a loop over it, or with its `with` block, which starts once no later change
     will be missed. It resumes at the next node when one fails, and ends with the loop or the block.
-    A wait that is cancelled or times out loses nothing.
+    A wait that is cancelled, times out or is interrupted by a signal handler loses nothing.
     """
 
     def __init__(self, nodes: Nodes, request: WatchRequest, timeout_s: float) -> None:
@@ -34,6 +35,7 @@ class Watch:
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
         self._has_pairs = request.since_revision > 0  # the caller knows some
+        self._queued = self._call.result_count, self._reader.position  # what `_updates` has got
 
     def updates(self) -> "Updates":
         """Yield all changes of a revision together, and the state marks, progress and failures."""
@@ -59,29 +61,43 @@ class Watch:
         When the state is sent again, it begins with a delete of all selected keys.
         """
         while self._call.is_closed or not self._changes:
-            update = self._step(math.inf)
-            if update is None:
+            if not self._wait(math.inf):
                 raise StopIteration
+            update = self._updates[0]
+            changes = update.changes
             if update.kind == "state-begin" and self._has_pairs:
-                self._changes.append(deleted(*self._range, update.position))
+                changes = (deleted(*self._range, update.position), *changes)
+            # No call comes between these statements, so no signal handler does.
             self._has_pairs |= update.kind == "state-begin"
-            self._changes.extend(update.changes)
-        return self._changes.popleft()
+            self._changes += changes
+            del self._updates[0]
+        return take_first(self._changes)
 
     def _step(self, until_s: float) -> Update | None:
         """Return the next update, or None at *until_s* or after close()."""
+        return take_first(self._updates) if self._wait(until_s) else None
+
+    def _wait(self, until_s: float) -> bool:
+        """Return true once an update is queued, or false at *until_s* or after close()."""
         while not self._updates:
             if not self._receive(until_s):
-                return None
-        return None if self._call.is_closed else self._updates.popleft()
+                return False
+        return not self._call.is_closed
 
     def _receive(self, until_s: float) -> bool:
         """Queue the updates of one response. Return false if none has arrived."""
+        count, position = self._queued
+        if count != self._call.result_count:  # an exception has lost a response: get it again
+            self._call.suspend()
+            self._reader.rewind(position)
+            self._queued = self._call.result_count, position
         found = self._call.read(until_s)
         if isinstance(found, RegattaError):
-            self._updates.append(self._reader.interrupt(found))
-        elif found is not None:
-            self._updates.extend(self._reader.read(found))
+            updates = [self._reader.interrupt(found)]
+        else:
+            updates = [] if found is None else list(self._reader.read(found))
+        self._queued = self._call.result_count, self._reader.position
+        self._updates += updates  # not a call, as in __next__()
         return found is not None
 
     def close(self) -> None:

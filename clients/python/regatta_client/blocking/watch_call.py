@@ -33,6 +33,7 @@ class WatchCall:
         self._stream: Stream | None = None
         self.request = request
         self.is_closed = False
+        self.result_count = 0  # responses and failures, so that a caller notices if it misses one
         self.is_persistent = False  # retry after every error, also NOT_FOUND
         self.on_fork: Callable[[], None] | None = None  # called in the child
         self._nodes, self._timeout_s = nodes, timeout_s
@@ -61,23 +62,16 @@ class WatchCall:
         """
         if self._is_reading:
             raise RuntimeError("another thread or task is already waiting for this watch")
-        if self._reconnects is None:
-            self._reconnects = Reconnects(self._nodes.listeners(), self._timeout_s)
-            self._nodes.add_watch(self)
         self._is_reading = True
         try:
-            while not self.is_closed:
-                response = self._read_once(self._reconnects, until_s)
-                if response is not None or clock.monotonic() >= until_s:
-                    return response
+            return self._read_until(until_s)
         except RegattaError as error:
-            if not self.is_closed:
-                return self._fail(self._reconnects, error)
+            self.result_count += 1
+            return None if self.is_closed else self._fail(self._attempts(), error)
         finally:
             self._is_reading = False
             if self.is_closed:
                 self.suspend()
-        return None
 
     def retry_now(self) -> None:
         """End the current backoff."""
@@ -105,6 +99,20 @@ class WatchCall:
         if self.on_fork is not None and not self.is_closed:
             self.on_fork()
 
+    def _attempts(self) -> Reconnects:
+        """Return the attempts of this process. A green thread may continue its read in a child."""
+        if self._reconnects is None:
+            self._nodes.add_watch(self)
+            self._reconnects = Reconnects(self._nodes.listeners(), self._timeout_s)
+        return self._reconnects
+
+    def _read_until(self, until_s: float) -> WatchResponse | None:
+        while not self.is_closed:
+            response = self._read_once(self._attempts(), until_s)
+            if response is not None or clock.monotonic() >= until_s:
+                return response
+        return None
+
     def _read_once(self, reconnects: Reconnects, until_s: float) -> WatchResponse | None:
         """Return a response, or None after some waiting. Raises why the attempt has failed."""
         if self._failure is not None:
@@ -119,6 +127,7 @@ class WatchCall:
         stream = self._stream or self._open(reconnects, min(until_s, now_s + check_s))
         message = None if stream is None or self.is_closed else stream.read(until_s)
         if message is not None:
+            self.result_count += 1
             return self._accept(reconnects, decode(message, WatchResponse), now_s)
         if clock.monotonic() >= self._due_s:
             url = reconnects.node.address.url
