@@ -13,11 +13,13 @@ from contextlib import suppress
 from http.client import HTTPConnection
 from http.client import HTTPException
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
 from regatta_client import Table
 from regatta_client import compiled
+from regatta_client import green
 from testing.daemon import Daemon
 from testing.daemon import free_port
 from testing.waiting import TIMEOUT_S
@@ -64,6 +66,32 @@ assert os.waitpid(child, 0)[1] == 0
 mirror.wait_for(table.put("b", "last").revision, 120)
 assert (mirror["a"], mirror["b"]) == (b"19", b"last")
 """
+FORK_IN_WATCH = """
+watch, found = table.watch().__enter__(), []
+gevent.spawn(lambda: found.extend(change.key for change in watch))
+time.sleep(0.1)
+child = os.fork()
+table.put("parent" if child else "child", "")
+while len(found) < 2:
+    time.sleep(0.01)
+assert sorted(found) == [b"child", b"parent"]
+if not child:
+    os._exit(0)
+assert os.waitpid(child, 0)[1] == 0
+"""
+# The first address closes each connection before the handshake, as a node does that is stopping.
+FAILED_HANDSHAKE = """
+import socket
+def refuse():
+    while True:
+        listener.accept()[0].close()
+
+listener = socket.create_server(("127.0.0.1", 0))
+threading.Thread(target=refuse, daemon=True).start()
+addresses = [f"127.0.0.1:{listener.getsockname()[1]}", os.environ["FLAGS_ADDRESS"]]
+other = Client(addresses, ca=os.environ["FLAGS_CA"], timeout_s=120).table(table.name)
+assert [next(other.watch(state=True)).key for _ in addresses] == [b"a", b"a"]
+"""
 GUNICORN = f"{sys.executable} -m gunicorn --workers=2 --bind=127.0.0.1:PORT flags_app:app"
 UWSGI = f"uwsgi --processes=2 --http-socket=127.0.0.1:PORT --module=flags_app:app -H {sys.prefix}"
 SERVERS = {
@@ -74,6 +102,8 @@ SERVERS = {
     "uwsgi": f"{UWSGI} --enable-threads",
     "uwsgi, master": f"{UWSGI} --enable-threads --master",
     "uwsgi, lazy": f"{UWSGI} --enable-threads --master --lazy-apps",
+    "uwsgi, gevent": f"{UWSGI} --master --gevent=20 --gevent-monkey-patch",
+    "uwsgi, early gevent": f"{UWSGI} --master --gevent=20 --gevent-early-monkey-patch",
 }
 
 
@@ -100,6 +130,36 @@ def test_green_threads_work_or_fail_with_the_remedy(variables, library: str, pro
         assert "use the compiled client" in done.stderr.splitlines()[-1]
     else:
         assert done.returncode == 0, done.stderr
+        assert "Traceback" not in done.stderr
+
+
+def test_a_greenlet_keeps_watching_in_both_processes_of_a_fork(variables) -> None:
+    if not compiled.is_used:
+        pytest.skip("gRPC's library may hang in a forked child")
+    done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, FORK_IN_WATCH)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_a_watch_under_eventlet_survives_a_failed_handshake(variables) -> None:
+    if not compiled.is_used:
+        pytest.skip("eventlet needs the compiled client for watches")
+    done = run(variables, PATCHES["eventlet"], CONNECT, FAILED_HANDSHAKE)
+    assert done.returncode == 0, done.stderr
+
+
+def test_gevent_counts_as_unused_while_it_is_imported(monkeypatch) -> None:
+    monkeypatch.setitem(sys.modules, "gevent.monkey", ModuleType("gevent.monkey"))
+    assert not green.uses_gevent()
+
+
+def test_gevent_runs_more_watches_than_its_pool_has_threads(variables) -> None:
+    program = (
+        "watches = [table.watch().__enter__() for _ in range(30)]\n"
+        "table.put('a', 'new')\n"
+        "assert [next(watch).value for watch in watches] == [b'new'] * 30"
+    )
+    done = run(variables, PATCHES["gevent"], CONNECT, program)
+    assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_gevent_may_patch_after_the_first_call(variables) -> None:

@@ -6,6 +6,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from types import CoroutineType
 
+from regatta_client.green import start_thread
+
 # Unlike the identity of a thread, this stays the same when gevent patches the program.
 _current: ContextVar["Background | None"] = ContextVar("background", default=None)
 
@@ -20,8 +22,7 @@ class Background:
 
     def start(self, job: Callable[[], None]) -> None:
         """Begin with *job*."""
-        run = self.as_current()(job)
-        threading.Thread(target=run, name="regatta-background", daemon=True).start()
+        start_thread(self.as_current()(job), "regatta-background")
 
     @contextmanager
     def as_current(self) -> Iterator[None]:

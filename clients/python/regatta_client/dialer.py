@@ -12,6 +12,7 @@ from regatta_client._link import Link
 from regatta_client.address import Address
 from regatta_client.errors import NoConnection
 from regatta_client.errors import no_connection
+from regatta_client.green import start_thread
 from regatta_client.settings import Settings
 from regatta_client.settings import answer_bytes_max
 from regatta_client.settings import connect_timeout_s
@@ -185,7 +186,7 @@ class Dialer:
 def in_thread(job: Callable[[], None]) -> None:
     """Run a job in a new thread, or in this one if the program is exiting."""
     try:
-        threading.Thread(target=job, name="regatta-connect", daemon=True).start()
+        start_thread(job, "regatta-connect")
     except RuntimeError:
         job()
 

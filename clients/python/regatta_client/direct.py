@@ -10,8 +10,10 @@ from regatta_client.dialer import Dialer
 from regatta_client.dialer import Place
 from regatta_client.errors import OUT_OF_TIME
 from regatta_client.errors import DeadlineExceeded
+from regatta_client.errors import NoConnection
 from regatta_client.errors import error_of_call
 from regatta_client.errors import unsent
+from regatta_client.green import uses_eventlet
 from regatta_client.link_stream import LinkStream
 from regatta_client.settings import Metadata
 from regatta_client.settings import Settings
@@ -59,6 +61,10 @@ class Direct:
         if len(self._streaming) >= streams_max:
             return None
         link = self._take() or self._open(until_s)
+        if link is None and uses_eventlet():  # gRPC can't take over, and the node may be restarting
+            self._dialer.paused_until_s = 0.0
+            remedy = "Check the address and the certificates."
+            raise NoConnection(f"the handshake with {self._url} has failed", self._url, remedy)
         if link is None:
             return None
         self._streaming.add(link)

@@ -9,6 +9,8 @@ from functools import partial
 from types import ModuleType
 from typing import Any, Protocol
 
+from regatta_client.green import reinit_after_fork
+
 
 class Forked(Protocol):
     """Holds what a child can't use: connections, or a lock that another thread may have."""
@@ -47,6 +49,7 @@ def _tell_all() -> None:
 def _start_worker(other_hook: Callable[[], object] | None) -> None:
     """Do what is due after uWSGI's fork. Without a master, the first worker was not forked."""
     global is_preloading
+    reinit_after_fork()
     _tell_all()
     is_preloading = False
     while _after_preloading:

@@ -28,16 +28,38 @@ class SelectPoller:
         return any(select.select(self._readers, self._writers, [], timeout_ms / 1000))
 
 
+class GreenWakeup:
+    """Wakes a greenlet of gevent from any thread. Its locks can miss a system thread's release."""
+
+    def __init__(self) -> None:
+        self._loop = sys.modules["gevent"].get_hub().loop
+        self._event = importlib.import_module("gevent.event").Event()
+
+    def send(self) -> None:
+        """End the current wait, or the next one."""
+        self._loop.run_callback_threadsafe(self._event.set)
+
+    def wait(self, timeout_s: float | None = None) -> bool:
+        """Return true after a wakeup, or false after the timeout."""
+        is_woken = self._event.wait(None if timeout_s is None else max(timeout_s, 0.0))
+        self._event.clear()
+        return bool(is_woken)
+
+
 def uses_gevent() -> bool:
     """Return whether gevent has replaced threads."""
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and bool(monkey.is_module_patched("threading"))
+    return is_patched("gevent.monkey", "is_module_patched", "threading")
 
 
 def uses_eventlet() -> bool:
     """Return whether eventlet has replaced threads."""
-    patcher = sys.modules.get("eventlet.patcher")
-    return patcher is not None and bool(patcher.is_monkey_patched("thread"))
+    return is_patched("eventlet.patcher", "is_monkey_patched", "thread")
+
+
+def is_patched(patcher: str, function: str, module: str) -> bool:
+    """Ask a patcher about a module. Another thread may still be importing the patcher."""
+    ask = getattr(sys.modules.get(patcher), function, None)
+    return ask is not None and bool(ask(module))
 
 
 @cache
@@ -52,12 +74,57 @@ def adapt_grpc() -> bool:
     return True
 
 
-def start_system_thread(job: Callable[[], None]) -> None:
-    """Run *job* in a thread that may block, also under gevent."""
+def start_thread(job: Callable[[], None], name: str) -> None:
+    """Run *job* in a daemon thread, or in a greenlet under gevent.
+
+    A greenlet survives a fork, and `threading`, which has forgotten it, would fail at its end.
+    """
     if uses_gevent():
+        sys.modules["gevent"].spawn(job)
+    else:
+        threading.Thread(target=job, name=name, daemon=True).start()
+
+
+def reinit_after_fork() -> None:
+    """Give gevent an event loop of its own after a fork that bypassed `os.fork`."""
+    if uses_gevent():
+        sys.modules["gevent"].reinit()
+
+
+def grpc_yields() -> bool:
+    """Return whether gRPC's library lets other greenlets of this thread run while it waits."""
+    return uses_gevent() and adapt_grpc() and bool(sys.modules["gevent"].get_hub().main_hub)
+
+
+def start_grpc_reader(job: Callable[[], None]) -> None:
+    """Run *job*, which waits in gRPC's library, so that it blocks no other thread or greenlet.
+
+    A greenlet is preferred, because gevent's locks, which gRPC uses, are unreliable across threads.
+    """
+    if grpc_yields():
+        sys.modules["gevent"].spawn(with_extra_pool_thread, job)
+    elif uses_gevent():
         sys.modules["gevent.monkey"].get_original("_thread", "start_new_thread")(job, ())
     else:
-        threading.Thread(target=job, name="regatta-stream", daemon=True).start()
+        start_thread(job, "regatta-stream")
+
+
+def with_extra_pool_thread(job: Callable[[], None]) -> None:
+    """Run *job* with a larger pool: each wait of gRPC occupies one of gevent's ten threads."""
+    pool = sys.modules["gevent"].get_hub().threadpool
+    pool.maxsize += 1
+    try:
+        job()
+    finally:
+        pool.maxsize -= 1
+
+
+def system_lock() -> "threading.Lock":
+    """Return a lock that blocks the system thread, also under gevent."""
+    allocate: Callable[[], threading.Lock] = threading.Lock
+    if uses_gevent():
+        allocate = sys.modules["gevent.monkey"].get_original("_thread", "allocate_lock")
+    return allocate()
 
 
 def check_watch() -> None:

@@ -4,10 +4,11 @@ Python runs handlers when a function begins, a loop repeats or a built-in functi
 none between assignments, or when a Python function returns to another.
 """
 
-import threading
 from collections import deque
 from contextlib import suppress
 from typing import TypeVar
+
+from regatta_client.green import system_lock
 
 Item = TypeVar("Item")
 
@@ -20,10 +21,10 @@ def take_first(queue: deque[Item]) -> Item:
 
 
 class Wakeup:
-    """Wakes one thread, which then checks its condition. threading.Event could stay locked."""
+    """Wakes a system thread, which then checks its condition. An Event could stay locked."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = system_lock()
         self._lock.acquire()
 
     def send(self) -> None:

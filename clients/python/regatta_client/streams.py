@@ -10,7 +10,9 @@ from regatta_client import forks
 from regatta_client.connection import Connection
 from regatta_client.errors import RegattaError
 from regatta_client.errors import Unavailable
-from regatta_client.green import start_system_thread
+from regatta_client.green import GreenWakeup
+from regatta_client.green import grpc_yields
+from regatta_client.green import start_grpc_reader
 from regatta_client.green import uses_gevent
 from regatta_client.interrupts import Wakeup
 
@@ -43,12 +45,13 @@ class GrpcStream:
         self._call, self._connection, self._explain = call, connection, explain
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
-        self._ready, self._room = Wakeup(), Wakeup()
+        self._ready = GreenWakeup() if uses_gevent() else Wakeup()
+        self._room = GreenWakeup() if grpc_yields() else Wakeup()
         self._is_closed = False
         if _is_exiting:
             call.cancel()
         _running.add(self)
-        start_system_thread(self._receive)
+        start_grpc_reader(self._receive)
 
     def read(self, until_s: float) -> bytes | None:
         """Return the next message, or None at *until_s*. Raises RegattaError at the call's end."""
