@@ -30,6 +30,7 @@ CHANGES = (
     (r"\bregatta_client\.async_", "regatta_client."),
     (r"\((grpc\.RpcError), asyncio\.CancelledError\)", r"\1"),
     (r"\basyncio\.sleep\b", "clock.sleep"),
+    (r"\basyncio\.shield\b", ""),
     (r"\basyncio\.current_task\b", "threading.current_thread"),
     (r"\basyncio\.get_running_loop\(\)", "None"),
     (r"\basyncio\.to_thread\(([\w.]+)(?:, )?", r"\1("),

@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import cycle
 from pathlib import Path
 
 import pytest
@@ -221,6 +222,22 @@ def test_a_lock_is_acquired_although_the_response_is_lost(
     assert lock.acquire(0)
     assert lock.is_held
     assert lock.holder().create_revision == lock.token
+
+
+def test_acquire_and_release_outlast_several_transient_errors(
+    db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def txn(self: Table, **arguments: object) -> TxnResult:
+        if next(fails):
+            raise Unavailable("a proxy has picked a dead node")
+        return send(self, **arguments)
+
+    send, fails = Table.txn, cycle([True, True, True, False])
+    monkeypatch.setattr(Table, "txn", txn)
+    for module in ("claim", "leases"):
+        monkeypatch.setattr(f"regatta_client.blocking.{module}.retry_s_max", TIMEOUT_S)
+    assert token_of_turn(lock_in(db, table))
+    assert list(table) == OTHER_KEYS
 
 
 def test_a_waiter_acquires_although_the_response_is_lost(

@@ -181,6 +181,17 @@ def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon) -> None:
 
 
 @pytest.mark.long
+def test_releasing_a_lost_lock_during_an_outage_is_no_error(node: Daemon) -> None:
+    with Client(**options(node, 2)) as db:
+        lock = db.lock("void", ttl_s=2)
+        lock.acquire()
+        with stopped(node):
+            assert lock.wait_until_lost(TIMEOUT_S)
+            lock.release()
+        assert lock.token == 0
+
+
+@pytest.mark.long
 def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> None:
     first, second = db.lock("outlasts", ttl_s=HOUR_S), db.lock("outlasts")
     first.acquire()

@@ -1,10 +1,12 @@
 """Sessions: their own keys, those of others, outages and the end."""
 
+import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from regatta_client import AsyncClient
 from regatta_client import Client
 from regatta_client import FailedPrecondition
 from regatta_client import Internal
@@ -140,3 +142,22 @@ def test_closing_the_client_ends_all_renewals(node: Daemon, db: Client, table: T
     assert session.is_gone
     assert lock.wait_until_lost(0)
     wait_until(lambda: "mine" not in table and "lock" not in table, "the expiry")
+
+
+def test_a_cancelled_put_leaves_no_key_that_the_session_does_not_know(
+    node: Daemon, table: Table
+) -> None:
+    async def run() -> None:
+        async with AsyncClient(**options(node)) as db, db.session(HOUR_S) as session:
+            own = db.table(table.name)
+            await session.put(own, "first", "")  # connects
+            for steps in range(6):
+                task = asyncio.create_task(session.put(own, f"mine {steps}", "cancelled"))
+                for _ in range(steps):
+                    await asyncio.sleep(0)
+                task.cancel()
+                await own.put("a", "")  # its response follows that of the cancelled write
+                assert await session.put(own, f"mine {steps}", "again")
+
+    asyncio.run(run())
+    assert list(table) == [b"a", b"ab", b"b"]

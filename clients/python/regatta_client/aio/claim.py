@@ -10,7 +10,6 @@ import asyncio
 import math
 import os
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 
 from regatta_client import clock
@@ -21,6 +20,8 @@ from regatta_client.aio.key_watch import PAUSE_S
 from regatta_client.aio.key_watch import AsyncKeyWatch
 from regatta_client.aio.leases import AsyncLease
 from regatta_client.aio.leases import renewals
+from regatta_client.aio.retrying import retry_s_max
+from regatta_client.aio.retrying import succeeds_by
 from regatta_client.aio.table import AsyncTable
 from regatta_client.async_background import AsyncBackground
 from regatta_client.errors import DOUBTFUL
@@ -96,6 +97,7 @@ class AsyncClaim:
         self._waiter_ttl_s = min(ttl_s, waiter_ttl_s_max)
         self._waiter_value = value if len(value) <= waiter_value_bytes_max else b""
         self._arrival = 0  # the revision of the first attempt, once that has a response
+        self._latency_s = 0.0  # of that attempt
         self._may_be_queued = False
         self._due_s: float | None = None  # to renew the waiter's key; None if it must be written
         self._is_in_doubt = False  # a write of the lock's key had no response
@@ -142,16 +144,13 @@ class AsyncClaim:
 
         Unless the caller keeps the lock, it has to run withdraw().
         """
-        begun_s = clock.monotonic()
-        with suppress(*PASSING):  # the next node may work
-            await self._arrive()
-        latency_s = clock.monotonic() - begun_s if self._arrival else 0.0
-        if not self._arrival:
-            self._holders.check()
+        now_s = clock.monotonic()
+        retry_s = min(max(until_s - now_s, attempt_s_min), retry_s_max)
+        if not await succeeds_by(self._arrive, now_s + retry_s):
             await self._arrive()
         self._holders.queues.join(*self._place, self.wake)
         try:
-            return await self._wait(until_s, max(4 * latency_s, attempt_s_min))
+            return await self._wait(until_s, max(4 * self._latency_s, attempt_s_min))
         finally:
             self._close_watch()
             self._holders.queues.leave(*self._place)
@@ -187,8 +186,10 @@ class AsyncClaim:
     async def _arrive(self) -> None:
         """Take the lock if it is free and nobody waits, with the first queue that is allowed."""
         while True:
+            self._holders.check()
+            begun_s = clock.monotonic()
             try:
-                return await self._take()
+                await self._take()
             except RegattaError as error:
                 if not (self._queues and features.may_be_due_to_guard(error)):
                     raise
@@ -196,6 +197,9 @@ class AsyncClaim:
                 if is_shared and isinstance(error, PermissionDenied):
                     until_s = clock.monotonic() + restricted_s
                     self._holders.restricted_until_s[self._table.name] = until_s
+            else:
+                self._latency_s = clock.monotonic() - begun_s
+                return
 
     async def _take(self) -> None:
         """Take the lock if it is free and nobody is ahead. That also leaves the queue."""

@@ -9,6 +9,8 @@ from functools import partial
 from regatta_client import clock
 from regatta_client.aio.holders import AsyncHolders
 from regatta_client.aio.key_watch import AsyncKeyWatch
+from regatta_client.aio.retrying import retry_s_max
+from regatta_client.aio.retrying import succeeds_by
 from regatta_client.aio.table import AsyncTable
 from regatta_client.async_background import AsyncBackground
 from regatta_client.errors import NotFound
@@ -246,32 +248,36 @@ class AsyncLeases:
         return True
 
     async def close(self) -> None:
-        """End the renewals, and delete all keys. Raises the first RegattaError."""
+        """End the renewals, and delete all keys. Raises the first RegattaError.
+
+        A lock that is lost expires anyway, so an outage is no error then.
+        """
+        is_void = self._is_lock and self.is_lost
         with self._mutex:
             self.is_closed = True
             leases, self._leases = self._leases, []
         self.interrupt()
         try:
-            await self._delete(leases)
+            await self._delete(leases, 0.0 if is_void else min(self._ttl_s, retry_s_max))
         except PASSING:  # others would have to wait until the keys expire
             await self.holders.clean_up(partial(self._delete, leases), self._ttl_s, 0.0)
-            raise
+            if not is_void:
+                raise
         except (RegattaError, GeneratorExit):
             raise
         except BaseException:  # a cancellation, or Ctrl-C
             await self.holders.clean_up(partial(self._delete, leases), self._ttl_s)
             raise
 
-    async def _delete(self, leases: list[AsyncLease]) -> bool:
+    async def _delete(self, leases: list[AsyncLease], retry_s: float = 0.0) -> bool:
         errors: list[RegattaError] = []
-        end_s = clock.monotonic() + self._ttl_s
+        retry_end_s, end_s = clock.monotonic() + retry_s, clock.monotonic() + self._ttl_s
         for lease in leases:
             if errors and clock.monotonic() >= end_s:  # the other keys are expiring anyway
                 break
             try:
-                with suppress(*PASSING):  # the next node may work
-                    await lease.delete(is_retried=True)
-                await lease.delete()
+                if not await succeeds_by(partial(lease.delete, is_retried=True), retry_end_s):
+                    await lease.delete()
             except RegattaError as error:
                 errors.append(error)
         if errors:

@@ -23,6 +23,7 @@ from regatta_client.errors import RegattaError
 from regatta_client.operations import Delete
 from regatta_client.operations import Key
 from regatta_client.operations import Put
+from regatta_client.operations import TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
 
@@ -136,6 +137,18 @@ class AsyncSession:
         if not (state.own or leases.holders.is_active):  # a closed client may be used again
             leases.holders = self._holders.get()
             leases.holders.add(leases)
+        # If the caller is cancelled, the write may still succeed: the session must know its key.
+        done = await asyncio.shield(self._store(state, table, key, value, replaces))
+        if not done.succeeded:
+            return done.revision
+        await table._wait_for_mirrors(key, done.revision)
+        return 0
+
+    async def _store(
+        self, state: SessionState, table: AsyncTable, key: bytes, value: Text, replaces: bool
+    ) -> TxnResult:
+        """Send the transaction of _write(), and renew a key that it has created."""
+        leases = state.leases
         name, put = (table._nodes, table.name, key), Put(key, value, ttl_s=self.ttl_s)
         own, begun_s = state.own.get(name), clock.monotonic()
         if replaces and own is None:
@@ -147,15 +160,15 @@ class AsyncSession:
         if not done.succeeded:
             if own is not None:
                 leases.give_up()
-            return done.revision
-        if own is None:
+            elif name in state.own:  # another thread or task has just created it
+                return await self._store(state, table, key, value, replaces)
+        elif own is None:
             lease = AsyncLease(table, key, done.revision, self.ttl_s, begun_s)
             if (first := state.own.setdefault(name, lease)) is lease:
                 await self._keep(leases, lease)
             else:  # two threads or tasks have replaced the key at the same time
                 first.revision = max(first.revision, lease.revision)
-        await table._wait_for_mirrors(key, done.revision)
-        return 0
+        return done
 
     async def _keep(self, leases: AsyncLeases, lease: AsyncLease) -> None:
         try:

@@ -11,6 +11,8 @@ from regatta_client import clock
 from regatta_client.background import Background
 from regatta_client.blocking.holders import Holders
 from regatta_client.blocking.key_watch import KeyWatch
+from regatta_client.blocking.retrying import retry_s_max
+from regatta_client.blocking.retrying import succeeds_by
 from regatta_client.blocking.table import Table
 from regatta_client.errors import NotFound
 from regatta_client.errors import RegattaError
@@ -245,32 +247,36 @@ class Leases:
         return True
 
     def close(self) -> None:
-        """End the renewals, and delete all keys. Raises the first RegattaError."""
+        """End the renewals, and delete all keys. Raises the first RegattaError.
+
+        A lock that is lost expires anyway, so an outage is no error then.
+        """
+        is_void = self._is_lock and self.is_lost
         with self._mutex:
             self.is_closed = True
             leases, self._leases = self._leases, []
         self.interrupt()
         try:
-            self._delete(leases)
+            self._delete(leases, 0.0 if is_void else min(self._ttl_s, retry_s_max))
         except PASSING:  # others would have to wait until the keys expire
             self.holders.clean_up(partial(self._delete, leases), self._ttl_s, 0.0)
-            raise
+            if not is_void:
+                raise
         except (RegattaError, GeneratorExit):
             raise
         except BaseException:  # a cancellation, or Ctrl-C
             self.holders.clean_up(partial(self._delete, leases), self._ttl_s)
             raise
 
-    def _delete(self, leases: list[Lease]) -> bool:
+    def _delete(self, leases: list[Lease], retry_s: float = 0.0) -> bool:
         errors: list[RegattaError] = []
-        end_s = clock.monotonic() + self._ttl_s
+        retry_end_s, end_s = clock.monotonic() + retry_s, clock.monotonic() + self._ttl_s
         for lease in leases:
             if errors and clock.monotonic() >= end_s:  # the other keys are expiring anyway
                 break
             try:
-                with suppress(*PASSING):  # the next node may work
-                    lease.delete(is_retried=True)
-                lease.delete()
+                if not succeeds_by(partial(lease.delete, is_retried=True), retry_end_s):
+                    lease.delete()
             except RegattaError as error:
                 errors.append(error)
         if errors:

@@ -29,7 +29,7 @@ from regatta_client.errors import RegattaError
 from regatta_client.per_process import PerProcess
 from regatta_client.values import Pair
 
-withdrawal_wait_s = 5.0  # that a timeout waits until its keys are deleted
+withdrawal_wait_s = 2.0  # that a timeout waits until its keys are deleted
 
 
 class Holding(NamedTuple):
