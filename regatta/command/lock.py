@@ -26,7 +26,9 @@ from regatta.command.exits import WRONG_USAGE
 from regatta.command.exits import CommandError
 from regatta.command.exits import Misread
 from regatta.command.formats import encoding
+from regatta.command.output.text import print_notice
 from regatta.command.processes import protocol
+from regatta.command.processes.environment import inherited_variables
 from regatta.command.processes.signals import Forwarder
 from regatta.command.processes.signals import exit_by
 from regatta.command.processes.signals import handled
@@ -40,6 +42,7 @@ FORWARDED = (
     *(signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH),
 )
 release_s_max = 5.0  # for a release; the lock expires if that fails
+lookup_s_max = 2.0  # for the holder's name, after --wait has passed
 
 USAGE = "NAME [--ttl TIME] [--wait TIME] [flags] -- COMMAND"
 DESCRIPTION = """\
@@ -131,16 +134,24 @@ class Holder:
         """Wait until the lock is held, with enough time left to start the command."""
         lock = self._lock
         if not await lock.acquire(self._wait_s):
-            holder = await lock.holder()
-            who = f"{encoding.readable(holder.value)} holds" if holder else "somebody else held"
+            who = await self._describe_holder()
             raise CommandError(f"{who} the lock {self._name}", exit_code=CONDITION_FALSE)
         while (remaining_s := lock.remaining_s) < self._schedule.start_s_min:
             if not remaining_s:
                 raise self._not_renewed("the command was not started")
             await asyncio.sleep(self._schedule.poll_s)
 
+    async def _describe_holder(self) -> str:
+        from regatta_client import RegattaError
+
+        with suppress(RegattaError, TimeoutError):
+            async with asyncio.timeout(lookup_s_max):
+                holder = await self._lock.holder()
+            return f"{encoding.readable(holder.value)} holds" if holder else "somebody else held"
+        return "no node says who holds"
+
     async def _supervise(self, command: Sequence[str]) -> int:
-        variables = {**os.environb, b"REGATTA_LOCK_TOKEN": b"%d" % self._lock.token}
+        variables = {**inherited_variables(), b"REGATTA_LOCK_TOKEN": b"%d" % self._lock.token}
         try:
             tree = Supervised(command, variables, awaits_jobs=True)
         except OSError as error:
@@ -183,14 +194,18 @@ class Holder:
     async def _release(self) -> None:
         from regatta_client import RegattaError
 
-        with suppress(RegattaError, TimeoutError):
+        was_held = self._lock.is_held
+        try:
             async with asyncio.timeout(release_s_max):
                 await self._lock.release()
+        except (RegattaError, TimeoutError):
+            if was_held:
+                print_notice(f"regatta: could not release the lock {self._name}; it will expire")
 
     def _not_renewed(self, consequence: str) -> CommandError:
         return CommandError(
             f"the lock {self._name} is lost, as it was not renewed in time: {consequence}",
-            "Check the connection to the cluster. A longer --ttl outlasts longer outages.",
+            "Check the connection and the credentials. A longer --ttl outlasts longer outages.",
         )
 
 

@@ -193,6 +193,13 @@ def test_the_command_inherits_signal_settings_and_descriptors(user: User) -> Non
     assert user.shell(f"trap '' HUP INT; regatta lock inherit -- {show}") == direct
 
 
+@pytest.mark.parametrize("setting", ["", "LC_CTYPE=C", "LC_CTYPE=C.UTF-8"])
+def test_the_command_inherits_the_locale(user: User, setting: str) -> None:
+    start = f"unset LANG LC_ALL LC_CTYPE; {setting}"
+    direct = user.shell(f"{start} printenv LC_CTYPE")
+    assert user.shell(f"{start} regatta lock locale -- printenv LC_CTYPE") == direct
+
+
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSEGV, signal.SIGINT, signal.SIGPIPE])
 def test_the_fatal_signal_is_reported_without_a_core_dump(user: User, number: int) -> None:
     program = "ulimit -c hard; exec regatta lock fatal -- sh -c 'ulimit -c 0; kill -$0 $$' $0"
@@ -212,6 +219,7 @@ def test_programs_that_cannot_run_keep_their_exit_codes(user: User) -> None:
 
     assert failure(user.run("lock", "codes", "--", "./job")) == (2, "there is no command ./job")
     assert run("#!/bin/sh\n", 0o644) == 2
+    assert failure(user.run("lock", "codes", "--", "./job")) == (2, "./job is not executable")
     assert run("#!/no/such/shell\n", 0o755) == 126
     assert run("exit 7\n", 0o755) == 7
 

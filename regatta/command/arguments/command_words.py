@@ -1,5 +1,6 @@
 """The command that stands behind -- and is run by `regatta watch` or `regatta lock`."""
 
+import os
 import shutil
 from collections.abc import Sequence
 
@@ -18,5 +19,8 @@ def split(arguments: Sequence[str]) -> tuple[Sequence[str], Sequence[str]]:
 
 def check_there(command: Sequence[str], remedy: str = "") -> None:
     """Raise StartError if there is no such program."""
-    if command and shutil.which(command[0]) is None:
-        raise StartError(f"there is no command {command[0]}", remedy, usage=True)
+    if not command or shutil.which(command[0]) is not None:
+        return
+    if "/" in command[0] and os.path.isfile(command[0]):
+        raise StartError(f"{command[0]} is not executable", "Run chmod +x on it.", usage=True)
+    raise StartError(f"there is no command {command[0]}", remedy, usage=True)

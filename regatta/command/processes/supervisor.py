@@ -16,6 +16,7 @@ from contextlib import suppress
 
 from regatta import clock
 from regatta.command.processes import protocol
+from regatta.command.processes.environment import inherited_variables
 from regatta.command.processes.tree import PR_SET_CHILD_SUBREAPER
 from regatta.command.processes.tree import PR_SET_PDEATHSIG
 from regatta.command.processes.tree import Process
@@ -235,13 +236,14 @@ def restore_signals(pending: Iterable[int]) -> None:
 
 def execute(command: Sequence[str]) -> None:
     """Replace this process with the command. Raises OSError."""
+    variables = inherited_variables()
     try:
-        os.execvp(command[0], list(command))
+        os.execvpe(command[0], list(command), variables)
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
     # A shell runs a script that has no #! line.
-    os.execv("/bin/sh", ["sh", "-c", '"$0" "$@"', *command])
+    os.execve("/bin/sh", ["sh", "-c", '"$0" "$@"', *command], variables)
 
 
 def main(channel: str, options: str, *command: str) -> None:

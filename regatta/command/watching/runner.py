@@ -14,6 +14,7 @@ from regatta.command.exits import CommandError
 from regatta.command.output.text import counted
 from regatta.command.output.text import print_notice
 from regatta.command.processes import protocol
+from regatta.command.processes.environment import inherited_variables
 from regatta.command.processes.signals import handled
 from regatta.command.processes.supervised import Result
 from regatta.command.processes.supervised import Supervised
@@ -39,7 +40,8 @@ class Runner:
     ) -> None:
         """*table* is the name that the command finds. If it *fails_fast*, a failure is an error."""
         self._command = command
-        inherited = {name: value for name, value in os.environb.items() if name not in VARIABLES}
+        variables = inherited_variables()
+        inherited = {name: value for name, value in variables.items() if name not in VARIABLES}
         self._variables = {**inherited, b"REGATTA_TABLE": os.fsencode(table)}
         self._keys_only = keys_only
         self._fails_fast = fails_fast
