@@ -34,6 +34,8 @@ short_request_bytes_max = 4 * KIB  # for methods whose requests have at most a n
 # hold numbers as doubles are exact up to 2**53, which is about 9 * 10**15.
 raised_revision_max = 5 * 10**15
 revision_floor_max = 8 * 10**15
+# That a node is assumed to lack at most. A promotion or recovery skips more revisions than that.
+lost_writes_max = 10**10
 
 # A page of a range ends before the pair that would make it larger than this.
 page_bytes_max = 4 * MIB - KIB

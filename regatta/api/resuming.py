@@ -60,6 +60,12 @@ class Resuming:
             )
         return ""
 
+    def _is_superseded(self, name: bytes, position: WatchPosition) -> bool:
+        """Return whether a position comes from a cluster that was promoted in this one's place."""
+        revision, incarnation = self._engine.revision_of(name)
+        is_far_ahead = position.revision > revision + limits.lost_writes_max
+        return is_far_ahead and revision > 0 and position.incarnation == incarnation
+
     async def _is_current(
         self, request: WatchRequest, position: WatchPosition, asked_s: float
     ) -> bool:
@@ -67,6 +73,8 @@ class Resuming:
         engine, follower, name = self._engine, self._follower, request.table
         if name in engine.tables and not (position.incarnation or request.linearizable):
             return False  # a bare revision needn't come from a response: it may be about to exist
+        if self._is_superseded(name, position):
+            return False
         if follower is not None and not follower.is_local(name):
             table = follower.tables.get(name)
             if table is None:

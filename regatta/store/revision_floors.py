@@ -9,8 +9,6 @@ restored. Only a promotion or RaiseRevision moves a table ahead of this clock.
 from regatta import clock
 from regatta import limits
 
-lost_writes_max = 10**10  # that a surviving node is assumed to lack at most
-
 
 def clock_revision() -> int:
     """Return the Unix time in microseconds."""
@@ -26,4 +24,6 @@ def restored_floor(taken_ms: int, lead: int) -> int:
 def recovered_floor(revision: int) -> int:
     """Return the floor for a table of which a surviving node has *revision*."""
     now = clock_revision()
-    return min(now if revision < now else revision + lost_writes_max, limits.revision_floor_max)
+    return min(
+        now if revision < now else revision + limits.lost_writes_max, limits.revision_floor_max
+    )

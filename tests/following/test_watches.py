@@ -132,3 +132,26 @@ def test_a_partial_revision_resumes_at_a_follower_unless_a_promotion_lost_it(sit
     assert_resumes()
     assert resume(site, edge, "table", lost.resume_token) == "OUT_OF_RANGE"
     assert resume(site, edge, "table", lost.resume_token, state=True).state_begin
+
+
+def test_a_replaced_leader_refuses_positions_of_the_promoted_cluster(site: Site) -> None:
+    core = site.node("core")
+    edge = site.node("edge", leaders=(core,))
+    override_limits(core, watch_resume_wait_s=1)
+    site.start(core, edge)
+    there, here = site.client(core), site.client(edge)
+    there.table("table").put("old", "")
+    wait_until_equal(there, here, "table")
+    core.kill_9()
+    wait_until(lambda: problem_of(here), "the loss of the leader")
+    here.promote()
+    revision = here.table("table").put("new", "").revision
+    token = token_at(site, edge, "table")
+    edge.kill_9()
+    core.start()
+    assert there.table("table").exists("old")
+    watch = watch_at(site, core, "table", resume_token=token, state=True, linearizable=True)
+    assert watch.first_error()[0] == "UNAVAILABLE"
+    # The operator gives up the promoted cluster.
+    there.tables.raise_revision("table", revision + 1)
+    assert resume(site, core, "table", token, state=True).state_begin
