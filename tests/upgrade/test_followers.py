@@ -408,6 +408,10 @@ def test_chain_of_alternating_versions(site: Site, outer: str, middle: str) -> N
 
     last = put(site, edge, "last")
     root.kill_9()
+    if middle == OLD:  # it can't continue above the revisions of a restored table
+        with pytest.raises(FailedPrecondition, match="revisions"):
+            promote(site, region)
+        upgrade(region)
     with site.client(edge).table(TABLE).watch() as watch:
         assert promote(site, region) == {"table": last}
         revision = put(site, edge, "promoted")
