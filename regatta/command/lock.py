@@ -194,12 +194,13 @@ class Holder:
     async def _release(self) -> None:
         from regatta_client import RegattaError
 
-        was_held = self._lock.is_held
+        now = asyncio.get_running_loop().time
+        expiry_s = now() + self._lock.remaining_s
         try:
             async with asyncio.timeout(release_s_max):
                 await self._lock.release()
         except (RegattaError, TimeoutError):
-            if was_held:
+            if now() < expiry_s:
                 print_notice(f"regatta: could not release the lock {self._name}; it will expire")
 
     def _not_renewed(self, consequence: str) -> CommandError:
