@@ -167,6 +167,16 @@ def test_gevent_may_patch_after_the_first_call(variables) -> None:
     assert done.returncode == 0, done.stderr
 
 
+def test_a_thread_that_began_before_gevent_patched_ends_silently(variables) -> None:
+    begin = "mirror = table.mirror()\nthreads = len(os.listdir('/proc/self/task'))"
+    end = (
+        "mirror.close()\nwhile len(os.listdir('/proc/self/task')) >= threads:\n    time.sleep(0.01)"
+    )
+    done = run(variables, CONNECT, begin, PATCHES["gevent"], end)
+    assert done.returncode == 0, done.stderr
+    assert "Traceback" not in done.stderr
+
+
 def test_a_restore_under_eventlet_fails_with_the_remedy(variables, tmp_path: Path) -> None:
     program = f"db.backup({str(tmp_path)!r}, tables=[table.name.decode()])\nprint('saved')"
     done = run(variables, PATCHES["eventlet"], CONNECT, program, f"db.restore({str(tmp_path)!r})")
@@ -213,7 +223,7 @@ def workers_with(port: int, value: str, path: str = "/") -> set[int]:
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_the_mirror_of_each_worker_follows(variables, table: Table, server: str) -> None:
+def test_the_mirror_of_each_worker_follows(variables, table: Table, server: str, capfd) -> None:
     with serving(SERVERS[server], variables) as port:
         workers = workers_with(port, "value of a")
         table.put("a", "new")
@@ -222,3 +232,4 @@ def test_the_mirror_of_each_worker_follows(variables, table: Table, server: str)
             os.kill(min(workers), signal.SIGKILL)
             table.put("a", "newest")
             assert workers_with(port, "newest") != workers
+    assert "Traceback" not in capfd.readouterr().err

@@ -5,6 +5,7 @@ import select
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from functools import cache
 
 from regatta_client.errors import FailedPrecondition
@@ -26,6 +27,14 @@ class SelectPoller:
     def poll(self, timeout_ms: float) -> bool:
         """Return true once an event has occurred, or false after the timeout."""
         return any(select.select(self._readers, self._writers, [], timeout_ms / 1000))
+
+
+class Thread(threading.Thread):
+    """Ends without a KeyError if gevent has patched since its start, or has kept it over a fork."""
+
+    def _delete(self) -> None:
+        with suppress(KeyError):
+            super()._delete()  # type: ignore[misc]
 
 
 class GreenWakeup:
@@ -75,14 +84,8 @@ def adapt_grpc() -> bool:
 
 
 def start_thread(job: Callable[[], None], name: str) -> None:
-    """Run *job* in a daemon thread, or in a greenlet under gevent.
-
-    A greenlet survives a fork, and `threading`, which has forgotten it, would fail at its end.
-    """
-    if uses_gevent():
-        sys.modules["gevent"].spawn(job)
-    else:
-        threading.Thread(target=job, name=name, daemon=True).start()
+    """Run *job* in a daemon thread, which is a green one in a patched program."""
+    Thread(target=job, name=name, daemon=True).start()
 
 
 def reinit_after_fork() -> None:
