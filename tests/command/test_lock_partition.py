@@ -1,15 +1,21 @@
-"""A cron job under `regatta lock` whose machine is cut off from a cluster."""
+"""A cron job under `regatta lock` that loses contact with its cluster."""
 
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from regatta.command.exits import CONDITION_FALSE
 from regatta.command.exits import FAILED
 from regatta.command.exits import SUCCESS
+from regatta_client import Client
+from testing.daemon import Daemon
 from testing.faults import proxied_cluster
 from testing.network import Line
 from testing.waiting import TIMEOUT_S
+from tests.client_python.shared_node import options
+from tests.client_python.shared_node import stopped
+from tests.client_python.waiters import wait_for_waiters
 from tests.command.user import User
 from tests.command.user import variables_of
 
@@ -44,3 +50,27 @@ def test_the_job_is_gone_before_the_next_holder_starts(tmp_path: Path) -> None:
     assert int(successor.out) > token
     assert (holder.returncode, out) == (FAILED, b"cleaned\n")
     assert b"not renewed in time: the command was ended" in err
+
+
+def test_a_failed_release_is_reported_and_keeps_the_exit_code(tmp_path: Path, certificate) -> None:
+    with Daemon(tmp_path, certificate) as node:
+        job = f"kill -KILL {node.process_id}; exit 7"
+        done = User(tmp_path, variables_of(node)).run(
+            "lock", "job", "--ttl=1h", "--", "sh", "-c", job
+        )
+    assert done.code == 7
+    assert "could not release the lock job" in str(done.err)
+
+
+def test_a_wait_ends_with_its_exit_code_although_the_node_hangs(
+    tmp_path: Path, certificate
+) -> None:
+    words = "lock", "job", "--wait=3s", "--", "true"
+    with Daemon(tmp_path, certificate) as node, Client(**options(node)) as db:
+        db.lock("job", ttl_s=3600).acquire()
+        with User(tmp_path, variables_of(node)).start(*words, stderr=subprocess.PIPE) as waiter:
+            wait_for_waiters(db.table("locks"), 1)
+            with stopped(node):
+                _, err = waiter.communicate(timeout=TIMEOUT_S)
+    assert waiter.returncode == CONDITION_FALSE
+    assert b"no node says who holds the lock job" in err
