@@ -83,7 +83,7 @@ def adapt_grpc() -> bool:
     return True
 
 
-def start_thread(job: Callable[[], None], name: str) -> None:
+def start_thread(job: Callable[[], object], name: str) -> None:
     """Run *job* in a daemon thread, which is a green one in a patched program."""
     Thread(target=job, name=name, daemon=True).start()
 

@@ -15,6 +15,7 @@ from regatta_client.green import grpc_yields
 from regatta_client.green import start_grpc_reader
 from regatta_client.green import uses_gevent
 from regatta_client.interrupts import Wakeup
+from regatta_client.interrupts import take_first
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # for the threads of streams, when the program ends
@@ -62,7 +63,7 @@ class GrpcStream:
         if isinstance(found, Exception):
             raise self._explain(found)
         self._room.send()
-        del self._received[0]  # last, so that a signal handler can't lose the message
+        take_first(self._received)  # last, so that a signal handler can't lose the message
         return found
 
     def close(self, *, is_lost: bool = False) -> None:

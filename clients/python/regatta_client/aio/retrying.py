@@ -4,12 +4,12 @@ import asyncio
 from typing import Protocol
 
 from regatta_client import clock
+from regatta_client.aio.key_watch import PAUSE_S
 from regatta_client.errors import Cancelled
 from regatta_client.errors import NoConnection
 from regatta_client.tries import PASSING
 
 retry_s_max = 5.0  # enough for an election, or for a proxy to avoid a dead node
-pause_s = 0.1
 
 
 class AsyncAttempt(Protocol):
@@ -32,6 +32,6 @@ async def succeeds_by(attempt: AsyncAttempt, until_s: float) -> bool:
         except PASSING:
             if clock.monotonic() >= until_s:
                 return False
-            await asyncio.sleep(pause_s)
+            await asyncio.sleep(PAUSE_S)
         else:
             return True

@@ -21,6 +21,7 @@ from regatta_client.green import GRPC_OPTION
 from regatta_client.green import adapt_grpc
 from regatta_client.green import check_upload
 from regatta_client.green import check_watch
+from regatta_client.green import start_thread
 from regatta_client.green import uses_eventlet
 from regatta_client.green import uses_gevent
 from regatta_client.messages import Answer
@@ -161,7 +162,7 @@ class Channels:
                 continue
             if is_interrupted and connection.loop is None:
                 # gRPC waits for ever for a call that it was just beginning.
-                threading.Thread(target=connection.channel.close, daemon=True).start()
+                start_thread(connection.channel.close, "regatta-close")
             else:
                 connection.channel.close()
 

@@ -4,12 +4,12 @@
 from typing import Protocol
 
 from regatta_client import clock
+from regatta_client.blocking.key_watch import PAUSE_S
 from regatta_client.errors import Cancelled
 from regatta_client.errors import NoConnection
 from regatta_client.tries import PASSING
 
 retry_s_max = 5.0  # enough for an election, or for a proxy to avoid a dead node
-pause_s = 0.1
 
 
 class Attempt(Protocol):
@@ -32,6 +32,6 @@ def succeeds_by(attempt: Attempt, until_s: float) -> bool:
         except PASSING:
             if clock.monotonic() >= until_s:
                 return False
-            clock.sleep(pause_s)
+            clock.sleep(PAUSE_S)
         else:
             return True
