@@ -69,7 +69,7 @@ assert (mirror["a"], mirror["b"]) == (b"19", b"last")
 FORK_IN_WATCH = """
 watch, found = table.watch().__enter__(), []
 gevent.spawn(lambda: found.extend(change.key for change in watch))
-time.sleep(0.1)
+gevent.idle()  # until that greenlet waits
 child = os.fork()
 table.put("parent" if child else "child", "")
 while len(found) < 2:

@@ -390,8 +390,10 @@ def test_promotion_of_a_mixed_cluster(site: Site, called: str, raft_leader: str)
         wait_until(lambda node=node: site.client(node).replication().is_promoted, "the promotion")
 
 
-@pytest.mark.parametrize(("outer", "middle"), [(OLD, NEW), (NEW, OLD)])
-def test_chain_of_alternating_versions(site: Site, outer: str, middle: str) -> None:
+@pytest.mark.parametrize(
+    ("outer", "middle", "restores"), [(OLD, NEW, True), (NEW, OLD, True), (NEW, OLD, False)]
+)
+def test_chain_of_alternating_versions(site: Site, outer: str, middle: str, restores: bool) -> None:
     """Run an old follower of a new leader, and a new follower of an old leader."""
     root = start_node(site, "root", outer)
     workload = Workload([root])
@@ -403,12 +405,13 @@ def test_chain_of_alternating_versions(site: Site, outer: str, middle: str) -> N
     workload.expire_keys()
     workload.check()
     caught_up(root, [region, edge])
-    restore(root, TABLE, backup(root, TABLE))
-    caught_up(root, [region, edge])
+    if restores:
+        restore(root, TABLE, backup(root, TABLE))
+        caught_up(root, [region, edge])
 
     last = put(site, edge, "last")
     root.kill_9()
-    if middle == OLD:  # it can't continue above the revisions of a restored table
+    if restores and middle == OLD:  # it can't continue above the revisions of a restored table
         with pytest.raises(FailedPrecondition, match="revisions"):
             promote(site, region)
         upgrade(region)
