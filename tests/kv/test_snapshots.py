@@ -30,6 +30,7 @@ from regatta.pb.regatta_pb2 import TxnResponse
 from regatta.store import HashScan
 from testing import virtual_time
 from testing.waiting import TIMEOUT_S
+from testing.waiting import wait_until
 from testing.waiting import wait_until_async
 from tests.replica.nodes import engine_in
 from tests.replica.nodes import put
@@ -349,13 +350,20 @@ def test_a_table_of_many_pages_may_keep_a_share_of_them(
 ) -> None:
     monkeypatch.setattr(limits, "snapshot_kept_bytes_max", 0)
     monkeypatch.setattr(limits, "snapshot_kept_share", 3.0)
+    # Pages are reused until the next checkpoint, whose thread runs on real time.
+    monkeypatch.setattr(limits, "checkpoint_interval_s", TIMEOUT_S)
 
     async def run() -> None:
         async with filled_engine(tmp_path) as engine, engine.reading("a") as reading:
+            checkpointer = engine._driver.storage.checkpointer
+            wait_until(lambda: checkpointer.durable)  # the first one has no delay
             await reading.begin(lambda snapshot: (None, HashScan(snapshot)))
             rounds = 0
             while not reading.expired:
                 await overwrite(engine)
+                before = checkpointer.durable
+                checkpointer.ask(at_once=True)
+                wait_until(lambda before=before: checkpointer.durable > before)
                 rounds += 1
                 await asyncio.sleep(0.005)
             assert 3 <= rounds <= 6
