@@ -8,7 +8,7 @@ WORKDIR /src
 COPY . .
 RUN make dist
 RUN python3 -m venv /opt/regatta && \
-    /opt/regatta/bin/pip install --no-cache-dir --require-hashes -r requirements.txt && \
+    /opt/regatta/bin/pip install --no-cache-dir --require-hashes -r tools/requirements/runtime.txt && \
     /opt/regatta/bin/pip install --no-cache-dir --no-deps dist/regatta_kv-*.whl
 
 FROM python:$PYTHON

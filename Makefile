@@ -72,25 +72,25 @@ test-all: .venv/.built .venv/.requirements-dev ## runs the tests of test and tes
 
 # Scenario files for the Raft core, which compare what it says and does byte for byte.
 conformance: .venv/.built .venv/.requirements-dev ## holds the Raft core to recorded scenarios; DIR=folder
-	@.venv/bin/python -m tests.conformance $(or $(DIR),tests/conformance/generated)
+	@.venv/bin/python -m tests.unit.raft.conformance $(or $(DIR),tests/unit/raft/conformance/generated)
 
 # Everything that can happen to a disk, and a table of it; needs root, mount and strace.
 faults: .venv/.built .venv/.requirements-dev ## everything that can happen to a disk, as a table; needs root and strace
-	REGATTA_DISK_FAULTS=all .venv/bin/python -m pytest tests/disk $(ARGS)
+	REGATTA_DISK_FAULTS=all .venv/bin/python -m pytest tests/faults/disk $(ARGS)
 
 # Single bits that flip in the data's file, and a table of what became of them.
 bitflips: .venv/.built .venv/.requirements-dev ## flips single bits in all files of a node; FLIPS=2000
-	.venv/bin/python -m tests.disk.bitflips --flips=$(or $(FLIPS),2000) $(ARGS)
+	.venv/bin/python -m tests.faults.disk.bitflips --flips=$(or $(FLIPS),2000) $(ARGS)
 
 # Single fields of pages that are damaged, and a table of what reads and writes make of it.
 wrecks: .venv/.built .venv/.requirements-dev ## damages single fields of pages; FILES=500
-	.venv/bin/python -m tests.disk.wrecks --files=$(or $(FILES),500) $(ARGS)
+	.venv/bin/python -m tests.faults.disk.page_corruption --files=$(or $(FILES),500) $(ARGS)
 
 # Everything that can happen to brokers, groups and nodes while topics are read, and a table of it;
 # needs a Java runtime and Maven.
 kafka-faults: .venv/.built .venv/.requirements-dev ## everything that can happen to brokers, as a table; needs Java and Maven
 	REGATTA_KAFKA_FAULTS=all REGATTA_KAFKA_KILLS=$(or $(KILLS),50) \
-	  .venv/bin/python -m pytest tests/kafka/test_broker.py tests/kafka/test_faults.py $(ARGS)
+	  .venv/bin/python -m pytest tests/integration/kafka/test_broker.py tests/integration/kafka/test_faults.py $(ARGS)
 
 lint: .venv/.requirements-dev ## checks the style
 	.venv/bin/ruff check
@@ -100,7 +100,7 @@ lint: .venv/.requirements-dev ## checks the style
 types: .venv/.built .venv/.requirements-dev ## checks the types
 	.venv/bin/mypy
 	MYPYPATH=.:$(CLIENT) .venv/bin/stubtest regatta $(CLIENT_MODULES) --ignore-missing-stub --ignore-unused-allowlist \
-	  --allowlist tests/stubtest-allowlist.txt
+	  --allowlist tools/stubtest-allowlist.txt
 
 check: lint types test ## style, types and tests
 
@@ -126,49 +126,49 @@ bench-latency: .venv/.built .venv/.requirements-dev ## checks upper bounds on la
 
 # The long form of a part of `make test-long`: the power is cut at very many moments; needs strace.
 powercut: .venv/.built .venv/.requirements-dev ## cuts the power at many moments; CUTS=1500, needs strace
-	REGATTA_CUTS=$(or $(CUTS),1500) .venv/bin/python -m pytest -s tests/powercut $(ARGS)
+	REGATTA_CUTS=$(or $(CUTS),1500) .venv/bin/python -m pytest -s tests/faults/powercut $(ARGS)
 
 # A Raft group under every fault, checked after every step. `make simulate SEED=4711` is one seed, and
 # shows how it ends if it fails.
 simulate: .venv/.built .venv/.requirements-dev ## a Raft group under faults; SEEDS=300, or SEED=4711 for one
-	@.venv/bin/python -m tests.simulation $(if $(SEED),--seed $(SEED)) \
+	@.venv/bin/python -m tests.faults.simulation $(if $(SEED),--seed $(SEED)) \
 	  --seeds $(or $(SEEDS),300) --steps $(or $(STEPS),5000) $(ARGS)
 
 simulate-long: .venv/.built .venv/.requirements-dev ## the same for 10,000 seeds
-	@.venv/bin/python -m tests.simulation --seeds 10000 $(ARGS)
+	@.venv/bin/python -m tests.faults.simulation --seeds 10000 $(ARGS)
 
 # Prints which seed and check finds each planted bug, and fails if one survives.
 mutants: .venv/.built .venv/.requirements-dev ## checks that the tests of Raft, expiry and Kafka find each planted bug
-	@.venv/bin/python -m tests.mutants $(ARGS)
+	@.venv/bin/python -m tests.faults.mutants $(ARGS)
 
 # Every HTTP/2 conformance case, beside nghttpd; says so and passes where there is neither h2spec nor Go.
 h2spec: .venv/.built .venv/.requirements-dev ## every case of the HTTP/2 conformance suite; needs Go
 	@test -e build/bin/h2spec || ! command -v go >/dev/null || \
 	  GOBIN=$(CURDIR)/build/bin go install $(H2SPEC)
-	.venv/bin/python -m tests.http2.h2spec
+	.venv/bin/python -m tests.unit.base.http2.h2spec
 
 # Clients in Go and Java with the official clients' settings, on three nodes, and each method and error by
 # grpcurl. They are silent for a while, to see whether they stay connected.
 clients: .venv/.built .venv/.requirements-dev ## calls nodes as clients in Go and Java do, and by grpcurl; IDLE=100s
-	REGATTA_IDLE=$(or $(IDLE),100s) .venv/bin/python -m pytest -n0 -s tests/clients $(ARGS)
+	REGATTA_IDLE=$(or $(IDLE),100s) .venv/bin/python -m pytest -n0 -s tests/integration/other_clients $(ARGS)
 
 # What each known attack on HTTP/2 costs a node.
 abuse: .venv/.built .venv/.requirements-dev ## shows what each known attack on HTTP/2 costs
-	.venv/bin/python -m tests.abuse.table
+	.venv/bin/python -m tests.faults.abuse.table
 
 # Every kind of attack at once on a node with 1 GiB of memory, beside a client that behaves;
 # `make siege ARGS=--each` is one after the other, with a table.
 siege: .venv/.built .venv/.requirements-dev ## attacks of every kind at once; SECONDS=600
-	.venv/bin/python -m tests.siege $(or $(SECONDS),600) $(ARGS)
+	.venv/bin/python -m tests.faults.siege $(or $(SECONDS),600) $(ARGS)
 
 # The largest request of every kind, and how long it holds the event loop and the data thread.
 loop-held: .venv/.built .venv/.requirements-dev ## shows how long the largest requests hold up others
-	.venv/bin/python -m tests.held
+	.venv/bin/python -m tests.faults.loop_latency
 
 # --- What the targets above stand on -------------------------------------------------------------
 
 # Changed options of the compiler are otherwise not noticed.
-FORCE = $(if $(filter setup.py building/options.py,$?),--force)
+FORCE = $(if $(filter setup.py tools/options.py,$?),--force)
 
 # A .venv that was made in another place, or by a Python that is no longer there, is made anew.
 ifneq ($(strip $(CHECKOUT)),$(strip $(shell cat .venv/.checkout 2>/dev/null)))
@@ -179,15 +179,15 @@ endif
 	$(STEP) "Making .venv" $(PYTHON) -m venv --clear .venv
 	@echo "$(CURDIR) $$(readlink -f .venv/bin/python)" >$@
 
-.venv/.requirements-build: requirements-build.txt .venv/.checkout
+.venv/.requirements-build: tools/requirements/build.txt .venv/.checkout
 	$(STEP) "Installing Cython" $(INSTALL) -r $<
 	@touch $@
 
-.venv/.requirements: requirements.txt .venv/.requirements-build
+.venv/.requirements: tools/requirements/runtime.txt .venv/.requirements-build
 	$(STEP) "Installing Python packages" $(INSTALL) -r $<
 	@touch $@
 
-.venv/.requirements-dev: requirements-dev.txt .venv/.requirements
+.venv/.requirements-dev: tools/requirements/dev.txt .venv/.requirements
 	$(STEP) "Installing Python packages for development" $(INSTALL) -r $<
 	@touch $@
 
@@ -197,7 +197,7 @@ endif
 	  $(PIP) install --no-build-isolation --no-deps -e .
 	@touch $@
 
-.venv/.compiled: setup.py building/options.py $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
+.venv/.compiled: setup.py tools/options.py $(EXTENSIONS) third_party/.unpacked .venv/.requirements-build
 	$(STEP) "Compiling: this takes a minute or two" $(SETUP) build_ext --inplace $(FORCE)
 	@touch $@
 
@@ -209,9 +209,9 @@ ifeq ($(filter-out run build,$(MAKECMDGOALS)),)
 MAKEFLAGS += --jobs=2
 endif
 
-# Where they come from, and how they are patched, is in building/sources.py: pip goes by it, too.
-third_party/.unpacked: building/sources.py requirements-sources.txt $(shell find ext -name '*.patch') | .venv/.requirements-build
-	$(STEP) "Fetching the sources of LMDB and nghttp2" .venv/bin/python -m building.sources
+# Where they come from, and how they are patched, is in tools/sources.py: pip goes by it, too.
+third_party/.unpacked: tools/sources.py tools/requirements/sources.txt $(shell find ext -name '*.patch') | .venv/.requirements-build
+	$(STEP) "Fetching the sources of LMDB and nghttp2" .venv/bin/python -m tools.sources
 	@touch $@
 
 # --- For those who change Regatta ----------------------------------------------------------------
@@ -233,15 +233,15 @@ python-client: .venv/.requirements-dev ## generates the blocking Python client f
 # As they lie in /usr/share; completion is also printed by `regatta completion`.
 share: .venv/.built .venv/.requirements-dev ## makes manual pages and completion scripts in build/share
 	@rm -rf build/share
-	.venv/bin/python docs/share.py build/share
+	.venv/bin/python tools/share.py build/share
 
 # Go reads it with the types of Grafana's makers.
-dashboard: .venv/.built ## generates docs/grafana/regatta.json; needs Go
-	.venv/bin/python docs/grafana/dashboard.py >docs/grafana/regatta.json
-	go run -C docs/grafana/check . $(CURDIR)/docs/grafana/regatta.json
+dashboard: .venv/.built ## generates deploy/grafana/regatta.json; needs Go
+	.venv/bin/python tools/dashboard.py >deploy/grafana/regatta.json
+	go run -C tools/dashboard_check . $(CURDIR)/deploy/grafana/regatta.json
 
 openapi: .venv/.built ## generates docs/openapi/regatta.json
-	.venv/bin/python docs/openapi/generate.py >docs/openapi/regatta.json
+	.venv/bin/python tools/openapi.py >docs/openapi/regatta.json
 
 verify-proto: .venv/.requirements-dev ## checks that all generated messages are up to date
 	rm -rf build/proto && mkdir -p build/proto/regatta_client/pb
@@ -257,9 +257,9 @@ PIN = build/lock/bin/uv pip compile -q --universal --python-version 3.11 --gener
 lock: ## pins the newest versions of all packages; UPGRADE= keeps those that are pinned
 	$(PYTHON) -m venv --clear build/lock
 	build/lock/bin/pip install -q uv
-	$(PIN) $(UPGRADE) -o requirements.txt requirements.in
-	$(PIN) $(UPGRADE) -o requirements-build.txt requirements-build.in
-	$(PIN) $(UPGRADE) -o requirements-dev.txt -c requirements.txt -c requirements-build.txt requirements*.in
+	$(PIN) $(UPGRADE) -o tools/requirements/runtime.txt tools/requirements/runtime.in
+	$(PIN) $(UPGRADE) -o tools/requirements/build.txt tools/requirements/build.in
+	$(PIN) $(UPGRADE) -o tools/requirements/dev.txt -c tools/requirements/runtime.txt -c tools/requirements/build.txt tools/requirements/*.in
 
 # Tests in build/ its build in place of the one beside the sources; so do the tests' own processes.
 PYTEST_OF = $(ELSEWHERE) PYTHONPATH=$(CURDIR)/build/$(1):$(CURDIR) \
@@ -275,13 +275,14 @@ coverage: .venv/.built .venv/.requirements-dev ## shows which lines the tests re
 # process. Tests that start a whole daemon do not fit: that would be watched too.
 SANITIZED = PYTHONMALLOC=malloc ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1 \
   LD_PRELOAD="$$(cc -print-file-name=libasan.so) $$(cc -print-file-name=libubsan.so)"
-SANITIZED_TESTS := tests/wire tests/http2 tests/raft tests/conformance tests/store tests/kv tests/replica \
-  tests/client_python/test_calls.py tests/api --ignore=tests/api/test_sockets.py
-SANITIZED_TESTS_SHORT := tests/wire tests/http2 tests/raft tests/store/test_state_machine.py \
-  tests/store/test_journal.py tests/store/test_replay.py tests/kv/test_read.py \
-  tests/client_python/test_calls.py
+SANITIZED_TESTS := tests/unit/base/wire tests/unit/base/http2 tests/unit/raft tests/unit/storage tests/unit/tables/kv tests/unit/cluster/replica \
+  tests/integration/python_client/test_calls.py tests/unit/server/api --ignore=tests/unit/server/api/test_sockets.py
+SANITIZED_TESTS_SHORT := tests/unit/base/wire tests/unit/base/http2 tests/unit/raft --ignore=tests/unit/raft/conformance \
+  tests/unit/storage/test_state_machine.py \
+  tests/unit/storage/test_journal.py tests/unit/storage/test_replay.py tests/unit/tables/kv/test_read.py \
+  tests/integration/python_client/test_calls.py
 
-build/.sanitized: setup.py building/options.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
+build/.sanitized: setup.py tools/options.py $(EXTENSIONS) $(shell find regatta $(CLIENT) -name '*.py') .venv/.built
 	$(STEP) "Compiling with sanitizers: this takes a few minutes" env REGATTA_BUILD=sanitize $(SETUP) build $(FORCE) \
 	  --build-lib build/sanitize --build-temp build/sanitize-objects
 	@touch $@
@@ -303,24 +304,24 @@ fuzz: build/.sanitized .venv/.requirements-dev ## feeds random input to the buil
 
 # Clients of every kind at once, good and bad, on a daemon; fails if it answers wrong or grows.
 soak: .venv/.built .venv/.requirements-dev ## everything at once on a daemon, which must not grow; SECONDS=120
-	.venv/bin/python -m tests.soak $(or $(SECONDS),120) $(ARGS)
+	.venv/bin/python -m tests.faults.soak $(or $(SECONDS),120) $(ARGS)
 
 # The same for three nodes, of which one is stopped, killed and emptied meanwhile.
 soak-cluster: .venv/.built .venv/.requirements-dev ## everything at once on a cluster, which must not grow; SECONDS=120
-	.venv/bin/python -m tests.soak.cluster $(or $(SECONDS),120) $(ARGS)
+	.venv/bin/python -m tests.faults.soak.cluster $(or $(SECONDS),120) $(ARGS)
 
 # Many thousand random operations and some hundred restarts, held to a model; takes half an hour.
 model: .venv/.built .venv/.requirements-dev ## random operations and restarts held to a model; half an hour
-	REGATTA_MODEL_EXAMPLES=500 .venv/bin/python -m pytest -s tests/cluster/test_kv_model.py $(ARGS)
+	REGATTA_MODEL_EXAMPLES=500 .venv/bin/python -m pytest -s tests/integration/daemon/test_kv_model.py $(ARGS)
 
 # Clusters that are killed, paused and cut apart while clients write and read; what those see is held to
 # what one machine could have answered.
 nemesis: .venv/.built .venv/.requirements-dev ## clusters under faults, checked for linearizability; RUNS=10, SECONDS=60
-	@.venv/bin/python -m tests.nemesis --runs=$(or $(RUNS),10) --seconds=$(or $(SECONDS),60) $(ARGS)
+	@.venv/bin/python -m tests.faults.nemesis --runs=$(or $(RUNS),10) --seconds=$(or $(SECONDS),60) $(ARGS)
 
 # Each event by itself, with a table of how long writes and reads had no answer; needs Prometheus.
 bad-days: .venv/.built .venv/.requirements-dev ## what clients, operators and alerts see on a cluster's bad days
-	@.venv/bin/python -m tests.nemesis.bad_days $(ARGS)
+	@.venv/bin/python -m tests.faults.nemesis.incidents $(ARGS)
 
 # Coloured HTML of the C that Cython makes, in build/cython-html.
 annotate: .venv/.built ## shows where Cython calls into Python
@@ -331,7 +332,7 @@ dist: share ## makes the source archive and the wheels in dist/
 	@rm -rf dist build/dist && mkdir dist
 	$(STEP) "Building the packages" .venv/bin/python -m build --no-isolation --sdist --wheel --outdir build/dist
 	$(STEP) "Building the client's packages" env PYTHONPATH=$(CLIENT) \
-	  .venv/bin/python -m building.client_wheels build/dist
+	  .venv/bin/python -m tools.client_wheels build/dist
 	@mv build/dist/*-any.whl dist
 	$(STEP) "Naming the wheels" env PATH="$(CURDIR)/.venv/bin:$$PATH" \
 	  auditwheel repair --strip --wheel-dir dist build/dist/*.whl
@@ -341,7 +342,7 @@ dist: share ## makes the source archive and the wheels in dist/
 # The wheel and all that it needs, as pinned; for the version of Python that has made it.
 pyz: dist ## makes dist/regatta.pyz as well: the whole of it in one file
 	@rm -rf build/pyz
-	$(STEP) "Collecting what it needs" $(PIP) install --target build/pyz -r requirements.txt
+	$(STEP) "Collecting what it needs" $(PIP) install --target build/pyz -r tools/requirements/runtime.txt
 	$(STEP) "Packing dist/regatta.pyz" sh -c '$(PIP) install --target build/pyz --no-deps dist/regatta_kv-*.whl && \
 	  .venv/bin/shiv --compressed --site-packages build/pyz --console-script regatta --output-file dist/regatta.pyz \
 	  --python "/usr/bin/env $(notdir $(shell readlink -f .venv/bin/python))"'
@@ -350,7 +351,7 @@ pyz: dist ## makes dist/regatta.pyz as well: the whole of it in one file
 # Each way to install it, in new environments; two of them compile everything.
 installs: .venv/.built .venv/.requirements-dev ## installs it in every way, and has each node serve
 	@test -e dist/regatta.pyz || $(MAKE) pyz
-	REGATTA_INSTALLS=all .venv/bin/python -m pytest -n2 tests/cluster/test_packages.py $(ARGS)
+	REGATTA_INSTALLS=all .venv/bin/python -m pytest -n2 tests/integration/daemon/test_packages.py $(ARGS)
 
 # Only what is committed is installed from the clone.
 installs-short: ## installs it from this clone, as pip does
@@ -359,8 +360,8 @@ installs-short: ## installs it from this clone, as pip does
 # Builds earlier releases from the git history, once. REGATTA_RELEASES names a folder that already has
 # built checkouts, named by commit. REGATTA_PROGRAM names a program to test instead of this checkout.
 upgrades: .venv/.built .venv/.requirements-dev ## tests upgrades from earlier releases, mixed clusters and downgrades
-	.venv/bin/python -m tests.upgrade.releases
-	REGATTA_UPGRADES=all .venv/bin/python -m pytest $(TOGETHER) tests/upgrade $(ARGS)
+	.venv/bin/python -m tests.integration.upgrade.releases
+	REGATTA_UPGRADES=all .venv/bin/python -m pytest $(TOGETHER) tests/integration/upgrade $(ARGS)
 
 clean: ## removes what was built
 	rm -rf build dist *.egg-info $(CLIENT)/build $(CLIENT)/*.egg-info .venv/.compiled .venv/.installed

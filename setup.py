@@ -12,15 +12,14 @@ from glob import glob
 from hashlib import sha256
 from pathlib import Path
 
-from Cython.Build import Cache
-from Cython.Build import cythonize
+from Cython.Build import Cache, cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
-from building import options
+from tools import options
 
 LMDB, NGHTTP2 = "third_party/lmdb/lib", "third_party/nghttp2/lib"
-HTTP2 = ("regatta.http2._streams", "regatta.http2._client", "regatta_client._calls")
+HTTP2 = ("regatta.base.http2._streams", "regatta.base.http2._client", "regatta_client._calls")
 SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
 HEADERS = [LMDB, *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
@@ -36,13 +35,13 @@ IS_GCC = "Free Software Foundation" in subprocess.getoutput(shlex.join([*COMPILE
 # Calls between these modules and their C libraries are many and short: inlined, a read takes 15 %
 # less, and the linker 5 s more. The warning is of Cython's memory views, and comes when they are
 # linked. Clang would need a linker of its own for that.
-INLINED = ("regatta.http2._streams", "regatta.store._env")
+INLINED = ("regatta.base.http2._streams", "regatta.storage._env")
 INLINE = ["-O3", "-flto=auto", "-Wno-stringop-overflow"] if IS_GCC else ["-O3"]
 # What Cython adds to each module that has a memory view or a function: once is enough.
 SHARED = "regatta._cyutility"
 # These compile in half of the time with -O1 -g0. Reads and Puts take as long: their hot spots are
 # in LMDB.
-LIGHT = ("command", "kafka", "measure", "peer", "raft", "replica", "store")
+LIGHT = ("base.measure.", "cli.", "cluster.", "kafka.", "raft.", "storage.")
 # Lines and names are enough for a profile or a trace. All of -g takes a third longer to compile, as
 # does -O3, with which a read takes as long.
 COMPILE, LINK, MACROS = {
@@ -58,7 +57,7 @@ SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd)
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
 
 if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
-    sys.exit("The C libraries are missing: `python3 -m building.sources` fetches them, and so do "
+    sys.exit("The C libraries are missing: `python3 -m tools.sources` fetches them, and so do "
              "`make build` and `pip install .`")  # fmt: skip
 
 
@@ -125,7 +124,7 @@ def extensions():
     made = translated({**sources, SHARED: "ext/regatta/_cyutility.c"}, SHARED)
     made += translated({"*": "ext/regatta_client/*.pyx"}, None)  # it works without the server
     for extension in made:
-        if extension.name == "regatta.store._env":
+        if extension.name == "regatta.storage._env":
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]
             extension.define_macros += LMDB_MACROS
             extension.undef_macros += ["NDEBUG"]  # its checks of pages are for us, too
@@ -143,7 +142,7 @@ def optimize(extension):
     if extension.name in INLINED:
         extension.extra_compile_args = [*COMPILE, *INLINE]
         extension.extra_link_args = [*LINK, *INLINE]
-    elif extension.name in (*HTTP2, SHARED) or extension.name.split(".")[1] in LIGHT:
+    elif extension.name in (*HTTP2, SHARED) or extension.name.partition(".")[2].startswith(LIGHT):
         extension.extra_compile_args = [*COMPILE, "-O1", "-g0"]
 
 

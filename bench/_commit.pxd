@@ -1,8 +1,6 @@
 """Ends of write transactions, for the floors that daemons are measured beside."""
-from regatta.store._env cimport error_text
-from regatta.store._env cimport txn_abort
-from regatta.store._env cimport txn_commit
-from regatta.store._lmdb_h cimport MDB_txn
+from regatta.storage._env cimport error_text, txn_abort, txn_commit
+from regatta.storage._lmdb_h cimport MDB_txn
 
 
 cdef inline int end(MDB_txn *txn, int code) noexcept nogil:

@@ -6,18 +6,11 @@ there before. etcd's messages are the same but for the table, which they lack, a
 fields.
 """
 from libc.stddef cimport size_t
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
-from libc.string cimport memcmp
-from libc.string cimport memcpy
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.string cimport memcmp, memcpy
 
-from regatta.wire._reader cimport KIND_BYTES
-from regatta.wire._reader cimport KIND_VARINT
-from regatta.wire._reader cimport Field
-from regatta.wire._reader cimport Slice
-from regatta.wire._reader cimport field_next
-from regatta.wire._varint cimport varint_write
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
+from regatta.base.wire._varint cimport varint_write
 
 cdef enum:
     FAMILY_BYTES = 4

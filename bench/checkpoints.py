@@ -4,8 +4,8 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from regatta import limits
-from regatta.store._env import Environment
+from regatta.base import limits
+from regatta.storage._env import Environment
 
 
 @contextmanager

@@ -16,17 +16,13 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 from statistics import median
 
-from regatta_client import AsyncClient
-from regatta_client import Client
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.daemon import free_port
+from regatta_client import AsyncClient, Client
+from testing.daemon import Certificate, Daemon, free_port
 from testing.program import ProgramError
 
 PAIRS = {b"key-%012d" % number: b"%0100d" % number for number in range(10_000)}

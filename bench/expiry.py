@@ -22,17 +22,11 @@ from typing import Any
 
 from bench.load import pairs
 from bench.load.drive import client_module
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import RangeResponse
-from regatta.pb.regatta_pb2 import TxnRequest
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, RangeResponse, TxnRequest
 from regatta_client import Client
 from testing import processes
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import KV, Certificate, Daemon
 from testing.program import ProgramError
 
 SERVER_CORE, CLIENT_CORE = 0, 1

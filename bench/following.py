@@ -13,8 +13,7 @@ import threading
 import time
 from array import array
 from collections.abc import Iterator
-from contextlib import ExitStack
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 from typing import Any
@@ -23,8 +22,7 @@ from bench.load import pairs
 from bench.load.drive import client_module
 from regatta_client import Client
 from testing import processes
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import Certificate, Daemon
 from testing.program import ProgramError
 from testing.waiting import wait_until
 

@@ -20,16 +20,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from bench.load.pairs import TABLE
-from bench.load.pairs import Family
+from bench.load.pairs import TABLE, Family
 from bench.load.servers import Target
 from bench.load.table import fill
-from regatta_client import Client
-from regatta_client import Mirror
-from regatta_client import Table
+from regatta_client import Client, Mirror, Table
 from testing import processes
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import Certificate, Daemon
 
 PUTS = 2000
 READ_KEYS = 1000

@@ -25,12 +25,11 @@ from typing import Any
 import cramjam
 import ngh2
 
-from regatta.http2 import NativeHandler
-from regatta.http2 import Session
-from regatta.kv._read import ReadHandler
+from regatta.base.http2 import NativeHandler, Session
+from regatta.cluster.replica._leaders import Leaders
 from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.replica._leaders import Leaders
-from regatta.store import BatchReader
+from regatta.storage import BatchReader
+from regatta.tables.kv._read import ReadHandler
 from testing import dataset
 
 rounds = 7
@@ -71,7 +70,7 @@ def make_target(
 ) -> tuple[NativeHandler, bytes, Callable[[int], bytes]]:
     """Return the handler, the method's path, and what makes the n-th key's request."""
     if arguments.echo:
-        sys.path.insert(0, str(Path(__file__).parents[1] / "tests/http2"))
+        sys.path.insert(0, str(Path(__file__).parents[1] / "tests/unit/base/http2"))
         from echo_handler import load_echo
 
         return load_echo().Echo(), b"/test/Echo", lambda n: (arguments.key % n).encode()

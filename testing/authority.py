@@ -3,13 +3,12 @@
 import ssl
 from contextlib import redirect_stdout
 from dataclasses import dataclass
-from io import BytesIO
-from io import TextIOWrapper
+from io import BytesIO, TextIOWrapper
 from pathlib import Path
 
 import grpc
 
-from regatta.command import cert
+from regatta.cli.subcommands import cert
 from testing.daemon import Certificate
 
 

@@ -14,23 +14,16 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from confluent_kafka import Consumer
-from confluent_kafka import KafkaError
-from confluent_kafka import KafkaException
-from confluent_kafka import TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewPartitions
-from confluent_kafka.cimpl import NewTopic
+from confluent_kafka.cimpl import NewPartitions, NewTopic
 
 from testing import java
 from testing.broker_certificates import BrokerCertificates
-from testing.compiled import BUILD_S_MAX
-from testing.compiled import locked
+from testing.compiled import BUILD_S_MAX, locked
 from testing.daemon import free_port
-from testing.program import Program
-from testing.program import ProgramError
-from testing.waiting import TIMEOUT_S
-from testing.waiting import wait_until
+from testing.program import Program, ProgramError
+from testing.waiting import TIMEOUT_S, wait_until
 
 POM_PATH = Path(__file__).parent / "pom.xml"
 CLASS_PATH_PATH = Path(__file__).parents[1] / "build" / "kafka" / "class-path"

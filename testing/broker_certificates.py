@@ -4,10 +4,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from regatta.node.authority import FOR_CLIENTS
-from regatta.node.authority import FOR_SERVERS
-from regatta.node.authority import issue
-from regatta.node.authority import make_authority
+from regatta.server.node.certificate_authority import (
+    FOR_CLIENTS,
+    FOR_SERVERS,
+    issue,
+    make_authority,
+)
 
 BROKER_NAME = "broker.test"  # nobody reaches the broker under that name
 days = 1

@@ -9,8 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from testing.compiled import BUILD_S_MAX
-from testing.compiled import locked
+from testing.compiled import BUILD_S_MAX, locked
 from testing.program import ProgramError
 
 if TYPE_CHECKING:

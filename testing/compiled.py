@@ -66,8 +66,7 @@ def locked(folder: Path) -> Iterator[None]:
 
 def _digest(source: Path) -> str:
     contracts = [source, *source.parent.glob("*.pxd"), *BENCH.glob("*.pxd")]
-    for layer in ("store", "wire", "http2", "replica", "kv"):
-        contracts += (ROOT / "ext/regatta" / layer).glob("*.pxd")
+    contracts += (ROOT / "ext/regatta").rglob("*.pxd")
     version = f"{sys.version} {[path.read_text() for path in sorted(contracts)]}"
     return f"{source.stem}-{hashlib.sha256(version.encode()).hexdigest()[:16]}"
 

@@ -20,14 +20,12 @@ from typing import Any, Self
 
 import grpc
 from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from grpc_health.v1 import health_pb2
 
 from regatta.pb import regatta_pb2
-from testing.program import Program
-from testing.program import ProgramError
+from testing.program import Program, ProgramError
 from testing.waiting import wait_until
 
 PORTS = range(10_000, 32_000)  # the kernel gives those above to outgoing connections

@@ -15,30 +15,23 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
 
 import grpc
 from google.protobuf.message import Message
 
-from regatta.pb.regatta_pb2 import ListMembersRequest
-from regatta.pb.regatta_pb2 import ReplaceMemberRequest
-from regatta.pb.regatta_pb2 import ResetRequest
-from regatta.pb.regatta_pb2 import ResetResponse
-from testing.daemon import Daemon
-from testing.daemon import unary
-from testing.network import Line
-from testing.network import Network
-from testing.nodes import call_members
-from testing.nodes import hash_of
-from testing.nodes import make_joining_node
-from testing.nodes import make_nodes
-from testing.nodes import set_members
+from regatta.pb.regatta_pb2 import (
+    ListMembersRequest,
+    ReplaceMemberRequest,
+    ResetRequest,
+    ResetResponse,
+)
+from testing.daemon import Daemon, unary
+from testing.network import Line, Network
+from testing.nodes import call_members, hash_of, make_joining_node, make_nodes, set_members
 from testing.program import ProgramError
-from testing.waiting import TIMEOUT_S
-from testing.waiting import wait_until
+from testing.waiting import TIMEOUT_S, wait_until
 
 SMALL_DISK_MIB = 192
 SMALL_DISK_NODE = 3  # full_disk() expects this node on a small disk

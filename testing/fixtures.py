@@ -5,11 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from testing.broker import Broker
-from testing.broker import class_path
-from testing.broker import missing_programs
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.broker import Broker, class_path, missing_programs
+from testing.daemon import Certificate, Daemon
 from testing.program import ProgramError
 
 

@@ -5,8 +5,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from testing.compiled import BUILD_S_MAX
-from testing.compiled import locked
+from testing.compiled import BUILD_S_MAX, locked
 from testing.program import ProgramError
 
 BIN = Path(__file__).parents[1] / "build/bin"

@@ -6,10 +6,8 @@ from dataclasses import dataclass, field
 
 import ngh2
 
-from regatta.http2 import Call
-from regatta.http2 import NativeHandler
-from regatta.http2 import Session
-from regatta.http2._client import Client
+from regatta.base.http2 import Call, NativeHandler, Session
+from regatta.base.http2._client import Client
 from regatta_client import _calls
 
 Headers = list[tuple[bytes, bytes]]

@@ -13,8 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from testing import h2peer
-from testing import http2_frames as frames
+from testing import h2peer, http2_frames as frames
 from testing.http2_frames import frame
 from testing.waiting import TIMEOUT_S
 

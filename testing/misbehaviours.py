@@ -5,14 +5,10 @@ Functions that take a connection return frames for the caller to send.
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 from testing import http2_frames as frames
-from testing.hostile_http2 import Connection
-from testing.hostile_http2 import Endpoint
-from testing.hostile_http2 import drain
-from testing.hostile_http2 import shut_down
+from testing.hostile_http2 import Connection, Endpoint, drain, shut_down
 from testing.http2_frames import frame
 
 RANGE, ITERATE = b"/regatta.v1.KV/Range", b"/regatta.v1.KV/IterateRange"

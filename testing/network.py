@@ -6,8 +6,8 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
 
+from regatta.cluster.peer.frames import HEAD
 from regatta.pb.peer_pb2 import Handshake
-from regatta.peer.frames import HEAD
 from testing.waiting import TIMEOUT_S
 
 CHUNK_BYTES = 64 * 1024

@@ -6,12 +6,8 @@ from pathlib import Path
 
 from google.protobuf.message import Message
 
-from regatta.pb.regatta_pb2 import HashRequest
-from regatta.pb.regatta_pb2 import HashResponse
-from regatta.pb.regatta_pb2 import MembersResponse
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.daemon import unary
+from regatta.pb.regatta_pb2 import HashRequest, HashResponse, MembersResponse
+from testing.daemon import Certificate, Daemon, unary
 
 # Half of the default election timeout. With less, a busy machine causes elections.
 SHORT_ELECTIONS = "--raft.election-rtt=10"

@@ -6,16 +6,18 @@ Here they are done at once and in order, and no message is lost: what goes wrong
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from regatta.raft import APPEND_THREAD
-from regatta.raft import APPLY_THREAD
-from regatta.raft import Config
-from regatta.raft import ConfState
-from regatta.raft import Core
-from regatta.raft import Entry
-from regatta.raft import Message
-from regatta.raft import Ready
-from regatta.raft import Role
-from regatta.raft import Snapshot
+from regatta.raft import (
+    APPEND_THREAD,
+    APPLY_THREAD,
+    Config,
+    ConfState,
+    Core,
+    Entry,
+    Message,
+    Ready,
+    Role,
+    Snapshot,
+)
 from testing.raft_storage import MemoryStorage
 
 FIRST_INDEX, FIRST_TERM = 10, 1  # of the snapshot that replicas begin with

@@ -1,12 +1,6 @@
 """A log in memory, and the applied states as they followed each other."""
 
-from regatta.raft import Compacted
-from regatta.raft import ConfState
-from regatta.raft import Entry
-from regatta.raft import EntryUnavailable
-from regatta.raft import HardState
-from regatta.raft import Snapshot
-from regatta.raft import Storage
+from regatta.raft import Compacted, ConfState, Entry, EntryUnavailable, HardState, Snapshot, Storage
 
 
 class SnapshotTooOld(Exception):

@@ -1,4 +1,4 @@
-"""Runs nginx, HAProxy and Traefik in front of daemons, with the files in docs/proxies."""
+"""Runs nginx, HAProxy and Traefik in front of daemons, with the files in deploy/proxies."""
 
 import os
 import re
@@ -8,21 +8,16 @@ import socket
 import ssl
 from collections.abc import Sequence
 from contextlib import suppress
-from http.client import HTTPConnection
-from http.client import HTTPException
-from http.client import HTTPSConnection
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import Any, Self
 
-from testing.daemon import Daemon
-from testing.daemon import free_port
+from testing.daemon import Daemon, free_port
 from testing.processes import tree
-from testing.program import Program
-from testing.program import ProgramError
-from testing.waiting import TIMEOUT_S
-from testing.waiting import wait_until
+from testing.program import Program, ProgramError
+from testing.waiting import TIMEOUT_S, wait_until
 
-DOCUMENTED = Path(__file__).parents[1] / "docs/proxies"
+DOCUMENTED = Path(__file__).parents[1] / "deploy/proxies"
 NODE_LINE = re.compile(r".*\bkv([0-9])\.example\.com:8443.*\n")
 
 

@@ -18,8 +18,8 @@ from typing import Any, TypeVar
 from unittest.mock import patch
 
 import regatta_client.clock
-from regatta import clock
-from regatta.net._protocol import Connection
+from regatta.base import clock
+from regatta.server.net._protocol import Connection
 
 __all__ = ["advance", "frozen", "run"]
 

@@ -8,14 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from regatta.http2 import _session
-from regatta.http2 import _stream
-from testing import virtual_time
-from testing import watchdog
+from regatta.base.http2 import _session, _stream
+from testing import virtual_time, watchdog
 from testing.daemon import Daemon
 from testing.fixtures import share_fixtures
+from testing.prerequisites import summary
 from testing.selection import register_profiles
-from tests.needs import summary
 
 register_profiles()
 

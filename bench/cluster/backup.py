@@ -13,13 +13,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from bench.cluster.copying import VALUE_BYTES
-from bench.cluster.copying import drive
+from bench.cluster.copying import VALUE_BYTES, drive
 from bench.load.drive import Result
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.nodes import cluster
-from testing.nodes import hash_of
+from testing.daemon import Certificate, Daemon
+from testing.nodes import cluster, hash_of
 from testing.waiting import wait_until
 
 HASH_S = 120.0

@@ -9,12 +9,8 @@ import time
 from pathlib import Path
 from urllib.request import urlopen
 
-from regatta.pb.regatta_pb2 import CreateTableRequest
-from regatta.pb.regatta_pb2 import CreateTableResponse
-from regatta.pb.regatta_pb2 import PutRequest
-from testing.daemon import KV
-from testing.daemon import Daemon
-from testing.daemon import unary
+from regatta.pb.regatta_pb2 import CreateTableRequest, CreateTableResponse, PutRequest
+from testing.daemon import KV, Daemon, unary
 from testing.nodes import cluster
 
 SETTLE_S, MEASURED_S = 6.0, 20.0

@@ -16,11 +16,8 @@ from pathlib import Path
 
 import grpc
 
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
-from testing.daemon import CHANNEL_OPTIONS
-from testing.daemon import KV
-from testing.daemon import Daemon
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
+from testing.daemon import CHANNEL_OPTIONS, KV, Daemon
 from testing.nodes import cluster
 
 TABLE = b"t"

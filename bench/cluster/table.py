@@ -21,9 +21,7 @@ from pathlib import Path
 from ssl import create_default_context
 
 from bench.load.drive import Result
-from testing.daemon import Certificate
-from testing.daemon import Server
-from testing.daemon import free_port
+from testing.daemon import Certificate, Server, free_port
 from testing.nodes import make_nodes
 from testing.waiting import wait_until
 

@@ -3,29 +3,15 @@
 One thread, no log unless it is asked for, no agreement, no positions but a number for each
 partition: what is left is the cost of the store itself.
 """
-from libc.stdint cimport int64_t
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint64_t
+from libc.stdint cimport int64_t, uint8_t, uint64_t
 
-from _commit cimport check
-from _commit cimport end
-from regatta.store._env cimport Environment
-from regatta.store._env cimport get
-from regatta.store._env cimport put
-from regatta.store._env cimport txn_abort
-from regatta.store._env cimport txn_begin
-from regatta.store._lmdb_h cimport MDB_RDONLY
-from regatta.store._lmdb_h cimport MDB_txn
-from regatta.store._lmdb_h cimport MDB_val
-from regatta.store._pairs cimport Table
-from regatta.store._pairs cimport pair_put
-from regatta.store._record cimport STORED_KEY_MAX
-from regatta.store._record cimport Record
-from regatta.store._record cimport number_write
-from regatta.store._record cimport record_open
-from regatta.store._record cimport stored_key
-from regatta.wire._command cimport Pair
-from regatta.wire._reader cimport Slice
+from _commit cimport check, end
+from regatta.base.wire._command cimport Pair
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._env cimport Environment, get, put, txn_abort, txn_begin
+from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_txn, MDB_val
+from regatta.storage._pairs cimport Table, pair_put
+from regatta.storage._record cimport STORED_KEY_MAX, Record, number_write, record_open, stored_key
 
 from confluent_kafka import Message
 

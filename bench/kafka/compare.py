@@ -40,18 +40,13 @@ from pathlib import Path
 
 from confluent_kafka import KafkaException
 
-from bench.kafka import consume
-from bench.kafka import topics
+from bench.kafka import consume, topics
 from bench.kafka.consume import Result
-from bench.kafka.daemon import Daemons
-from bench.kafka.daemon import TopicDaemon
-from bench.kafka.daemon import catch_up
+from bench.kafka.daemon import Daemons, TopicDaemon, catch_up
 from bench.kafka.floor import load_floor
-from bench.kafka.reads import Reads
-from bench.kafka.reads import cpu_of
+from bench.kafka.reads import Reads, cpu_of
 from testing import processes
-from testing.broker import Broker
-from testing.broker import missing_programs
+from testing.broker import Broker, missing_programs
 from testing.daemon import Certificate
 from testing.program import ProgramError
 

@@ -18,23 +18,15 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import OFFSET_BEGINNING
-from confluent_kafka import Consumer
-from confluent_kafka import KafkaException
-from confluent_kafka import Message
-from confluent_kafka import TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Message, TopicPartition
 
 from bench.checkpoints import checkpointing
 from bench.kafka import topics
 from bench.kafka.floor import load_floor
-from regatta.kafka._batch import Cursor
-from regatta.kafka._batch import encode
+from regatta.kafka._topic_batch import Cursor, encode
 from regatta.kafka.client import client_properties
-from regatta.kafka.consumer import batch_bytes_max
-from regatta.kafka.consumer import poll_s
-from regatta.kafka.consumer import records_max
-from regatta.store._env import Environment
-from regatta.store._env import sync_counts
+from regatta.kafka.consumer import batch_bytes_max, poll_s, records_max
+from regatta.storage._env import Environment, sync_counts
 from testing import processes
 
 CONTENDERS = ("bare", "floor", "logged")

@@ -12,9 +12,7 @@ from bench.kafka import topics
 from bench.kafka.consume import Result
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing import processes
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import KV, Certificate, Daemon
 from testing.program import ProgramError
 
 ASSIGN_TIMEOUT_S = 60.0

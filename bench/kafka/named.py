@@ -8,7 +8,7 @@ import sys
 import threading
 from pathlib import Path
 
-from regatta.cli import main
+from regatta.cli.main import main
 
 
 def name_thread(*_: object) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from testing.daemon import Daemon
 from testing.hostile_http2 import Endpoint
-from tests.abuse import attacks
-from tests.abuse.watch import prepared_daemon
+from tests.faults.abuse import attacks
+from tests.faults.abuse.watch import prepared_daemon
 
 CALL_S_MAX = 5
 SILENCE_S_MAX = 15  # The daemon's limit is 10 s.

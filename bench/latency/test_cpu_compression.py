@@ -5,21 +5,21 @@ from collections.abc import Iterator
 
 import pytest
 
-from regatta.errors import Code
-from regatta.errors import ResourceExhausted
-from regatta.http2 import decompress
-from regatta.limits import request_bytes_max
-from testing.h2peer import Peer
-from testing.h2peer import frame
-from tests.http2.coding import CODINGS
-from tests.http2.coding import MIB
-from tests.http2.coding import PATHS
-from tests.http2.coding import SLOW_ZSTD
-from tests.http2.coding import encoded_by
-from tests.http2.coding import pack
-from tests.http2.coding import settle
-from tests.http2.coding import wide_peer
-from tests.http2.echo_handler import load_echo
+from regatta.base.errors import Code, ResourceExhausted
+from regatta.base.http2 import decompress
+from regatta.base.limits import request_bytes_max
+from testing.h2peer import Peer, frame
+from tests.unit.base.http2.coding import (
+    CODINGS,
+    MIB,
+    PATHS,
+    SLOW_ZSTD,
+    encoded_by,
+    pack,
+    settle,
+    wide_peer,
+)
+from tests.unit.base.http2.echo_handler import load_echo
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ import logging
 import os
 import time
 
-from regatta.logs import LineHandler
+from regatta.base.logs import LineHandler
 
 LINES = 2000
 

@@ -5,15 +5,17 @@ import timeit
 
 import pytest
 
-from regatta.api import broken_field
-from regatta.errors import InvalidArgument
-from regatta.kv._txn_request import TxnBytes
+from regatta.base.errors import InvalidArgument
 from regatta.pb.regatta_pb2 import PutRequest
-from tests.kv.large_txns import MOST_FIELDS
-from tests.kv.large_txns import UNKNOWN_FIELDS
-from tests.kv.large_txns import most_operations
-from tests.kv.large_txns import too_many_operations
-from tests.kv.large_txns import with_fields
+from regatta.server.api import broken_field
+from regatta.tables.kv._txn_request import TxnBytes
+from tests.unit.tables.kv.large_txns import (
+    MOST_FIELDS,
+    UNKNOWN_FIELDS,
+    most_operations,
+    too_many_operations,
+    with_fields,
+)
 
 
 def test_the_most_operations_are_checked_quickly() -> None:

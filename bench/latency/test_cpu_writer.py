@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.store import largest
-from tests.store.largest import Timed
+from tests.unit.storage import largest
+from tests.unit.storage.largest import Timed
 
 BOUND_S = 0.05
 TRIES = 5  # the best one counts, since other processes share the caches

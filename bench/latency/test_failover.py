@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.nemesis.members import run_member_changes
-from tests.nemesis.run import run
+from tests.faults.nemesis.members import run_member_changes
+from tests.faults.nemesis.run import run
 
 
 def test_writes_pause_briefly_while_members_change(tmp_path: Path) -> None:

@@ -5,15 +5,14 @@ from collections.abc import Callable
 from pathlib import Path
 
 from testing.authority import Authority
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from tests.cluster import handshakes
-from tests.cluster.handshakes import read_during_handshakes
-from tests.disk import faults
-from tests.disk.faults import DiskDaemon
-from tests.disk.slow_syncs import write_with_slow_syncs
-from tests.workers.forwarding import put_beside_open_calls
-from tests.workers.processes import Node
+from testing.daemon import Certificate, Daemon
+from tests.faults.disk import faults
+from tests.faults.disk.faults import DiskDaemon
+from tests.faults.disk.slow_syncs import write_with_slow_syncs
+from tests.integration.daemon import handshakes
+from tests.integration.daemon.handshakes import read_during_handshakes
+from tests.integration.workers.forwarding import put_beside_open_calls
+from tests.integration.workers.processes import Node
 
 authority, node, strace = handshakes.authority, handshakes.node, faults.strace
 

@@ -7,9 +7,8 @@ not count. `make loop-held` prints the figures.
 import asyncio
 from pathlib import Path
 
-from tests.held import largest
-from tests.held.node import Held
-from tests.held.node import measure
+from tests.faults.loop_latency import largest
+from tests.faults.loop_latency.node import Held, measure
 
 HELD_S_MAX = 0.03
 

@@ -5,13 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from tests.cluster import filling
-from tests.cluster.filling import stop_during_copy
-from tests.cluster.topic_wait import stop_during_wait
-from tests.workers.processes import Node
-from tests.workers.processes import end_all_processes
+from testing.daemon import Certificate, Daemon
+from tests.integration.daemon import filling
+from tests.integration.daemon.filling import stop_during_copy
+from tests.integration.daemon.topic_wait import stop_during_wait
+from tests.integration.workers.processes import Node, end_all_processes
 
 nodes = filling.nodes
 

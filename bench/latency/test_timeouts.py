@@ -3,20 +3,17 @@
 import time
 from pathlib import Path
 
-from regatta.kafka.client import Admin
+from regatta.kafka.client import BrokerAdmin
 from regatta.kafka.descriptions import describe
 from regatta_client import Client
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import Certificate, Daemon
 from testing.waiting import wait_until
-from tests.client_python.recreated import READS
-from tests.client_python.recreated import recreated_tables
-from tests.client_python.shared_node import options
-from tests.cluster.scrape import time_out_requests
-from tests.command.locking import take_over_lock
-from tests.command.user import User
-from tests.command.user import variables_of
-from tests.kafka.consuming import properties
+from tests.integration.cli.locking import take_over_lock
+from tests.integration.cli.user import User, variables_of
+from tests.integration.daemon.scrape import time_out_requests
+from tests.integration.kafka.consuming import properties
+from tests.integration.python_client.recreated_table import READS, recreated_tables
+from tests.integration.python_client.shared_node import options
 
 
 def test_a_pair_expires_within_a_second_of_its_deadline(daemon: Daemon) -> None:
@@ -52,5 +49,5 @@ def test_a_lost_revision_delays_only_the_first_read(
 
 def test_a_request_to_an_unreachable_broker_times_out() -> None:
     begun_s = time.monotonic()
-    describe(Admin(properties()), ["a", "b"], 0.5)
+    describe(BrokerAdmin(properties()), ["a", "b"], 0.5)
     assert time.monotonic() - begun_s < 5

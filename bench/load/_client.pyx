@@ -6,59 +6,29 @@ have their moments on a schedule, and a latency counts from that moment, sent la
 """
 cimport cython
 from cpython.exc cimport PyErr_CheckSignals
-from libc.errno cimport EAGAIN
-from libc.errno cimport EINTR
-from libc.errno cimport errno
-from libc.stdint cimport int32_t
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
-from libc.stdlib cimport calloc
-from libc.stdlib cimport free
-from libc.stdlib cimport malloc
-from libc.string cimport memcmp
-from libc.string cimport memcpy
-from libc.string cimport memset
-from posix.time cimport CLOCK_MONOTONIC
-from posix.time cimport clock_gettime
-from posix.time cimport timespec
+from libc.errno cimport EAGAIN, EINTR, errno
+from libc.stdint cimport int32_t, uint8_t, uint32_t, uint64_t
+from libc.stdlib cimport calloc, free, malloc
+from libc.string cimport memcmp, memcpy, memset
+from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
-from _messages cimport FAMILY_BYTES
-from _messages cimport PREFIX_BYTES
-from _messages cimport REQUEST_BYTES_MAX
-from _messages cimport TABLE_BYTES_MAX
-from _messages cimport Spec
-from _messages cimport check_put
-from _messages cimport check_range
-from _messages cimport write_put
-from _messages cimport write_range
-from _nghttp2_client_h cimport NGHTTP2_SETTINGS_ENABLE_PUSH
-from _nghttp2_client_h cimport nghttp2_session_client_new
-from _nghttp2_client_h cimport nghttp2_submit_request2
+from _messages cimport (
+    FAMILY_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, check_put, check_range,
+    write_put, write_range,
+)
+from _nghttp2_client_h cimport (
+    NGHTTP2_SETTINGS_ENABLE_PUSH, nghttp2_session_client_new, nghttp2_submit_request2,
+)
 from _openssl_h cimport *
-from _snappy cimport CHUNK_BYTES_MAX
-from _snappy cimport SNAPPY_OVERHEAD_BYTES
-from _snappy cimport snappy_begin
-from _snappy cimport snappy_decode
-from _updates cimport INCREMENT
-from _updates cimport PUT
-from _updates cimport SWAP
-from _updates cimport TOUCH
-from _updates cimport Kind
-from _updates cimport Seen
-from _updates cimport number_at
-from _updates cimport read_swap
-from _updates cimport write_increment
-from _updates cimport write_swap
-from _updates cimport write_touch
-from regatta.http2._latencies cimport BUCKET_COUNT
-from regatta.http2._latencies cimport bucket_begin_ns
-from regatta.http2._latencies cimport bucket_of
-from regatta.http2._nghttp2_h cimport *
-from regatta.wire._buffer cimport Buffer
-from regatta.wire._buffer cimport buffer_append
-from regatta.wire._buffer cimport buffer_free
-from regatta.wire._reader cimport Slice
+from _snappy cimport CHUNK_BYTES_MAX, SNAPPY_OVERHEAD_BYTES, snappy_begin, snappy_decode
+from _updates cimport (
+    INCREMENT, PUT, SWAP, TOUCH, Kind, Seen, number_at, read_swap, write_increment, write_swap,
+    write_touch,
+)
+from regatta.base.http2._latencies cimport BUCKET_COUNT, bucket_begin_ns, bucket_of
+from regatta.base.http2._nghttp2_h cimport *
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.wire._reader cimport Slice
 
 import os
 import select

@@ -3,35 +3,21 @@
 One thread, no network, no agreement, no answers: for each batch one transaction of the log,
 synced, and one of the pairs, whose checkpoints are the caller's matter.
 """
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
-from libc.stdlib cimport free
-from libc.stdlib cimport malloc
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.stdlib cimport free, malloc
 from libc.string cimport memcpy
-from posix.time cimport CLOCK_MONOTONIC
-from posix.time cimport clock_gettime
-from posix.time cimport timespec
+from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
-from _commit cimport check
-from _commit cimport end
-from _messages cimport FAMILY_BYTES
-from _messages cimport KEY_BYTES
-from _messages cimport REQUEST_BYTES_MAX
-from _messages cimport TABLE_BYTES_MAX
-from _messages cimport Spec
-from _messages cimport key_write
-from _messages cimport write_put
-from regatta.store._env cimport Environment
-from regatta.store._env cimport put
-from regatta.store._env cimport txn_begin
-from regatta.store._lmdb_h cimport MDB_txn
-from regatta.store._lmdb_h cimport MDB_val
-from regatta.store._pairs cimport Table
-from regatta.store._pairs cimport pair_put
-from regatta.store._record cimport number_write
-from regatta.wire._command cimport Pair
-from regatta.wire._reader cimport Slice
+from _commit cimport check, end
+from _messages cimport (
+    FAMILY_BYTES, KEY_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, key_write, write_put,
+)
+from regatta.base.wire._command cimport Pair
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._env cimport Environment, put, txn_begin
+from regatta.storage._lmdb_h cimport MDB_txn, MDB_val
+from regatta.storage._pairs cimport Table, pair_put
+from regatta.storage._record cimport number_write
 
 cdef enum:
     TABLE_ID = 1

@@ -1,10 +1,9 @@
 """The names of nghttp2.h that a client needs beside the server's; nothing of ours."""
 from libc.stdint cimport int32_t
 
-from regatta.http2._nghttp2_h cimport nghttp2_data_provider2
-from regatta.http2._nghttp2_h cimport nghttp2_nv
-from regatta.http2._nghttp2_h cimport nghttp2_session
-from regatta.http2._nghttp2_h cimport nghttp2_session_callbacks
+from regatta.base.http2._nghttp2_h cimport (
+    nghttp2_data_provider2, nghttp2_nv, nghttp2_session, nghttp2_session_callbacks,
+)
 
 cdef extern from "nghttp2/nghttp2.h" nogil:
     int NGHTTP2_SETTINGS_ENABLE_PUSH

@@ -3,16 +3,12 @@
 It is not the daemon's own code, so that the one checks the other.
 """
 from libc.stddef cimport size_t
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
-from regatta.wire._buffer cimport Buffer
-from regatta.wire._buffer cimport buffer_append
-from regatta.wire._buffer cimport buffer_reserve
-from regatta.wire._checksum cimport crc32c
-from regatta.wire._varint cimport varint_read
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_reserve
+from regatta.base.wire._checksum cimport crc32c
+from regatta.base.wire._varint cimport varint_read
 
 cdef enum:
     CHUNK_HEAD_BYTES = 4

@@ -3,22 +3,12 @@
 A counter's value has ten digits. It is counted by Increment, or by a Txn that wants the revision that
 was seen last. If the key has another one, the answer has the pair, and the next Txn goes by that.
 """
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
-from _messages cimport KEY_BYTES
-from _messages cimport Spec
-from _messages cimport begin_request
-from _messages cimport key_write
-from _messages cimport write_ttl
-from regatta.wire._reader cimport KIND_BYTES
-from regatta.wire._reader cimport KIND_VARINT
-from regatta.wire._reader cimport Field
-from regatta.wire._reader cimport Slice
-from regatta.wire._reader cimport field_next
-from regatta.wire._varint cimport varint_write
+from _messages cimport KEY_BYTES, Spec, begin_request, key_write, write_ttl
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
+from regatta.base.wire._varint cimport varint_write
 
 cdef enum:
     NUMBER_BYTES = 10

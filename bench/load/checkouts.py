@@ -24,13 +24,10 @@ from statistics import median
 
 import ngh2
 
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
 from testing import processes
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.h2peer import frame
-from testing.h2peer import request_headers
+from testing.daemon import Certificate, Daemon
+from testing.h2peer import frame, request_headers
 from testing.program import ProgramError
 
 TABLE, KEY = b"checkouts", b"key"

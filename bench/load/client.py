@@ -7,8 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from typing import TypeVar
 
 from regatta.pb.regatta_pb2 import PutRequest
-from testing.daemon import KV
-from testing.daemon import Server
+from testing.daemon import KV, Server
 
 CHANNEL_COUNT = 4
 CALL_TIMEOUT_S = 60.0

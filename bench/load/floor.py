@@ -16,9 +16,7 @@ from types import ModuleType
 
 from bench.checkpoints import checkpointing
 from bench.load import pairs
-from regatta.store._env import Environment
-from regatta.store._env import make_directory
-from regatta.store._env import sync_counts
+from regatta.storage._env import Environment, make_directory, sync_counts
 from testing.compiled import compiled
 
 WARM_UP_S = 0.5
@@ -45,7 +43,7 @@ def measure(directory: Path, batch_size: int, seconds: float, pair_count: int) -
     """Fill a table below *directory*, then put over its pairs for some *seconds*."""
     for name in ("log", "data"):
         make_directory(directory / name)
-    # As regatta.store.opening opens them.
+    # As regatta.storage.opening opens them.
     log, data = Environment(directory / "log"), Environment(directory / "data", checkpointed=True)
     module = floor_module()
     filling = module.Floor(log, data, pairs.numbers("ascending", pair_count))

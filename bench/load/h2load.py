@@ -14,8 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from bench.load import pairs
-from bench.load.drive import Result
-from bench.load.drive import result_of
+from bench.load.drive import Result, result_of
 from bench.load.pairs import Family
 from bench.load.servers import Target
 from regatta.pb.regatta_pb2 import RangeRequest

@@ -21,14 +21,10 @@ from pathlib import Path
 import ngh2
 
 from bench.load.pairs import TABLE
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
 from testing import processes
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.h2peer import frame
-from testing.h2peer import request_headers
+from testing.daemon import KV, Certificate, Daemon
+from testing.h2peer import frame, request_headers
 from testing.program import ProgramError
 
 QUIET_S = 5.0  # after the last call, before anything is counted

@@ -18,12 +18,9 @@ from pathlib import Path
 
 import grpc
 
-from bench.load.client import CALL_TIMEOUT_S
-from bench.load.client import put_all
+from bench.load.client import CALL_TIMEOUT_S, put_all
 from regatta.pb.regatta_pb2 import RangeRequest
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import KV, Certificate, Daemon
 from testing.program import ProgramError
 
 TABLE = b"packages"

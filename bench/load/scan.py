@@ -16,17 +16,13 @@ from pathlib import Path
 
 import grpc
 
-from bench.load.pairs import TABLE
-from bench.load.pairs import Family
+from bench.load.pairs import TABLE, Family
 from bench.load.servers import Target
-from bench.load.table import drive
-from bench.load.table import fill
-from regatta import limits
+from bench.load.table import drive, fill
+from regatta.base import limits
 from regatta.pb.regatta_pb2 import RangeRequest
 from testing import processes
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
+from testing.daemon import KV, Certificate, Daemon
 from testing.program import ProgramError
 
 EVERYTHING = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")

@@ -10,12 +10,9 @@ from pathlib import Path
 
 import lmdb
 
-from bench.load import baseline
-from bench.load import pairs
+from bench.load import baseline, pairs
 from bench.load.pairs import Family
-from testing.daemon import Certificate
-from testing.daemon import Server
-from testing.daemon import free_port
+from testing.daemon import Certificate, Server, free_port
 from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
 

@@ -18,9 +18,7 @@ from pathlib import Path
 
 from bench.load import pairs
 from bench.load.drive import client_module
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.daemon import Server
+from testing.daemon import Certificate, Daemon, Server
 from testing.program import ProgramError
 
 SYNC_CALLS = ("fdatasync", "fsync", "msync", "syncfs", "sync")

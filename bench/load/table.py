@@ -27,16 +27,11 @@ from pathlib import Path
 import grpc
 
 from bench.load import h2load
-from bench.load.drive import UNIMPLEMENTED
-from bench.load.drive import Result
+from bench.load.drive import UNIMPLEMENTED, Result
 from bench.load.floor import Floor
 from bench.load.pairs import Family
-from bench.load.servers import Baseline
-from bench.load.servers import Prototype
-from bench.load.servers import Target
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.daemon import Server
+from bench.load.servers import Baseline, Prototype, Target
+from testing.daemon import Certificate, Daemon, Server
 from testing.program import ProgramError
 
 SERVER_CPU, LOAD_CPU = 0, 1

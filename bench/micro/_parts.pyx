@@ -1,30 +1,17 @@
 """Parts of a read and a write, each as a loop in C that returns a digest of what it has made."""
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
 
 from _commit cimport check
-from regatta.store._env cimport Environment
-from regatta.store._env cimport get
-from regatta.store._env cimport txn_abort
-from regatta.store._env cimport txn_begin
-from regatta.store._lmdb_h cimport MDB_RDONLY
-from regatta.store._lmdb_h cimport MDB_txn
-from regatta.store._lmdb_h cimport MDB_val
-from regatta.store._lookup cimport LOOKUP_STEPS
-from regatta.store._lookup cimport Lookup
-from regatta.store._lookup cimport lookup_advance
-from regatta.store._lookup cimport lookup_begin
-from regatta.store._lookup cimport lookup_finish
-from regatta.store._record cimport STORED_KEY_MAX
-from regatta.store._record cimport record_size
-from regatta.store._record cimport record_write
-from regatta.store._record cimport stored_key
-from regatta.store._batch_reader cimport BatchReader
-from regatta.kv._request cimport Request
-from regatta.kv._request cimport request_decode
-from regatta.wire._checksum cimport crc32c
-from regatta.wire._reader cimport Slice
+from regatta.base.wire._checksum cimport crc32c
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._batch_reader cimport BatchReader
+from regatta.storage._env cimport Environment, get, txn_abort, txn_begin
+from regatta.storage._lmdb_h cimport MDB_RDONLY, MDB_txn, MDB_val
+from regatta.storage._lookup cimport (
+    LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
+)
+from regatta.storage._record cimport STORED_KEY_MAX, record_size, record_write, stored_key
+from regatta.tables.kv._request cimport Request, request_decode
 
 cdef enum:
     RECORD_BYTES_MAX = 1024

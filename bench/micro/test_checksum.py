@@ -11,7 +11,7 @@ import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from bench import replay
-from regatta.wire import checksum
+from regatta.base.wire import checksum
 
 KEY = bytes(8) + b"key-%012d" % 1  # with the table's id
 TAIL = b"\x10\x90\x4e\x18\x90\x4e\x22\x64" + b"v" * 100

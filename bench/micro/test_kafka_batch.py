@@ -10,9 +10,7 @@ import pytest
 from confluent_kafka import Message
 from pytest_benchmark.fixture import BenchmarkFixture
 
-from regatta.kafka._batch import Cursor
-from regatta.kafka._batch import Polled
-from regatta.kafka._batch import encode
+from regatta.kafka._topic_batch import Cursor, Polled, encode
 
 TOPIC = "table_1"
 RECORDS = 1000  # in a poll

@@ -8,17 +8,8 @@ import time
 import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
-from regatta.raft import Core
-from regatta.raft import Entry
-from regatta.raft import Message
-from regatta.raft import MessageType
-from regatta.raft import Snapshot
-from regatta.raft import decode_message
-from regatta.raft import encode_message
-from testing.raft_group import FIRST_INDEX
-from testing.raft_group import FIRST_TERM
-from testing.raft_group import Group
-from testing.raft_group import GroupMember
+from regatta.raft import Core, Entry, Message, MessageType, Snapshot, decode_message, encode_message
+from testing.raft_group import FIRST_INDEX, FIRST_TERM, Group, GroupMember
 
 DATA = b"v" * 100
 # Batches from one round to the next; the logs are compacted in between.

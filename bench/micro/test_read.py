@@ -17,15 +17,13 @@ import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from bench import replay
-from regatta.api import json_codec
-from regatta.http2._coding import compress
+from regatta.base.http2._coding import compress
+from regatta.base.wire._snappy import unframe
 from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import RangeResponse
-from regatta.store import BatchReader
-from regatta.store import ReadSnapshot
-from regatta.store._env import Environment
-from regatta.wire._snappy import unframe
+from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
+from regatta.server.api import json_codec
+from regatta.storage import BatchReader, ReadSnapshot
+from regatta.storage._env import Environment
 from testing import dataset
 from testing.compiled import compiled
 

@@ -10,9 +10,7 @@ import pytest
 from pytest_benchmark.fixture import BenchmarkFixture
 
 from bench import replay
-from testing.h2peer import frame
-from testing.h2peer import peer
-from testing.h2peer import request_headers
+from testing.h2peer import frame, peer, request_headers
 
 STREAMS, BATCHES = 32, 100
 # Of the messages that answer for some first keys: a change of these bytes is one for clients.

@@ -6,8 +6,7 @@ import sys
 
 import pytest
 
-from bench.client import MEASURES
-from bench.client import took_us
+from bench.client import MEASURES, took_us
 from testing.program import ProgramError
 
 

@@ -9,10 +9,9 @@ import pytest
 from bench.expiry import Measures
 from bench.load import pairs
 from regatta.pb.regatta_pb2 import PutRequest
-from testing.daemon import KV
-from testing.daemon import Daemon
+from testing.daemon import KV, Daemon
+from testing.prerequisites import needs_openssl
 from testing.program import ProgramError
-from tests.needs import needs_openssl
 
 # One process compiles the client. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long, needs_openssl]

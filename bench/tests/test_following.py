@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.needs import needs_openssl
+from testing.prerequisites import needs_openssl
 
 # One process compiles the client. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long, needs_openssl]

@@ -5,11 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from bench.kafka import compare
-from bench.kafka import consume
-from bench.kafka import topics
-from bench.kafka.daemon import Daemons
-from bench.kafka.daemon import TopicDaemon
+from bench.kafka import compare, consume, topics
+from bench.kafka.daemon import Daemons, TopicDaemon
 from testing.broker import Broker
 from testing.daemon import Certificate
 

@@ -14,28 +14,17 @@ from typing import Any
 import grpc
 import pytest
 
-from bench.load import floor
-from bench.load import packages
-from bench.load import pairs
-from bench.load import syncs
-from bench.load import table
-from bench.load.drive import UNIMPLEMENTED
-from bench.load.drive import client_module
+from bench.load import floor, packages, pairs, syncs, table
+from bench.load.drive import UNIMPLEMENTED, client_module
 from bench.load.h2load import Report
 from bench.load.pairs import Family
-from bench.load.servers import Baseline
-from bench.load.servers import Target
-from regatta.pb.regatta_pb2 import DeleteRangeRequest
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
+from bench.load.servers import Baseline, Target
+from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
 from testing import processes
-from testing.daemon import KV
-from testing.daemon import Certificate
-from testing.daemon import Daemon
-from testing.daemon import Server
+from testing.daemon import KV, Certificate, Daemon, Server
+from testing.prerequisites import needs_openssl
 from testing.program import ProgramError
 from testing.waiting import TIMEOUT_S
-from tests.needs import needs_openssl
 
 # One process compiles the client. Others would only wait for it.
 pytestmark = [pytest.mark.xdist_group("load client"), pytest.mark.long]

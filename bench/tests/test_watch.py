@@ -11,16 +11,9 @@ import pytest
 
 from bench.load.pairs import Family
 from bench.watch.__main__ import watched
-from bench.watch.servers import TABLE
-from bench.watch.servers import Regatta
-from bench.watch.servers import client_module
-from bench.watch.servers import encoded_headers
-from bench.watch.servers import varint
-from regatta.pb.regatta_pb2 import DeleteTableRequest
-from regatta.pb.regatta_pb2 import DeleteTableResponse
-from regatta.pb.regatta_pb2 import PutRequest
-from testing.daemon import KV
-from testing.daemon import unary
+from bench.watch.servers import TABLE, Regatta, client_module, encoded_headers, varint
+from regatta.pb.regatta_pb2 import DeleteTableRequest, DeleteTableResponse, PutRequest
+from testing.daemon import KV, unary
 from testing.waiting import TIMEOUT_S
 
 # One process compiles the client. Others would only wait for it.

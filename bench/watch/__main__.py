@@ -15,12 +15,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from bench.watch.servers import CLIENT_CORE
-from bench.watch.servers import Etcd
-from bench.watch.servers import Regatta
-from bench.watch.servers import WatchedServer
-from bench.watch.servers import client_module
-from bench.watch.servers import etcd_program
+from bench.watch.servers import (
+    CLIENT_CORE,
+    Etcd,
+    Regatta,
+    WatchedServer,
+    client_module,
+    etcd_program,
+)
 
 MIB = 2**20
 TIMEOUT_S = 120.0

@@ -5,42 +5,20 @@ server may send a million small messages a second: only headers go through libng
 """
 cimport cython
 from cpython.exc cimport PyErr_CheckSignals
-from libc.errno cimport EAGAIN
-from libc.errno cimport EINTR
-from libc.errno cimport errno
-from libc.stdint cimport uint8_t
-from libc.stdint cimport uint32_t
-from libc.stdint cimport uint64_t
-from libc.stdlib cimport calloc
-from libc.stdlib cimport free
-from libc.string cimport memcmp
-from libc.string cimport memcpy
-from libc.string cimport memmove
-from libc.string cimport memset
-from posix.time cimport CLOCK_MONOTONIC
-from posix.time cimport clock_gettime
-from posix.time cimport timespec
+from libc.errno cimport EAGAIN, EINTR, errno
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
+from libc.stdlib cimport calloc, free
+from libc.string cimport memcmp, memcpy, memmove, memset
+from posix.time cimport CLOCK_MONOTONIC, clock_gettime, timespec
 
-from _messages cimport KEY_BYTES
-from _messages cimport PATTERN_BYTES
-from _messages cimport PREFIX_BYTES
-from _messages cimport REQUEST_BYTES_MAX
-from _messages cimport TABLE_BYTES_MAX
-from _messages cimport Spec
-from _messages cimport is_value
-from _messages cimport write_put
-from regatta.http2._latencies cimport BUCKET_COUNT
-from regatta.http2._latencies cimport bucket_begin_ns
-from regatta.http2._latencies cimport bucket_of
-from regatta.http2._nghttp2_h cimport nghttp2_nv
-from regatta.wire._buffer cimport Buffer
-from regatta.wire._buffer cimport buffer_append
-from regatta.wire._buffer cimport buffer_free
-from regatta.wire._buffer cimport buffer_reserve
-from regatta.wire._reader cimport KIND_BYTES
-from regatta.wire._reader cimport Field
-from regatta.wire._reader cimport Slice
-from regatta.wire._reader cimport field_next
+from _messages cimport (
+    KEY_BYTES, PATTERN_BYTES, PREFIX_BYTES, REQUEST_BYTES_MAX, TABLE_BYTES_MAX, Spec, is_value,
+    write_put,
+)
+from regatta.base.http2._latencies cimport BUCKET_COUNT, bucket_begin_ns, bucket_of
+from regatta.base.http2._nghttp2_h cimport nghttp2_nv
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
+from regatta.base.wire._reader cimport KIND_BYTES, Field, Slice, field_next
 
 import select
 import socket

@@ -11,12 +11,8 @@ import grpc
 
 from regatta.pb.regatta_pb2 import WatchRequest
 from testing import processes
-from testing.compiled import ROOT
-from testing.compiled import compiled
-from testing.daemon import CHANNEL_OPTIONS
-from testing.daemon import Certificate
-from testing.daemon import Server
-from testing.daemon import free_port
+from testing.compiled import ROOT, compiled
+from testing.daemon import CHANNEL_OPTIONS, Certificate, Server, free_port
 from testing.h2peer import frame
 
 TABLE = b"watched"

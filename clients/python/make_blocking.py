@@ -12,7 +12,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parent / "regatta_client"
 
-SERVER = Path(__file__).parents[2] / "regatta"
+SERVER = Path(__file__).parents[2] / "regatta/base"
 COPIED = ("pem.py", "saved_text.py")
 
 HEAD = "# Made from {source} by `make python-client`: change that.\n"
@@ -59,8 +59,8 @@ def main(directory: str = str(PACKAGE)) -> None:
     for source in (PACKAGE / "aio").glob("*.py"):
         (target / "blocking" / source.name).write_text(blocking(source))
     for name in COPIED:
-        text = (SERVER / name).read_text().replace("from regatta.", "from regatta_client.")
-        (target / name).write_text(HEAD.format(source=f"regatta/{name}") + text)
+        text = (SERVER / name).read_text().replace("from regatta.base.", "from regatta_client.")
+        (target / name).write_text(HEAD.format(source=f"regatta/base/{name}") + text)
 
 
 if __name__ == "__main__":

@@ -11,9 +11,7 @@ import socket
 import ssl
 import sys
 
-from regatta_client import Client
-from regatta_client import NoConnection
-from regatta_client import RegattaError
+from regatta_client import Client, NoConnection, RegattaError
 
 timeout_s = 5.0
 PAIRS = [

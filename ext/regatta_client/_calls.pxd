@@ -2,8 +2,8 @@
 cimport cython
 from libc.stdint cimport int32_t
 
-from regatta.http2._nghttp2_h cimport nghttp2_session
-from regatta.wire._buffer cimport Buffer
+from regatta.base.http2._nghttp2_h cimport nghttp2_session
+from regatta.base.wire._buffer cimport Buffer
 
 
 @cython.final

@@ -11,8 +11,8 @@ from libc.stdint cimport INT32_MAX, int32_t, uint8_t, uint32_t, uint64_t
 from libc.stdio cimport snprintf
 from libc.string cimport memcmp, memcpy, memmove
 
-from regatta.http2._nghttp2_h cimport *
-from regatta.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.http2._nghttp2_h cimport *
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 
 cdef enum:
     HEADERS_MAX = 16

@@ -2,8 +2,8 @@
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint8_t
 
-from regatta.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
-from regatta.wire._sized cimport (
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, Slice, field_next
+from regatta.base.wire._sized cimport (
     bytes_size, bytes_write, far_number_size, far_number_write, head_write, message_field_size,
     number_size, number_write,
 )

@@ -3,20 +3,19 @@
 import os
 from pathlib import Path
 
-from regatta import limits
+from regatta.base import limits
 from regatta.config.endpoint import Endpoint
-from regatta.config.flags import Address
-from regatta.config.flags import Values
-from regatta.config.flags import quoted
-from regatta.config.settings import ApiSettings
-from regatta.config.settings import MaintenanceSettings
-from regatta.config.settings import MemorySettings
-from regatta.config.settings import OperatorsSettings
-from regatta.config.settings import TablesSettings
-from regatta.config.settings import TxnSettings
+from regatta.config.flags import Address, Values, quoted
+from regatta.config.settings import (
+    ApiSettings,
+    MaintenanceSettings,
+    MemorySettings,
+    OperatorsSettings,
+    TablesSettings,
+    TxnSettings,
+)
 from regatta.config.token import token_of
-from regatta.config.usage import required
-from regatta.config.usage import usage_error
+from regatta.config.usage import required, usage_error
 
 socket_path_bytes_max = 107  # what the system takes
 workers_max = 256

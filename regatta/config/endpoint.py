@@ -4,9 +4,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from regatta.config.flags import Address
-from regatta.config.flags import Kind
-from regatta.config.flags import parse_address
+from regatta.config.flags import Address, Kind, parse_address
 from regatta.config.paths import parse_path
 
 URL = re.compile(r"(?P<scheme>https?|unixs?):(?P<rest>[/~$].*)", re.IGNORECASE | re.DOTALL)

@@ -6,11 +6,7 @@ stand one a line, or are separated by white space where there is no line break.
 
 from collections.abc import Iterator, Mapping
 
-from regatta.config.flags import Flag
-from regatta.config.flags import Flags
-from regatta.config.flags import Given
-from regatta.config.flags import Source
-from regatta.config.flags import nearest
+from regatta.config.flags import Flag, Flags, Given, Source, nearest
 
 prefix = "REGATTA_"
 clients_prefix = "REGATTA_CLIENT_"  # of variables for commands that ask a node

@@ -14,15 +14,11 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Any, NamedTuple
 
+from regatta.base.errors import StartError
 from regatta.config.durations import parse_duration
-from regatta.config.numbers import parse_size
-from regatta.config.numbers import parse_uint
+from regatta.config.numbers import parse_size, parse_uint
 from regatta.config.paths import parse_path
-from regatta.config.slips import DASH
-from regatta.config.slips import quotes_around
-from regatta.config.slips import reason_for
-from regatta.config.slips import slip_in
-from regatta.errors import StartError
+from regatta.config.stray_characters import DASH, quotes_around, reason_for, slip_in
 
 
 class Given(NamedTuple):

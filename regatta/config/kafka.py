@@ -3,17 +3,12 @@
 import re
 from pathlib import Path
 
-from regatta import limits
-from regatta.config.flags import Address
-from regatta.config.flags import Values
-from regatta.config.flags import parse_address
-from regatta.config.flags import quoted
+from regatta.base import limits
+from regatta.config.definitions import FLAGS
+from regatta.config.flags import Address, Values, parse_address, quoted
+from regatta.config.kafka_properties import TlsFiles, remedy_for
 from regatta.config.settings import KafkaSettings
-from regatta.config.table import FLAGS
-from regatta.config.usage import required
-from regatta.config.usage import usage_error
-from regatta.kafka.properties import TlsFiles
-from regatta.kafka.properties import remedy_for
+from regatta.config.usage import required, usage_error
 
 KAFKA_TOPIC = re.compile(r"(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}")
 TLS_PROTOCOL = re.compile(r"ssl$", re.IGNORECASE)

@@ -2,10 +2,9 @@
 
 import os
 import re
-from glob import escape
-from glob import iglob
+from glob import escape, iglob
 
-from regatta.config.slips import slip_in
+from regatta.config.stray_characters import slip_in
 
 HOME = re.compile(r"\$HOME(?=/|$)|\$\{HOME\}(?=/|$)")
 

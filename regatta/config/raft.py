@@ -2,13 +2,10 @@
 
 from pathlib import Path
 
-from regatta.config.flags import Address
-from regatta.config.flags import Values
-from regatta.config.settings import PeerTlsSettings
-from regatta.config.settings import RaftSettings
-from regatta.config.table import single_node_address
-from regatta.config.usage import required
-from regatta.config.usage import usage_error
+from regatta.config.definitions import single_node_address
+from regatta.config.flags import Address, Values
+from regatta.config.settings import PeerTlsSettings, RaftSettings
+from regatta.config.usage import required, usage_error
 
 
 def raft_settings(values: Values) -> RaftSettings:

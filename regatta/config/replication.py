@@ -2,10 +2,8 @@
 
 from pathlib import Path
 
-from regatta.config.endpoint import Endpoint
-from regatta.config.endpoint import parse_endpoint
-from regatta.config.flags import Values
-from regatta.config.flags import quoted
+from regatta.config.endpoint import Endpoint, parse_endpoint
+from regatta.config.flags import Values, quoted
 from regatta.config.settings import ReplicationSettings
 from regatta.config.token import token_of
 from regatta.config.usage import usage_error

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from regatta.config.endpoint import Endpoint
 from regatta.config.flags import Address
-from regatta.kafka.properties import TlsFiles
+from regatta.config.kafka_properties import TlsFiles
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,16 +3,12 @@
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from regatta.base.files import hint_on_missing
+from regatta.config.config_file import find_files, read_file, searched
+from regatta.config.definitions import FLAGS
 from regatta.config.environment import read_environment
-from regatta.config.file import find_files
-from regatta.config.file import read_file
-from regatta.config.file import searched
-from regatta.config.flags import Source
-from regatta.config.flags import resolve_flag
-from regatta.config.flags import whole_text
-from regatta.config.table import FLAGS
+from regatta.config.flags import Source, resolve_flag, whole_text
 from regatta.config.usage import usage_error
-from regatta.files import hint_on_missing
 
 # The container image has variables for these, which flags are to replace.
 set_by_image = {"raft.node-host-dir", "raft.state-machine-dir"}

@@ -1,13 +1,11 @@
 """Tokens that guard a service: given as they are, or in a file."""
 
-from regatta.config.flags import Values
-from regatta.config.flags import parse_secret
-from regatta.config.slips import quotes_around
+from regatta.base.errors import StartError
+from regatta.base.files import hint_on_missing
+from regatta.base.saved_text import NotText, decode
+from regatta.config.flags import Values, parse_secret
+from regatta.config.stray_characters import quotes_around
 from regatta.config.usage import usage_error
-from regatta.errors import StartError
-from regatta.files import hint_on_missing
-from regatta.saved_text import NotText
-from regatta.saved_text import decode
 
 token_bytes_max = 1024
 saved_bytes_max = 1 << 16  # with line ends, and up to four bytes a character

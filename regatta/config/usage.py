@@ -2,9 +2,9 @@
 
 from typing import Any
 
+from regatta.base.errors import StartError
+from regatta.config.definitions import FLAGS
 from regatta.config.flags import Values
-from regatta.config.table import FLAGS
-from regatta.errors import StartError
 
 
 def required(values: Values, name: str) -> Any:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 stall_s_max = 15.0  # without progress, before reading continues without the order
 
 
-class Backlog:
+class TopicBacklog:
     """The records that a topic had, and its table lacked, when a node began to read."""
 
     def __init__(self, ends: Mapping[int, int], assigned: Collection[int], now_s: float) -> None:

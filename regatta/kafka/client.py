@@ -14,18 +14,14 @@ from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
-from confluent_kafka import Consumer
-from confluent_kafka import KafkaError
-from confluent_kafka import KafkaException
+from confluent_kafka import Consumer, KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from regatta import clock
-from regatta.errors import StartError
-from regatta.errors import Unavailable
-from regatta.files import hint_on_missing
-from regatta.kafka.properties import TlsFiles
-from regatta.kafka.properties import without_secrets
-from regatta.pem import PemFile
+from regatta.base import clock
+from regatta.base.errors import StartError, Unavailable
+from regatta.base.files import hint_on_missing
+from regatta.base.pem import PemFile
+from regatta.config.kafka_properties import TlsFiles, without_secrets
 
 setup_timeout_ms_min, setup_timeout_ms_max = 1_000, 2**31 - 1  # librdkafka's limits
 ask_interval_s = 5.0  # between requests for missing topics
@@ -183,7 +179,7 @@ class TopicSearch:
         # Short at first, to report soon why there is no response, then longer for slow brokers.
         self._timeout_s = ask_timeout_s_min
         self._problem = ""
-        self._admin = Admin(properties)
+        self._admin = BrokerAdmin(properties)
 
     def ask(self) -> None:
         """Ask the brokers for the missing topics; blocks up to 30 s."""
@@ -225,7 +221,7 @@ async def in_daemon_thread(work: Callable[[], None]) -> None:
     await asyncio.wrap_future(done)
 
 
-class Admin:
+class BrokerAdmin:
     """An admin client that is kept between requests, for any thread.
 
     Each new client authenticates again, and with OAUTHBEARER fetches a token of its own.
@@ -236,14 +232,14 @@ class Admin:
         self._properties = properties
         self._lock = threading.Lock()
         self._client: AdminClient | None = None
-        self._reports = Reports()
+        self._reports = ClientEvents()
         self._response_s = 0.0
 
     def client(self) -> AdminClient:
         """Return the client, or a new one if it can't recover by itself."""
         with self._lock:
             if self._client is None or not self._is_usable(self._client):
-                self._reports, self._response_s = Reports(), clock.monotonic()
+                self._reports, self._response_s = ClientEvents(), clock.monotonic()
                 self._client = AdminClient(
                     {**self._properties, **QUIET, "statistics.interval.ms": admin_statistics_ms},
                     logger=SILENT,
@@ -276,7 +272,7 @@ class Admin:
             self._client = None
 
 
-class Reports:
+class ClientEvents:
     """The last reports of a client. They are kept apart, so that no cycle keeps it alive."""
 
     def __init__(self) -> None:

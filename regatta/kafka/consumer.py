@@ -11,49 +11,35 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from contextlib import suppress
 from typing import Any
 
-from confluent_kafka import OFFSET_BEGINNING
-from confluent_kafka import OFFSET_END
-from confluent_kafka import Consumer as Client
-from confluent_kafka import KafkaError
-from confluent_kafka import KafkaException
-from confluent_kafka import Message
-from confluent_kafka import TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    OFFSET_END,
+    Consumer as Client,
+    KafkaError,
+    KafkaException,
+    Message,
+    TopicPartition,
+)
 
-from regatta import clock
-from regatta.engine import Engine
-from regatta.engine import Position
-from regatta.errors import Aborted
-from regatta.errors import DataLoss
-from regatta.errors import RegattaError
-from regatta.errors import Unavailable
-from regatta.kafka import backlog
-from regatta.kafka import ordering
-from regatta.kafka._batch import Cursor
-from regatta.kafka._batch import Skip
-from regatta.kafka._batch import encode
-from regatta.kafka._order import RecentKeys
-from regatta.kafka._order import split_by_topic
-from regatta.kafka.backlog import Backlog
+from regatta.base import clock
+from regatta.base.errors import Aborted, DataLoss, RegattaError, Unavailable
+from regatta.kafka import backlog, ordering
+from regatta.kafka._order import RecentKeys, split_by_topic
+from regatta.kafka._topic_batch import Cursor, Skip, encode
+from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
-from regatta.kafka.catch_up import CatchUp
-from regatta.kafka.catch_up import unknown
+from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.kafka.client import check_brokers
-from regatta.kafka.client_log import RepeatFilter
-from regatta.kafka.client_log import not_connected
-from regatta.kafka.client_log import repeat_s
-from regatta.kafka.descriptions import Description
-from regatta.kafka.descriptions import Descriptions
-from regatta.kafka.descriptions import unix_ms
+from regatta.kafka.client_log import RepeatFilter, not_connected, repeat_s
+from regatta.kafka.descriptions import Description, Descriptions, unix_ms
 from regatta.kafka.feed import Feed
-from regatta.kafka.metrics import fetch_settings
-from regatta.kafka.metrics import measure
+from regatta.kafka.metrics import fetch_settings, measure
 from regatta.kafka.ordering import Ordering
 from regatta.kafka.refill import Refill
 from regatta.kafka.topic import Topic
-from regatta.kafka.ttl import expiry_time_ms
-from regatta.kafka.ttl import mismatch_warning
-from regatta.kafka.ttl import stored_ttls
+from regatta.kafka.ttl import expiry_time_ms, mismatch_warning, stored_ttls
 from regatta.pb.members_pb2 import TOPIC_ENDS
+from regatta.tables.engine import Engine, Position
 
 log = logging.getLogger("regatta.consumer")
 client_log = log.getChild("client")
@@ -409,7 +395,7 @@ class Consumer:
         if self._engine.peers.is_alone or not topic.cursors:
             return
         try:
-            found = Backlog(ends_of(client, topic), topic.cursors, clock.monotonic())
+            found = TopicBacklog(ends_of(client, topic), topic.cursors, clock.monotonic())
         except KafkaException as error:
             self._warn(f"topic {topic.name}: can't look for a backlog in all partitions: {error}")
             return

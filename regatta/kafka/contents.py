@@ -2,21 +2,18 @@
 
 from collections.abc import Iterator, Sequence
 
-from confluent_kafka import KafkaError
-from confluent_kafka import KafkaException
-from confluent_kafka import Message
+from confluent_kafka import KafkaError, KafkaException, Message
 
-from regatta import limits
-from regatta.engine import Position
-from regatta.kafka._batch import deadline_of
+from regatta.base import limits
 from regatta.kafka._order import RecentKeys
+from regatta.kafka._topic_batch import deadline_of
 from regatta.kafka.old_table import OldTable
 from regatta.kafka.ordering import keys_bytes_max
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.tables.engine import Position
 
 
-class Contents:
+class TopicContents:
     """Commands for the records of some partitions from their beginnings on, and their positions."""
 
     def __init__(

@@ -12,17 +12,14 @@ from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any, NamedTuple, TypeVar
 
-from confluent_kafka import IsolationLevel
-from confluent_kafka import KafkaException
-from confluent_kafka import TopicCollection
-from confluent_kafka import TopicPartition
+from confluent_kafka import IsolationLevel, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.admin._config import ConfigResource
 from confluent_kafka.admin._listoffsets import OffsetSpec
 from confluent_kafka.admin._topic import TopicDescription
 
-from regatta import clock
-from regatta.kafka.client import Admin
+from regatta.base import clock
+from regatta.kafka.client import BrokerAdmin
 
 interval_s = 30.0  # between requests
 timeout_s = 5.0
@@ -83,7 +80,7 @@ class Descriptions:
             self._answers.put(found)
 
 
-def describe(admin: Admin, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
+def describe(admin: BrokerAdmin, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
     """Request the descriptions of *topics*; blocks.
 
     The description of a missing topic is empty, and so are all if no broker answers.

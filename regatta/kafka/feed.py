@@ -4,16 +4,12 @@ import asyncio
 import logging
 from collections import deque
 from functools import partial
-from queue import Empty
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from typing import NamedTuple
 
-from regatta.engine import Applied
-from regatta.engine import Engine
-from regatta.errors import Internal
-from regatta.errors import RegattaError
-from regatta.errors import Unavailable
-from regatta.kafka._batch import TopicBatch
+from regatta.base.errors import Internal, RegattaError, Unavailable
+from regatta.kafka._topic_batch import TopicBatch
+from regatta.tables.engine import Applied, Engine
 
 log = logging.getLogger("regatta.consumer")
 

@@ -8,11 +8,10 @@ the table.
 
 from collections.abc import Iterable
 
-from regatta.engine import Engine
-from regatta.errors import Aborted
+from regatta.base.errors import Aborted
 from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import RangeResponse
+from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
+from regatta.tables.engine import Engine
 
 
 class OldTable:

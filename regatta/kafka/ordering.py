@@ -7,10 +7,7 @@ another. Brokers deliver partitions in any order, so the old value could be appl
 import math
 from collections.abc import Iterator, Mapping
 
-from confluent_kafka import Consumer as Client
-from confluent_kafka import KafkaError
-from confluent_kafka import Message
-from confluent_kafka import TopicPartition
+from confluent_kafka import Consumer as Client, KafkaError, Message, TopicPartition
 
 from regatta.kafka._order import Merge
 

@@ -13,33 +13,29 @@ from collections.abc import Coroutine, Mapping, Sequence
 from concurrent.futures import wait
 from typing import Any, TypeVar
 
-from confluent_kafka import OFFSET_BEGINNING
-from confluent_kafka import Consumer as Client
-from confluent_kafka import KafkaException
-from confluent_kafka import Message
-from confluent_kafka import TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer as Client,
+    KafkaException,
+    Message,
+    TopicPartition,
+)
 
-from regatta import limits
-from regatta.backups.records import Part
-from regatta.backups.restoring import TableRestore
-from regatta.backups.restoring import id_bytes
-from regatta.engine import Engine
-from regatta.engine import Position
-from regatta.errors import Aborted
-from regatta.errors import RegattaError
-from regatta.errors import Unavailable
+from regatta.base import limits
+from regatta.base.errors import Aborted, RegattaError, Unavailable
+from regatta.cluster.replica.table_commands import sources_of
 from regatta.kafka.catch_up import duration
 from regatta.kafka.client import check_brokers
-from regatta.kafka.contents import Contents
+from regatta.kafka.contents import TopicContents
 from regatta.kafka.descriptions import unix_ms
 from regatta.kafka.old_table import OldTable
-from regatta.kafka.ordering import Ordering
-from regatta.kafka.ordering import is_failure
-from regatta.kafka.ttl import expiry_time_ms
-from regatta.kafka.ttl import stored_ttls
+from regatta.kafka.ordering import Ordering, is_failure
+from regatta.kafka.ttl import expiry_time_ms, stored_ttls
 from regatta.pb.maintenance_pb2 import RestoreInfo
 from regatta.pb.mvcc_pb2 import Command
-from regatta.replica.table_commands import sources_of
+from regatta.tables.backups.backup_stream import RestoreStep
+from regatta.tables.backups.restoring import TableRestore, id_bytes
+from regatta.tables.engine import Engine, Position
 
 log = logging.getLogger("regatta.consumer")
 
@@ -81,7 +77,7 @@ class Refill:
         self._partitions = [one.partition for one in positions]
         old_table = None if has_lost else OldTable(engine, self._topic, topic_id)
         self._applied_below = old_table.positions if old_table else {}
-        self._contents = Contents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
+        self._contents = TopicContents(self._topic, self._partitions, topic_id, ttl_ms, old_table)
         ttls = stored_ttls(engine, self._topic, ttl_ms)
         self._stored_ttls_ms = {
             one: ttls.after_records(one) if old_table else ttls.configured
@@ -183,7 +179,7 @@ class Refill:
                 raise Unavailable("the node is stopping")
         return future.result()
 
-    def _parts(self, messages: Sequence[Message]) -> list[Part]:
+    def _parts(self, messages: Sequence[Message]) -> list[RestoreStep]:
         """Return parts of the restore with the changes of *messages*."""
         parts = []
         now_ms = expiry_time_ms(self._engine) if self._ttl_ms else 0
@@ -191,7 +187,7 @@ class Refill:
             previous, self._part_count = self._part_count, self._part_count + 1
             restore = Command.Restore(id=self._id, previous=previous, next=self._part_count)
             command.restore.CopyFrom(restore)
-            parts.append(Part(previous, self._part_count, command.SerializeToString()))
+            parts.append(RestoreStep(previous, self._part_count, command.SerializeToString()))
         return parts
 
     def _is_ready(self, ends: Mapping[int, int]) -> bool:

@@ -4,14 +4,12 @@ import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from regatta.engine import Position
-from regatta.kafka._batch import Cursor
-from regatta.kafka._batch import TopicBatch
-from regatta.kafka.backlog import Backlog
+from regatta.kafka._topic_batch import Cursor, TopicBatch
+from regatta.kafka.backlog import TopicBacklog
 from regatta.kafka.backoff import Backoff
-from regatta.kafka.catch_up import CatchUp
-from regatta.kafka.catch_up import unknown
+from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.pb.mvcc_pb2 import Command
+from regatta.tables.engine import Position
 
 markers_s_min = 90.0  # shorter times can't be checked, since ends are requested every 30 s
 completeness_interval_s = 600.0  # between updates of the stored completeness time
@@ -50,7 +48,7 @@ class Topic:
     ttl_differs: bool = False  # the table has records that were stored with another TTL
     # In a cluster: the backlog that one node reads for all, whether to look for one before reading
     # continues, and the sum of the stored positions of all partitions, which a reset lowers.
-    backlog: Backlog | None = None
+    backlog: TopicBacklog | None = None
     may_have_backlog: bool = False
     stored_total: int = 0
     lag: int = unknown  # unread records

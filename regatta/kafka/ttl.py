@@ -6,10 +6,8 @@ records. Each position stores the TTL of the records before it.
 
 from collections.abc import Sequence
 
-from regatta.engine import Engine
-from regatta.engine import Position
-from regatta.engine import due_keys
 from regatta.kafka.descriptions import unix_ms
+from regatta.tables.engine import Engine, Position, due_keys
 
 UNKNOWN, NO_TTL, SEVERAL = 0, -1, -2  # special values of Position.ttl_ms
 latest_ms = 2**63 - 1

@@ -1,10 +1,12 @@
-from regatta.raft._message import ConfChange
-from regatta.raft._message import ConfState
-from regatta.raft._message import Entry
-from regatta.raft._message import EntryKind
-from regatta.raft._message import HardState
-from regatta.raft._message import Message
-from regatta.raft._message import Snapshot
+from regatta.raft._message import (
+    ConfChange,
+    ConfState,
+    Entry,
+    EntryKind,
+    HardState,
+    Message,
+    Snapshot,
+)
 
 # Decoders copy the data, skip unknown fields, and raise MalformedMessage for invalid bytes.
 # Encoders raise ValueError for lists longer than proto/regatta/pb/raft.proto allows.

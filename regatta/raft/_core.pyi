@@ -3,12 +3,8 @@ from collections.abc import Callable
 from typing_extensions import disjoint_base
 
 from regatta.raft._membership import Configuration
-from regatta.raft._message import ConfChange
-from regatta.raft._message import ConfState
-from regatta.raft._message import Message
-from regatta.raft._message import Role
-from regatta.raft._ready import Ready
-from regatta.raft._ready import Status
+from regatta.raft._message import ConfChange, ConfState, Message, Role
+from regatta.raft._ready import Ready, Status
 from regatta.raft._storage import Storage
 from regatta.raft.config import Config
 

@@ -2,11 +2,7 @@ from dataclasses import dataclass
 from typing import NamedTuple, final
 
 from regatta.raft._membership import Configuration
-from regatta.raft._message import Entry
-from regatta.raft._message import HardState
-from regatta.raft._message import Message
-from regatta.raft._message import Role
-from regatta.raft._message import Snapshot
+from regatta.raft._message import Entry, HardState, Message, Role, Snapshot
 from regatta.raft._progress import Progress
 
 class SoftState(NamedTuple):

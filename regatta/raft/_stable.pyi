@@ -2,12 +2,8 @@ from collections.abc import Callable
 
 from typing_extensions import disjoint_base
 
-from regatta.errors import StartError
-from regatta.raft._message import ConfState
-from regatta.raft._message import Entry
-from regatta.raft._message import HardState
-from regatta.raft._message import Message
-from regatta.raft._message import Snapshot
+from regatta.base.errors import StartError
+from regatta.raft._message import ConfState, Entry, HardState, Message, Snapshot
 from regatta.raft._storage import Storage
 
 class DamagedLog(Exception):

@@ -1,9 +1,6 @@
 from typing_extensions import disjoint_base
 
-from regatta.raft._message import ConfState
-from regatta.raft._message import Entry
-from regatta.raft._message import HardState
-from regatta.raft._message import Snapshot
+from regatta.raft._message import ConfState, Entry, HardState, Snapshot
 
 class Compacted(Exception):
     """The requested index was compacted; only a snapshot has its effects."""

@@ -3,8 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from regatta.raft._message import APPLY_THREAD
-from regatta.raft._message import NO_NODE
+from regatta.raft._message import APPLY_THREAD, NO_NODE
 
 UNLIMITED = 2**64 - 1
 

@@ -1,26 +1,20 @@
 """Log entries with records of what they did, as watchers are told them."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from regatta.errors import DataLoss
-from regatta.history._changes import encode_changes
+from regatta.base.errors import DataLoss
+from regatta.base.wire import checksum
 from regatta.pb.regatta_pb2 import WatchResponse
 from regatta.raft import Entry
-from regatta.store import ReadSnapshot
-from regatta.store import StateMachine
-from regatta.wire import checksum
+from regatta.storage import ReadSnapshot, StateMachine
+from regatta.tables.history._changes import encode_changes
 from tests.fuzz import messages
 from tests.fuzz.messages import varint
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
-from tests.store.storage import GROUP
-from tests.store.storage import Applier
-from tests.store.storage import running
+from tests.fuzz.mutation import below, mutate_bytes, pick
+from tests.unit.storage.storage import GROUP, Applier, running
 
 MARKS = (b"", b"\1", b"\2", b"\3\1\0k", b"\4", b"\0\1", b"\0\0\3\2\0ke")
 

@@ -1,26 +1,19 @@
 """Whatever a server sends to the Python client's compiled modules."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
 import ngh2
 
-from regatta_client import Internal
-from regatta_client import _messages
-from regatta_client import messages as by_protobuf
-from regatta_client._calls import Call
-from regatta_client._calls import Session
+from regatta_client import Internal, _messages, messages as by_protobuf
+from regatta_client._calls import Call, Session
 from regatta_client.address import parse_address
 from regatta_client.dialer import headers_for
-from regatta_client.pb.regatta_pb2 import RangeResponse
-from regatta_client.pb.regatta_pb2 import TxnResponse
-from tests.fuzz import frames
-from tests.fuzz import messages
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
+from regatta_client.pb.regatta_pb2 import RangeResponse, TxnResponse
+from tests.fuzz import frames, messages
+from tests.fuzz.mutation import below, pick
 
 HEADERS = headers_for(parse_address("localhost:1"), "token")
 REQUESTS = (b"", b"short", bytes(70_000), b"x", b"y", b"z")

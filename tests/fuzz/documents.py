@@ -4,9 +4,7 @@ import json
 from random import Random
 from typing import Any
 
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
+from tests.fuzz.mutation import below, mutate_bytes, pick
 
 BODIES: tuple[dict[str, Any], ...] = (
     {"table": "dGFibGU=", "key": "a2V5"},

@@ -10,14 +10,8 @@ import cramjam
 import ngh2
 
 from regatta.pb.mvcc_pb2 import RequestOp
-from regatta.pb.regatta_pb2 import DeleteRangeRequest
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import TxnRequest
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
-from tests.fuzz.mutation import shuffle_some
+from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest
+from tests.fuzz.mutation import below, mutate_bytes, pick, shuffle_some
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, CONTINUATION = 0, 1, 9

@@ -4,23 +4,17 @@ import os
 import struct
 import zlib
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from regatta.errors import StartError
-from regatta.measure import Histogram
-from regatta.measure import disk_bounds_s
-from regatta.peer import known
-from regatta.peer import state_file
-from regatta.store import RaftLog
-from regatta.store import checkpoint
-from regatta.store import journal
-from regatta.store._env import Environment
-from regatta.store._journal import Journal
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
+from regatta.base.errors import StartError
+from regatta.base.measure import Histogram, disk_bounds_s
+from regatta.cluster.peer import known, state_file
+from regatta.storage import RaftLog, checkpoint, journal
+from regatta.storage._env import Environment
+from regatta.storage._journal import Journal
+from tests.fuzz.mutation import below, mutate_bytes
 
 FILE_BYTES_MAX = 1 << 30  # that a head may make of a file
 

@@ -4,27 +4,27 @@ from contextlib import suppress
 from random import Random
 from typing import Any
 
-from regatta.raft import APPEND_THREAD
-from regatta.raft import APPLY_THREAD
-from regatta.raft import ConfChange
-from regatta.raft import Core
-from regatta.raft import Entry
-from regatta.raft import EntryKind
-from regatta.raft import MalformedMessage
-from regatta.raft import MembershipError
-from regatta.raft import Message
-from regatta.raft import MessageType
-from regatta.raft import ProposalDropped
-from regatta.raft import Snapshot
-from regatta.raft import StepError
-from regatta.raft import decode_conf_change
-from regatta.raft import decode_message
-from testing.raft_group import Group
-from testing.raft_group import GroupMember
+from regatta.raft import (
+    APPEND_THREAD,
+    APPLY_THREAD,
+    ConfChange,
+    Core,
+    Entry,
+    EntryKind,
+    MalformedMessage,
+    MembershipError,
+    Message,
+    MessageType,
+    ProposalDropped,
+    Snapshot,
+    StepError,
+    decode_conf_change,
+    decode_message,
+)
+from testing.raft_group import Group, GroupMember
 from tests.fuzz import raft
 from tests.fuzz.messages import changed
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
+from tests.fuzz.mutation import below, pick
 
 # A group that was lied to may talk for ever: this is how much of it we listen to.
 MESSAGES_MAX = 2000

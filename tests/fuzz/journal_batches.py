@@ -3,7 +3,7 @@
 import struct
 from random import Random
 
-from regatta.wire._checksum import checksum
+from regatta.base.wire._checksum import checksum
 from tests.fuzz.mutation import below
 
 ITEM = struct.Struct("<IIQQQQ24x")  # kind, kind of the entry, group, index, term, size

@@ -2,21 +2,20 @@
 
 from random import Random
 
-from confluent_kafka import KafkaError
-from confluent_kafka import Message
+from confluent_kafka import KafkaError, Message
 
-from regatta.kafka._batch import Cursor
-from regatta.kafka._batch import encode
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
-from tests.kafka.batch_model import UNBOUNDED
-from tests.kafka.batch_model import check_aside
-from tests.kafka.batch_model import command_of
-from tests.kafka.batch_model import cursors_of
-from tests.kafka.batch_model import event
-from tests.kafka.batch_model import ids_of
-from tests.kafka.batch_model import model_of
-from tests.kafka.batch_model import record
+from regatta.kafka._topic_batch import Cursor, encode
+from tests.fuzz.mutation import below, pick
+from tests.integration.kafka.batch_model import (
+    UNBOUNDED,
+    check_aside,
+    command_of,
+    cursors_of,
+    event,
+    ids_of,
+    model_of,
+    record,
+)
 
 KEYS = (b"a", b"key", bytes(127), bytes(128), bytes(1024), bytes(1025), b"", None)
 VALUES = (b"", b"value", None, bytes(127), bytes(128), bytes(16_384), bytes((2 << 20) + 1))

@@ -4,20 +4,13 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from random import Random
 
-from regatta.errors import FailedPrecondition
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import Compare
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.mvcc_pb2 import RequestOp
-from regatta.pb.mvcc_pb2 import Txn
+from regatta.base.errors import FailedPrecondition
+from regatta.cluster.replica.format6 import downgrade
+from regatta.cluster.replica.table_commands import upstream_command
+from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, RequestOp, Txn
 from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.replica.format6 import downgrade
-from regatta.replica.table_commands import upstream_command
-from regatta.store.table_meta import Upstream
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
-from tests.fuzz.mutation import shuffle_some
+from regatta.storage.table_meta import Upstream
+from tests.fuzz.mutation import below, mutate_bytes, pick, shuffle_some
 
 TABLE = b"table"
 KEYS = (b"key", b"k", b"key2", b"\0", b"\xff", b"a" * 40, b"z" * 1024)

@@ -5,26 +5,13 @@ from contextlib import contextmanager
 from pathlib import Path
 from random import Random
 
-from regatta.copies.pieces import ENTRY_HEAD
-from regatta.copies.pieces import HEAD
-from regatta.copies.pieces import IS_LAST
+from regatta.cluster.peer.frames import BadFrameError, Frames, frame, join, split
+from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
 from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.peer.frames import BadFrameError
-from regatta.peer.frames import Frames
-from regatta.peer.frames import frame
-from regatta.peer.frames import join
-from regatta.peer.frames import split
-from regatta.peer.identity import Identity
-from regatta.peer.identity import RefusedError
-from regatta.peer.identity import read_handshake
-from regatta.raft import MalformedMessage
-from regatta.raft import Message
-from regatta.raft import decode_message
-from tests.fuzz import messages
-from tests.fuzz import raft
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
+from regatta.raft import MalformedMessage, Message, decode_message
+from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD, IS_LAST
+from tests.fuzz import messages, raft
+from tests.fuzz.mutation import below, mutate_bytes, pick
 
 EPOCH = 4711
 HANDSHAKE = Identity(1, 2, b"d" * 16, b"r" * 16).handshake(1, 5)

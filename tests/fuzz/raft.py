@@ -7,18 +7,19 @@ from typing import Any
 from google.protobuf.message import Message as PbMessage
 
 from regatta.pb import raft_pb2 as pb
-from regatta.raft import EntryKind
-from regatta.raft import MalformedMessage
-from regatta.raft import decode_conf_change
-from regatta.raft import decode_conf_state
-from regatta.raft import decode_entry
-from regatta.raft import decode_hard_state
-from regatta.raft import decode_message
-from regatta.raft import decode_snapshot
+from regatta.raft import (
+    EntryKind,
+    MalformedMessage,
+    decode_conf_change,
+    decode_conf_state,
+    decode_entry,
+    decode_hard_state,
+    decode_message,
+    decode_snapshot,
+)
 from tests.fuzz.messages import changed
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
-from tests.raft import reference
+from tests.fuzz.mutation import below, pick
+from tests.unit.raft import reference
 
 Enum = Sequence[Any]  # protobuf's stubs know no more
 

@@ -1,30 +1,22 @@
 """What a leader's cluster sends, as a follower applies it and passes it on."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from regatta.errors import Code
-from regatta.errors import DataLoss
-from regatta.errors import FailedPrecondition
-from regatta.following.proposals import check_entries
-from regatta.history._batches import encode_batches
-from regatta.history._changes import encode_changes
+from regatta.base.errors import Code, DataLoss, FailedPrecondition
 from regatta.pb.mvcc_pb2 import Command
 from regatta.raft import Entry
-from regatta.store import ReadSnapshot
-from regatta.store import StateMachine
+from regatta.replication.proposals import check_entries
+from regatta.storage import ReadSnapshot, StateMachine
+from regatta.tables.history._changes import encode_changes
+from regatta.tables.history._entry_batches import encode_batches
 from tests.fuzz import messages
-from tests.fuzz.changes import MARKS
-from tests.fuzz.changes import deletions
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
-from tests.store.replicated import batch
-from tests.store.replicated import followed
-from tests.store.storage import running
+from tests.fuzz.changes import MARKS, deletions
+from tests.fuzz.mutation import below, mutate_bytes, pick
+from tests.unit.storage.replicated import batch, followed
+from tests.unit.storage.storage import running
 
 OTHER_TYPES = Command.TOUCH, Command.EXPIRE, Command.INCREMENT, Command.REPLICATED
 

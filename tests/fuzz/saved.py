@@ -1,24 +1,18 @@
 """Files that people write: settings in every form, rights, certificates and keys."""
 
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from regatta.access.subjects import subjects_in
-from regatta.config import FLAGS
-from regatta.config import load
-from regatta.config.file import read_file
-from regatta.config.formats import PARSERS
-from regatta.config.formats import FormatError
-from regatta.errors import StartError
-from regatta.pem import PemFile
-from regatta.saved_text import NotText
-from regatta.saved_text import decode
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
+from regatta.base.errors import StartError
+from regatta.base.pem import PemFile
+from regatta.base.saved_text import NotText, decode
+from regatta.config import FLAGS, load
+from regatta.config.config_file import read_file
+from regatta.config.file_formats import PARSERS, FormatError
+from regatta.server.auth.subjects import subjects_in
+from tests.fuzz.mutation import below, mutate_bytes, pick
 
 TOKENS = (
     *(b"raft", b"node-id", b"tables.names", b"RAFT_NODE_ID", b"grants", b"rights", b"cn"),

@@ -6,8 +6,7 @@ import os
 import struct
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -15,78 +14,69 @@ from typing import Any
 import cramjam
 from google.protobuf.message import DecodeError
 
-from regatta import limits
-from regatta.api import json_codec
-from regatta.api.kv import KV
-from regatta.api.maintenance import Maintenance
-from regatta.api.rest import ROUTES
-from regatta.api.rest import Rest
-from regatta.api.service import methods_of
-from regatta.api.tables import Tables
-from regatta.api.timeouts import TimerWheel
-from regatta.backups import frames
-from regatta.backups.records import Records
-from regatta.engine import Engine
-from regatta.errors import Code
-from regatta.errors import InvalidArgument
-from regatta.errors import RegattaError
-from regatta.errors import StartError
-from regatta.http2 import Call
-from regatta.http2 import Session
-from regatta.http2 import live_streams
-from regatta.kv._node_handler import NodeHandler
-from regatta.kv._read import ReadHandler
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import CommandResult
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.mvcc_pb2 import Txn
-from regatta.pb.regatta_pb2 import DeleteRangeRequest
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import RangeRequest
-from regatta.pb.regatta_pb2 import RangeResponse
-from regatta.pb.regatta_pb2 import ResetRequest
-from regatta.pb.regatta_pb2 import TxnRequest
-from regatta.pb.regatta_pb2 import TxnResponse
+from regatta.base import limits
+from regatta.base.errors import Code, InvalidArgument, RegattaError, StartError
+from regatta.base.http2 import Call, Session, live_streams
+from regatta.base.wire._snappy import unframe
+from regatta.cluster.replica._leaders import Leaders
+from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue, Txn
+from regatta.pb.regatta_pb2 import (
+    DeleteRangeRequest,
+    PutRequest,
+    RangeRequest,
+    RangeResponse,
+    ResetRequest,
+    TxnRequest,
+    TxnResponse,
+)
 from regatta.raft import Entry
-from regatta.replica._leaders import Leaders
-from regatta.store import BatchReader
-from regatta.store import RaftLog
-from regatta.store import ReadSnapshot
-from regatta.store import StateMachine
-from regatta.store import journal
-from regatta.store._copy import copies
-from regatta.store._env import Environment
-from regatta.store.opening import open_stores
-from regatta.wire._snappy import unframe
+from regatta.server.api import json_codec
+from regatta.server.api.kv import KV
+from regatta.server.api.maintenance import Maintenance
+from regatta.server.api.rest import ROUTES, Rest
+from regatta.server.api.service import methods_of
+from regatta.server.api.tables import TablesService
+from regatta.server.api.timeouts import TimerWheel
+from regatta.storage import BatchReader, RaftLog, ReadSnapshot, StateMachine, journal
+from regatta.storage._env import Environment
+from regatta.storage._snapshot_transfer import copies
+from regatta.storage.opening import open_stores
+from regatta.tables.backups import snappy_frames as frames
+from regatta.tables.backups.backup_stream import RecordReader
+from regatta.tables.engine import Engine
+from regatta.tables.kv._node_handler import NodeHandler
+from regatta.tables.kv._read import ReadHandler
 from testing import dataset
-from tests.fuzz import changes
-from tests.fuzz import client
-from tests.fuzz import documents
-from tests.fuzz import heads
-from tests.fuzz import hostile
-from tests.fuzz import journal_batches
-from tests.fuzz import kafka
-from tests.fuzz import messages
-from tests.fuzz import peers
-from tests.fuzz import raft
-from tests.fuzz import replicated
-from tests.fuzz import rights
-from tests.fuzz import saved
-from tests.fuzz import txns
-from tests.fuzz import wreck
-from tests.fuzz import writes
-from tests.fuzz.frames import DATA
-from tests.fuzz.frames import HEADERS
-from tests.fuzz.frames import Frame
-from tests.fuzz.frames import changed_conversation
-from tests.fuzz.frames import encode
-from tests.fuzz.frames import message
-from tests.fuzz.frames import parse_frames
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import mutate_bytes
-from tests.fuzz.mutation import pick
-from tests.store import pages
-from tests.store.storage import running
+from tests.fuzz import (
+    acl,
+    changes,
+    client,
+    documents,
+    heads,
+    hostile,
+    journal_batches,
+    kafka,
+    messages,
+    page_corruption,
+    peers,
+    raft,
+    replicated,
+    saved,
+    txns,
+    writes,
+)
+from tests.fuzz.frames import (
+    DATA,
+    HEADERS,
+    Frame,
+    changed_conversation,
+    encode,
+    message,
+    parse_frames,
+)
+from tests.fuzz.mutation import below, mutate_bytes, pick
+from tests.unit.storage import pages
+from tests.unit.storage.storage import running
 
 Run = Callable[[Random], None]
 
@@ -483,7 +473,7 @@ def backups(directory: Path) -> Iterator[Run]:
     """What comes as a backup of a table: it makes commands, or is refused."""
 
     def run(chance: Random) -> None:
-        stream = Records(bytes(16), 0, 0)
+        stream = RecordReader(bytes(16), 0, 0)
         commands = [messages.command(chance).SerializeToString() for _ in range(below(chance, 9))]
         found = b"".join(len(one).to_bytes(8, "little") + one for one in commands)
         if chance.random() < 0.3:
@@ -552,7 +542,10 @@ def json_bodies(directory: Path) -> Iterator[Run]:
     failures: list[str] = []
     engine = Engine(stores, 1, failures.append)
     engine.attach(loop)
-    methods, wheel = methods_of([KV(engine), Tables(engine), Maintenance(engine)]), TimerWheel()
+    methods, wheel = (
+        methods_of([KV(engine), TablesService(engine), Maintenance(engine)]),
+        TimerWheel(),
+    )
     rest = Rest(methods, wheel)
 
     async def ask(chance: Random, body: bytes) -> None:
@@ -683,9 +676,9 @@ def pages_of_keys(directory: Path) -> Iterator[Run]:
 def pages_of_files(directory: Path) -> Iterator[Run]:
     """A file with damaged pages, at which the check and the scrub go on to the end."""
     with running(StateMachine, directory / "pages") as machine:
-        wreck.fill(machine)
+        page_corruption.fill(machine)
     environment = Environment(directory / "pages")
-    check = wreck.Wreck(environment).check
+    check = page_corruption.Wreck(environment).check
     try:
         yield check
     finally:
@@ -744,7 +737,7 @@ TARGETS = {
     "backup": backups,
     "changes": changes.changes,
     "replicated": replicated.commands,
-    "authorization": rights.headers,
+    "authorization": acl.headers,
     "files": saved.files,
     "keys": reads_of_keys,
     "client": client.conversations,

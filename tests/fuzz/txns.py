@@ -5,29 +5,22 @@ from random import Random
 
 from google.protobuf.message import DecodeError
 
-from regatta import limits
-from regatta.errors import RegattaError
-from regatta.kv._txn_request import TxnBytes
-from regatta.kv._txn_request import delete_answer
-from regatta.kv._txn_request import txn_answer
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import CommandResult
-from regatta.pb.mvcc_pb2 import Compare
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.mvcc_pb2 import RequestOp
-from regatta.pb.mvcc_pb2 import ResponseOp
-from regatta.pb.mvcc_pb2 import Txn
-from regatta.pb.regatta_pb2 import DeleteRangeResponse
-from regatta.pb.regatta_pb2 import ResponseHeader
-from regatta.pb.regatta_pb2 import TxnRequest
-from regatta.pb.regatta_pb2 import TxnResponse
-from tests.cluster.model import INVALID
-from tests.cluster.model import Refusal
-from tests.cluster.model import check_part
-from tests.cluster.model import operations_of
+from regatta.base import limits
+from regatta.base.errors import RegattaError
+from regatta.pb.mvcc_pb2 import (
+    Command,
+    CommandResult,
+    Compare,
+    KeyValue,
+    RequestOp,
+    ResponseOp,
+    Txn,
+)
+from regatta.pb.regatta_pb2 import DeleteRangeResponse, ResponseHeader, TxnRequest, TxnResponse
+from regatta.tables.kv._txn_request import TxnBytes, delete_answer, txn_answer
 from tests.fuzz import messages
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
+from tests.fuzz.mutation import below, pick
+from tests.integration.daemon.model import INVALID, Refusal, check_part, operations_of
 
 pair_bytes_max = limits.key_bytes_max + limits.value_bytes_max
 HEADER = ResponseHeader(shard_id=10001, revision=1 << 40)

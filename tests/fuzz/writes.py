@@ -7,29 +7,17 @@ from typing import Any
 
 from google.protobuf.message import DecodeError
 
-from regatta import limits
-from regatta.errors import Code
-from regatta.errors import Internal
-from regatta.http2 import Session
-from regatta.kv._write import SessionWrite
-from regatta.kv._write import WriteHandler
-from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.mvcc_pb2 import CommandResult
-from regatta.pb.mvcc_pb2 import KeyValue
-from regatta.pb.mvcc_pb2 import Txn
-from regatta.pb.regatta_pb2 import DeleteRangeRequest
-from regatta.pb.regatta_pb2 import PutRequest
-from regatta.pb.regatta_pb2 import TxnRequest
-from regatta.replica._leaders import Leaders
-from regatta.replica._pending import Backlog
-from regatta.replica._pending import check_deadlines
-from tests.cluster.model import Refusal
-from tests.cluster.model import check_lengths
-from tests.cluster.model import check_names
-from tests.fuzz import messages
-from tests.fuzz import txns
-from tests.fuzz.mutation import below
-from tests.fuzz.mutation import pick
+from regatta.base import limits
+from regatta.base.errors import Code, Internal
+from regatta.base.http2 import Session
+from regatta.cluster.replica._leaders import Leaders
+from regatta.cluster.replica._pending import Backlog, check_deadlines
+from regatta.pb.mvcc_pb2 import Command, CommandResult, KeyValue, Txn
+from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
+from regatta.tables.kv._write import SessionWrite, WriteHandler
+from tests.fuzz import messages, txns
+from tests.fuzz.mutation import below, pick
+from tests.integration.daemon.model import Refusal, check_lengths, check_names
 
 GROUP = 10001
 Request = PutRequest | DeleteRangeRequest | TxnRequest

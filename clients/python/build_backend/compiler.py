@@ -16,7 +16,7 @@ from pathlib import Path
 CLIENT = Path(__file__).resolve().parents[1]
 BUNDLED = CLIENT / "c_sources"  # only in a source archive
 REPOSITORY = CLIENT.parent.parent
-GENERATOR = REPOSITORY / "building/client_sources.py"
+GENERATOR = REPOSITORY / "tools/client_sources.py"
 USES_NGHTTP2 = "_calls"
 FLAGS = ["-fPIC", "-g0", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"]
 PYTHON_HEADERS = [f"-I{sysconfig.get_path(name)}" for name in ("include", "platinclude")]
@@ -81,7 +81,7 @@ def c_sources(temporary: Path) -> Path:
     folder = temporary / BUNDLED.name
     paths = [REPOSITORY, os.getenv("PYTHONPATH"), *([] if find_spec("pip") else bundled_pip())]
     run(
-        [sys.executable, "-B", "-m", "building.client_sources", str(folder)],
+        [sys.executable, "-B", "-m", "tools.client_sources", str(folder)],
         "the C sources could not be generated.",
         PYTHONPATH=os.pathsep.join(str(path) for path in paths if path),
     )

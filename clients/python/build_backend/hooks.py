@@ -15,8 +15,7 @@ from tempfile import TemporaryDirectory
 
 from flit_core import buildapi
 
-from build_backend import compiler
-from build_backend import wheels
+from build_backend import compiler, wheels
 from build_backend.compiler import CannotCompile
 
 VARIABLE = "REGATTA_CLIENT_BUILD"

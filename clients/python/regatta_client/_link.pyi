@@ -2,8 +2,7 @@ from collections.abc import Sequence
 from socket import socket
 from typing import Self, final
 
-from regatta_client._calls import Call
-from regatta_client._calls import Session
+from regatta_client._calls import Call, Session
 from regatta_client.tls import Tls
 
 @final

@@ -1,7 +1,6 @@
 from collections.abc import Iterable
 
-from regatta_client.values import Pair
-from regatta_client.values import Write
+from regatta_client.values import Pair, Write
 
 def encode_get(table: bytes, key: bytes, linearizable: bool) -> bytes:
     """Return a RangeRequest for one key."""

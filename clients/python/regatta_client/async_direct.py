@@ -11,16 +11,16 @@ from regatta_client._calls import Call
 from regatta_client._link import Link
 from regatta_client.address import Address
 from regatta_client.async_streams import AsyncStream
-from regatta_client.dialer import Dial
-from regatta_client.dialer import Dialer
-from regatta_client.errors import CLOSED
-from regatta_client.errors import OUT_OF_TIME
-from regatta_client.errors import Cancelled
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import error_of_call
-from regatta_client.errors import unsent
-from regatta_client.settings import Metadata
-from regatta_client.settings import Settings
+from regatta_client.dialer import Dial, Dialer
+from regatta_client.errors import (
+    CLOSED,
+    OUT_OF_TIME,
+    Cancelled,
+    DeadlineExceeded,
+    error_of_call,
+    unsent,
+)
+from regatta_client.settings import Metadata, Settings
 
 look_s_min, look_s_max = 0.005, 5.0  # between two looks at the deadlines of all calls
 

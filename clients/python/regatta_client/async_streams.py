@@ -5,12 +5,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from regatta_client import clock
-from regatta_client import forks
+from regatta_client import clock, forks
 from regatta_client.connection import Connection
-from regatta_client.errors import Cancelled
-from regatta_client.errors import RegattaError
-from regatta_client.errors import Unavailable
+from regatta_client.errors import Cancelled, RegattaError, Unavailable
 
 read_ahead = 4  # messages
 

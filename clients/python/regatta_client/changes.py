@@ -7,11 +7,8 @@ from typing import Any, Literal, NamedTuple
 
 from regatta_client.arguments import wrong_type
 from regatta_client.errors import RegattaError
-from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
-from regatta_client.values import Pair
-from regatta_client.values import includes
-from regatta_client.values import to_pair
+from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
+from regatta_client.values import Pair, includes, to_pair
 
 POSITION = re.compile(r"([0-9]{1,20})(?:-([0-9a-f]{32}))?")
 

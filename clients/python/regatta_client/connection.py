@@ -2,18 +2,14 @@
 
 import math
 from collections.abc import Iterator
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from google.protobuf.message import Message
 
 from regatta_client import clock
-from regatta_client.errors import NOT_RESOLVED
-from regatta_client.errors import NOT_SENT
-from regatta_client.errors import OUT_OF_TIME
-from regatta_client.settings import connect_timeout_s
-from regatta_client.settings import silent_s_max
+from regatta_client.errors import NOT_RESOLVED, NOT_SENT, OUT_OF_TIME
+from regatta_client.settings import connect_timeout_s, silent_s_max
 
 
 class Connection:

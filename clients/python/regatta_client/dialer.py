@@ -10,12 +10,9 @@ from regatta_client import clock
 from regatta_client._calls import Session
 from regatta_client._link import Link
 from regatta_client.address import Address
-from regatta_client.errors import NoConnection
-from regatta_client.errors import no_connection
+from regatta_client.errors import NoConnection, no_connection
 from regatta_client.green import start_thread
-from regatta_client.settings import Settings
-from regatta_client.settings import answer_bytes_max
-from regatta_client.settings import connect_timeout_s
+from regatta_client.settings import Settings, answer_bytes_max, connect_timeout_s
 
 next_place_s = 0.25  # after which the next address of a name is tried, too, as RFC 8305 suggests
 avoid_s = 60.0  # an address that has failed is tried after the others for so long
@@ -164,8 +161,10 @@ class Dialer:
         """Return a link once the node has sent its settings. Raises OSError."""
         tls = None
         if self.address.encrypted:
-            from regatta_client.tls import Tls  # `ssl` takes a while to load
-            from regatta_client.tls import context_for
+            from regatta_client.tls import (
+                Tls,  # `ssl` takes a while to load
+                context_for,
+            )
 
             tls = Tls(
                 context_for(self._settings, peer_of(connected, self.address)), self.address.host

@@ -5,18 +5,11 @@ from contextlib import suppress
 from regatta_client import clock
 from regatta_client._link import Link
 from regatta_client.address import Address
-from regatta_client.dialer import Dial
-from regatta_client.dialer import Dialer
-from regatta_client.dialer import Place
-from regatta_client.errors import OUT_OF_TIME
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NoConnection
-from regatta_client.errors import error_of_call
-from regatta_client.errors import unsent
+from regatta_client.dialer import Dial, Dialer, Place
+from regatta_client.errors import OUT_OF_TIME, DeadlineExceeded, NoConnection, error_of_call, unsent
 from regatta_client.green import uses_eventlet
 from regatta_client.link_stream import LinkStream
-from regatta_client.settings import Metadata
-from regatta_client.settings import Settings
+from regatta_client.settings import Metadata, Settings
 
 idle_max = 64  # links that are kept for later calls
 streams_max = 128  # on links of their own; further ones share a connection of gRPC

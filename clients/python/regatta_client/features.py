@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from regatta_client import pb
-from regatta_client.errors import FailedPrecondition
-from regatta_client.errors import InvalidArgument
-from regatta_client.errors import PermissionDenied
-from regatta_client.errors import RegattaError
-from regatta_client.errors import Unimplemented
+from regatta_client.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    PermissionDenied,
+    RegattaError,
+    Unimplemented,
+)
 from regatta_client.settings import MIB
 
 guarded_bytes_max = 4 * MIB - 2048  # a larger request has no room for a guard with a long key

@@ -6,8 +6,7 @@ one of its names as the expected one. An expired certificate is refused all the 
 
 import socket
 import ssl
-from contextlib import closing
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any
 
 from regatta_client.address import Address

@@ -7,10 +7,7 @@ from collections.abc import Callable
 
 from regatta_client import clock
 from regatta_client._link import Link
-from regatta_client.errors import CLOSED
-from regatta_client.errors import Cancelled
-from regatta_client.errors import Unavailable
-from regatta_client.errors import error_of_call
+from regatta_client.errors import CLOSED, Cancelled, Unavailable, error_of_call
 from regatta_client.interrupts import take_first
 
 

@@ -1,8 +1,7 @@
 """The waiters of one client, so that it needs only one watch for each lock."""
 
 import threading
-from bisect import bisect_left
-from bisect import insort
+from bisect import bisect_left, insort
 from collections.abc import Callable, Hashable
 
 Wake = Callable[[], None]

@@ -5,18 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
-from google.protobuf.message import DecodeError
-from google.protobuf.message import Message
+from google.protobuf.message import DecodeError, Message
 
 from regatta_client import pb
-from regatta_client.errors import UNREADABLE
-from regatta_client.errors import Internal
-from regatta_client.operations import Delete
-from regatta_client.operations import Get
-from regatta_client.operations import Put
-from regatta_client.values import Pair
-from regatta_client.values import Write
-from regatta_client.values import to_pair
+from regatta_client.errors import UNREADABLE, Internal
+from regatta_client.operations import Delete, Get, Put
+from regatta_client.values import Pair, Write, to_pair
 
 Answer = TypeVar("Answer", bound=Message)
 

@@ -9,16 +9,11 @@ from operator import attrgetter
 from typing import TypeVar, overload
 
 from regatta_client import clock
-from regatta_client.arguments import Text
-from regatta_client.arguments import to_bytes
+from regatta_client.arguments import Text, to_bytes
 from regatta_client.changes import Position
-from regatta_client.draft import Changes
-from regatta_client.draft import Draft
-from regatta_client.draft import list_differences
-from regatta_client.draft import steps_at_once
+from regatta_client.draft import Changes, Draft, list_differences, steps_at_once
 from regatta_client.errors import KeyNotFound
-from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
+from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client.sorted_keys import SortedKeys
 from regatta_client.values import ZERO
 

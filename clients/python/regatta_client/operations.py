@@ -6,16 +6,8 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple, NoReturn
 
 from regatta_client import pb
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_count
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_ttl_ms
-from regatta_client.arguments import wrong_type
-from regatta_client.values import Pair
-from regatta_client.values import Range
-from regatta_client.values import chosen_range
-from regatta_client.values import key_range
-from regatta_client.values import to_pair
+from regatta_client.arguments import Text, check_count, to_bytes, to_ttl_ms, wrong_type
+from regatta_client.values import Pair, Range, chosen_range, key_range, to_pair
 
 NOT_JOINED = (
     "Python asks whether a condition is true, which only the node can tell: list conditions that "

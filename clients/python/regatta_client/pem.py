@@ -1,4 +1,4 @@
-# Made from regatta/pem.py by `make python-client`: change that.
+# Made from regatta/base/pem.py by `make python-client`: change that.
 """Reads certificates and keys in all common variants of PEM, and normalizes them (RFC 7468).
 
 Variants have any line ends, no line end between two blocks, the indentation of a YAML file, the
@@ -9,8 +9,7 @@ import os
 import re
 from base64 import b64decode
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from regatta_client.saved_text import encoding_of

@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from regatta_client.address import Address
 
 if TYPE_CHECKING:
-    from ipaddress import IPv4Address
-    from ipaddress import IPv6Address
+    from ipaddress import IPv4Address, IPv6Address
 
 PROXIES = ("grpc_proxy", "https_proxy", "http_proxy")  # the first that is set counts, for gRPC
 HOSTS = "/etc/hosts"

@@ -5,13 +5,8 @@ import random
 from collections.abc import Sequence
 
 from regatta_client import clock
-from regatta_client.errors import RegattaError
-from regatta_client.errors import ResourceExhausted
-from regatta_client.errors import Unimplemented
-from regatta_client.tries import PASSING
-from regatta_client.tries import Node
-from regatta_client.tries import avoid_s
-from regatta_client.tries import first_wait_s
+from regatta_client.errors import RegattaError, ResourceExhausted, Unimplemented
+from regatta_client.tries import PASSING, Node, avoid_s, first_wait_s
 
 longest_wait_s = 5.0  # between two attempts
 doublings_max = 16  # of the wait, which is at its limit long before

@@ -5,8 +5,7 @@ from pathlib import Path
 
 from google.protobuf.message import DecodeError
 
-from regatta_client.frames import COMPRESSED
-from regatta_client.frames import UNCOMPRESSED
+from regatta_client.frames import COMPRESSED, UNCOMPRESSED
 from regatta_client.pb.mvcc_pb2 import Command
 
 size_bytes = 8  # before each record

@@ -1,4 +1,4 @@
-# Made from regatta/saved_text.py by `make python-client`: change that.
+# Made from regatta/base/saved_text.py by `make python-client`: change that.
 """Decodes text files as editors, shells and spreadsheets on all systems save them.
 
 They are in UTF-8 with or without a byte-order mark, or in UTF-16 or UTF-32 with one. Lines end in

@@ -3,8 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from regatta_client.address import Address
-from regatta_client.address import parse_address
+from regatta_client.address import Address, parse_address
 from regatta_client.arguments import wrong_type
 from regatta_client.proxies import proxy_variable
 

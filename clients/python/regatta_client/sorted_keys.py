@@ -1,8 +1,6 @@
 """Keys in order, so that a range can be deleted without a look at all keys."""
 
-from bisect import bisect_left
-from bisect import bisect_right
-from bisect import insort
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator, Sequence
 
 from regatta_client.values import ZERO

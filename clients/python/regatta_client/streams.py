@@ -5,17 +5,11 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from regatta_client import clock
-from regatta_client import forks
+from regatta_client import clock, forks
 from regatta_client.connection import Connection
-from regatta_client.errors import RegattaError
-from regatta_client.errors import Unavailable
-from regatta_client.green import GreenWakeup
-from regatta_client.green import grpc_yields
-from regatta_client.green import start_grpc_reader
-from regatta_client.green import uses_gevent
-from regatta_client.interrupts import Wakeup
-from regatta_client.interrupts import take_first
+from regatta_client.errors import RegattaError, Unavailable
+from regatta_client.green import GreenWakeup, grpc_yields, start_grpc_reader, uses_gevent
+from regatta_client.interrupts import Wakeup, take_first
 
 read_ahead = 4  # messages
 exit_s_max = 1.0  # for the threads of streams, when the program ends

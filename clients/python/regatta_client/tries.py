@@ -7,16 +7,18 @@ from typing import Any
 from regatta_client import clock
 from regatta_client.address import Address
 from regatta_client.connection import Connection
-from regatta_client.errors import Cancelled
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NoConnection
-from regatta_client.errors import NotAccepted
-from regatta_client.errors import RegattaError
-from regatta_client.errors import RevisionMissing
-from regatta_client.errors import Unavailable
-from regatta_client.errors import Unimplemented
-from regatta_client.errors import error_of
-from regatta_client.errors import with_outcome
+from regatta_client.errors import (
+    Cancelled,
+    DeadlineExceeded,
+    NoConnection,
+    NotAccepted,
+    RegattaError,
+    RevisionMissing,
+    Unavailable,
+    Unimplemented,
+    error_of,
+    with_outcome,
+)
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import endless_s
 

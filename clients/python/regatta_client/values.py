@@ -3,8 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from regatta_client.arguments import Text
-from regatta_client.arguments import to_bytes
+from regatta_client.arguments import Text, to_bytes
 
 Pairs = Mapping[str, Text] | Mapping[bytes, Text] | Iterable[tuple[Text, Text]]
 Write = tuple[bytes, bytes | None]  # a key with its new value, or with None to delete it

@@ -1,9 +1,6 @@
 """A counter: adds one to a number, whatever other clients do at the same time."""
 
-from regatta_client import Client
-from regatta_client import Key
-from regatta_client import Put
-from regatta_client import Table
+from regatta_client import Client, Key, Put, Table
 
 
 def visit(table: Table) -> int:

@@ -1,22 +1,16 @@
 """Orders the records of a topic's partitions by their timestamps. The stub describes the API."""
 cimport cython
-from cpython.mem cimport PyMem_Free
-from cpython.mem cimport PyMem_Realloc
+from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.object cimport PyObject
-from cpython.ref cimport Py_DECREF
-from cpython.ref cimport Py_INCREF
-from libc.stdint cimport int32_t
-from libc.stdint cimport int64_t
+from cpython.ref cimport Py_DECREF, Py_INCREF
+from libc.stdint cimport int32_t, int64_t
 from libc.string cimport memmove
 
 from collections import deque
 
-from confluent_kafka import TIMESTAMP_CREATE_TIME
-from confluent_kafka import TIMESTAMP_NOT_AVAILABLE
-from confluent_kafka import KafkaError
-from confluent_kafka import Message
+from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_NOT_AVAILABLE, KafkaError, Message
 
-from regatta import limits
+from regatta.base import limits
 
 cdef extern from "Python.h":
     void PyObject_GC_UnTrack(void *op)

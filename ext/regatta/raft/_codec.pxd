@@ -6,9 +6,8 @@ So an entry's data is copied once.
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t
 
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport Message
-from regatta.wire._reader cimport Slice
+from regatta.base.wire._reader cimport Slice
+from regatta.raft._message cimport Entry, Message
 
 cdef enum:                      # limits of one message
     ENTRIES_MAX = 1048576

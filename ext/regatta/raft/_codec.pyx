@@ -1,36 +1,19 @@
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING
-from cpython.bytes cimport PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport CHANGE_ADD_LEARNER_NODE
-from regatta.raft._message cimport ENTRY_CONF_CHANGE
-from regatta.raft._message cimport ENTRY_CONF_CHANGE_V2
-from regatta.raft._message cimport MSG_FORGET_LEADER
-from regatta.raft._message cimport TRANSITION_JOINT_EXPLICIT
-from regatta.raft._message cimport ConfChange
-from regatta.raft._message cimport ConfState
-from regatta.raft._message cimport HardState
-from regatta.raft._message cimport Snapshot
-from regatta.raft._message cimport entry_new
-from regatta.raft._message cimport entry_size
-from regatta.raft._message cimport hard_state_new
-from regatta.wire._reader cimport KIND_BYTES
-from regatta.wire._reader cimport KIND_VARINT
-from regatta.wire._reader cimport Field
-from regatta.wire._reader cimport field_next
-from regatta.wire._sized cimport bytes_size
-from regatta.wire._sized cimport bytes_write
-from regatta.wire._sized cimport head_write
-from regatta.wire._sized cimport message_field_size
-from regatta.wire._sized cimport number_size
-from regatta.wire._sized cimport number_write
-from regatta.wire._varint cimport varint_read
-from regatta.wire._varint cimport varint_size
-from regatta.wire._varint cimport varint_write
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
+from regatta.base.wire._sized cimport (
+    bytes_size, bytes_write, head_write, message_field_size, number_size, number_write,
+)
+from regatta.base.wire._varint cimport varint_read, varint_size, varint_write
+from regatta.raft._message cimport (
+    CHANGE_ADD_LEARNER_NODE, ENTRY_CONF_CHANGE, ENTRY_CONF_CHANGE_V2, MSG_FORGET_LEADER,
+    TRANSITION_JOINT_EXPLICIT, ConfChange, ConfState, HardState, Snapshot, entry_new, entry_size,
+    hard_state_new,
+)
 
-from regatta.raft._message import EntryKind
-from regatta.raft._message import MalformedMessage
+from regatta.raft._message import EntryKind, MalformedMessage
 
 cdef enum:                      # field numbers of Message that are needed in more than one place
     MESSAGE_ENTRIES = 7

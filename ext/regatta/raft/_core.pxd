@@ -1,8 +1,7 @@
 """The Raft logic of one replica, without clock, socket, file or source of randomness."""
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport HardState
-from regatta.raft._message cimport Message
+from regatta.raft._message cimport HardState, Message
 from regatta.raft._raft_state cimport RaftState
 from regatta.raft._ready cimport Ready
 

@@ -1,73 +1,33 @@
 from libc.stdint cimport uint64_t
 
-from regatta.raft._election cimport CAMPAIGN_ELECTION
-from regatta.raft._election cimport CAMPAIGN_PRE_VOTE
-from regatta.raft._election cimport accept_term
-from regatta.raft._election cimport campaign
-from regatta.raft._election cimport follower_tick
-from regatta.raft._election cimport handle_vote_request
-from regatta.raft._follower cimport candidate_step
-from regatta.raft._follower cimport follower_step
-from regatta.raft._leader cimport leader_step
-from regatta.raft._leader cimport leader_tick
-from regatta.raft._leader cimport propose_data
-from regatta.raft._leader cimport propose_entries
-from regatta.raft._leader cimport release_reads
-from regatta.raft._leader cimport serve_reads
+from regatta.raft._election cimport (
+    CAMPAIGN_ELECTION, CAMPAIGN_PRE_VOTE, accept_term, campaign, follower_tick, handle_vote_request,
+)
+from regatta.raft._follower cimport candidate_step, follower_step
+from regatta.raft._leader cimport (
+    leader_step, leader_tick, propose_data, propose_entries, release_reads, serve_reads,
+)
 from regatta.raft._log cimport entries_size
 from regatta.raft._membership cimport Membership
-from regatta.raft._message cimport ENTRY_CONF_CHANGE_V2
-from regatta.raft._message cimport MSG_APP_RESP
-from regatta.raft._message cimport MSG_BEAT
-from regatta.raft._message cimport MSG_CHECK_QUORUM
-from regatta.raft._message cimport MSG_FORGET_LEADER
-from regatta.raft._message cimport MSG_HEARTBEAT_RESP
-from regatta.raft._message cimport MSG_HUP
-from regatta.raft._message cimport MSG_PRE_VOTE
-from regatta.raft._message cimport MSG_PRE_VOTE_RESP
-from regatta.raft._message cimport MSG_PROP
-from regatta.raft._message cimport MSG_READ_INDEX
-from regatta.raft._message cimport MSG_READ_INDEX_RESP
-from regatta.raft._message cimport MSG_SNAP_STATUS
-from regatta.raft._message cimport MSG_STORAGE_APPEND
-from regatta.raft._message cimport MSG_STORAGE_APPEND_RESP
-from regatta.raft._message cimport MSG_STORAGE_APPLY
-from regatta.raft._message cimport MSG_STORAGE_APPLY_RESP
-from regatta.raft._message cimport MSG_TRANSFER_LEADER
-from regatta.raft._message cimport MSG_UNREACHABLE
-from regatta.raft._message cimport MSG_VOTE
-from regatta.raft._message cimport MSG_VOTE_RESP
-from regatta.raft._message cimport ROLE_FOLLOWER
-from regatta.raft._message cimport ROLE_LEADER
-from regatta.raft._message cimport ConfChange
-from regatta.raft._message cimport ConfState
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport HardState
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport Snapshot
-from regatta.raft._message cimport append_thread
-from regatta.raft._message cimport apply_thread
-from regatta.raft._message cimport entry_new
-from regatta.raft._message cimport hard_state_is_empty
-from regatta.raft._message cimport hard_state_new
-from regatta.raft._message cimport is_storage_thread
-from regatta.raft._message cimport message_new
+from regatta.raft._message cimport (
+    ENTRY_CONF_CHANGE_V2, MSG_APP_RESP, MSG_BEAT, MSG_CHECK_QUORUM, MSG_FORGET_LEADER,
+    MSG_HEARTBEAT_RESP, MSG_HUP, MSG_PRE_VOTE, MSG_PRE_VOTE_RESP, MSG_PROP, MSG_READ_INDEX,
+    MSG_READ_INDEX_RESP, MSG_SNAP_STATUS, MSG_STORAGE_APPEND, MSG_STORAGE_APPEND_RESP,
+    MSG_STORAGE_APPLY, MSG_STORAGE_APPLY_RESP, MSG_TRANSFER_LEADER, MSG_UNREACHABLE, MSG_VOTE,
+    MSG_VOTE_RESP, ROLE_FOLLOWER, ROLE_LEADER, ConfChange, ConfState, Entry, HardState, Message,
+    Snapshot, append_thread, apply_thread, entry_new, hard_state_is_empty, hard_state_new,
+    is_storage_thread, message_new,
+)
 from regatta.raft._progress cimport Progress
-from regatta.raft._raft_state cimport DEBUG
-from regatta.raft._raft_state cimport INFO
-from regatta.raft._raft_state cimport RaftState
+from regatta.raft._raft_state cimport DEBUG, INFO, RaftState
 from regatta.raft._ready cimport Ready
-from regatta.raft._replication cimport advance_commit
-from regatta.raft._replication cimport broadcast_append
-from regatta.raft._replication cimport send_append
+from regatta.raft._replication cimport advance_commit, broadcast_append, send_append
 from regatta.raft._storage cimport Storage
 
 from regatta.raft._codec import encode_conf_change
 from regatta.raft._message import Role
-from regatta.raft._ready import SoftState
-from regatta.raft._ready import Status
-from regatta.raft.errors import ProposalDropped
-from regatta.raft.errors import StepError
+from regatta.raft._ready import SoftState, Status
+from regatta.raft.errors import ProposalDropped, StepError
 
 
 cdef class Core:

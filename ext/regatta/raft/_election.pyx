@@ -1,26 +1,13 @@
 from libc.stdint cimport uint64_t
 
 from regatta.raft._leader cimport become_leader
-from regatta.raft._message cimport MSG_APP
-from regatta.raft._message cimport MSG_APP_RESP
-from regatta.raft._message cimport MSG_HEARTBEAT
-from regatta.raft._message cimport MSG_PRE_VOTE
-from regatta.raft._message cimport MSG_PRE_VOTE_RESP
-from regatta.raft._message cimport MSG_SNAP
-from regatta.raft._message cimport MSG_STORAGE_APPEND_RESP
-from regatta.raft._message cimport MSG_VOTE
-from regatta.raft._message cimport MSG_VOTE_RESP
-from regatta.raft._message cimport ROLE_LEADER
-from regatta.raft._message cimport ROLE_PRE_CANDIDATE
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport message_new
-from regatta.raft._quorum cimport VOTE_LOST
-from regatta.raft._quorum cimport VOTE_WON
-from regatta.raft._raft_state cimport DEBUG
-from regatta.raft._raft_state cimport INFO
-from regatta.raft._raft_state cimport WARN
-from regatta.raft._raft_state cimport RaftState
-from regatta.raft._raft_state cimport message_name
+from regatta.raft._message cimport (
+    MSG_APP, MSG_APP_RESP, MSG_HEARTBEAT, MSG_PRE_VOTE, MSG_PRE_VOTE_RESP, MSG_SNAP,
+    MSG_STORAGE_APPEND_RESP, MSG_VOTE, MSG_VOTE_RESP, ROLE_LEADER, ROLE_PRE_CANDIDATE, Message,
+    message_new,
+)
+from regatta.raft._quorum cimport VOTE_LOST, VOTE_WON
+from regatta.raft._raft_state cimport DEBUG, INFO, WARN, RaftState, message_name
 
 cdef bytes TRANSFER_CONTEXT = b"transfer"
 

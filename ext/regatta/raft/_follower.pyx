@@ -1,36 +1,17 @@
 from libc.stdint cimport uint64_t
 
-from regatta.raft._election cimport CAMPAIGN_TRANSFER
-from regatta.raft._election cimport campaign
-from regatta.raft._election cimport handle_vote_response
+from regatta.raft._election cimport CAMPAIGN_TRANSFER, campaign, handle_vote_response
 from regatta.raft._membership cimport Membership
-from regatta.raft._message cimport MSG_APP
-from regatta.raft._message cimport MSG_APP_RESP
-from regatta.raft._message cimport MSG_FORGET_LEADER
-from regatta.raft._message cimport MSG_HEARTBEAT
-from regatta.raft._message cimport MSG_HEARTBEAT_RESP
-from regatta.raft._message cimport MSG_PRE_VOTE_RESP
-from regatta.raft._message cimport MSG_PROP
-from regatta.raft._message cimport MSG_READ_INDEX
-from regatta.raft._message cimport MSG_READ_INDEX_RESP
-from regatta.raft._message cimport MSG_SNAP
-from regatta.raft._message cimport MSG_TIMEOUT_NOW
-from regatta.raft._message cimport MSG_TRANSFER_LEADER
-from regatta.raft._message cimport MSG_VOTE_RESP
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport Snapshot
-from regatta.raft._message cimport message_new
-from regatta.raft._raft_state cimport DEBUG
-from regatta.raft._raft_state cimport ERROR
-from regatta.raft._raft_state cimport INFO
-from regatta.raft._raft_state cimport RaftState
-from regatta.raft._raft_state cimport role_name
+from regatta.raft._message cimport (
+    MSG_APP, MSG_APP_RESP, MSG_FORGET_LEADER, MSG_HEARTBEAT, MSG_HEARTBEAT_RESP, MSG_PRE_VOTE_RESP,
+    MSG_PROP, MSG_READ_INDEX, MSG_READ_INDEX_RESP, MSG_SNAP, MSG_TIMEOUT_NOW, MSG_TRANSFER_LEADER,
+    MSG_VOTE_RESP, Entry, Message, Snapshot, message_new,
+)
+from regatta.raft._raft_state cimport DEBUG, ERROR, INFO, RaftState, role_name
 
 from regatta.raft._membership import MembershipError
 from regatta.raft._ready import ReadState
-from regatta.raft.errors import ProposalDropped
-from regatta.raft.errors import StepError
+from regatta.raft.errors import ProposalDropped, StepError
 
 
 cdef int follower_step(RaftState state, Message message) except -1:

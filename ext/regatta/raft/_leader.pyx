@@ -1,40 +1,21 @@
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport ENTRY_NORMAL
-from regatta.raft._message cimport MSG_APP_RESP
-from regatta.raft._message cimport MSG_HEARTBEAT_RESP
-from regatta.raft._message cimport MSG_PROP
-from regatta.raft._message cimport MSG_READ_INDEX
-from regatta.raft._message cimport MSG_READ_INDEX_RESP
-from regatta.raft._message cimport MSG_SNAP_STATUS
-from regatta.raft._message cimport MSG_TIMEOUT_NOW
-from regatta.raft._message cimport MSG_TRANSFER_LEADER
-from regatta.raft._message cimport MSG_UNREACHABLE
-from regatta.raft._message cimport ROLE_LEADER
-from regatta.raft._message cimport ConfChange
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport entry_new
-from regatta.raft._message cimport message_new
+from regatta.raft._message cimport (
+    ENTRY_NORMAL, MSG_APP_RESP, MSG_HEARTBEAT_RESP, MSG_PROP, MSG_READ_INDEX, MSG_READ_INDEX_RESP,
+    MSG_SNAP_STATUS, MSG_TIMEOUT_NOW, MSG_TRANSFER_LEADER, MSG_UNREACHABLE, ROLE_LEADER, ConfChange,
+    Entry, Message, entry_new, message_new,
+)
 from regatta.raft._progress cimport Progress
-from regatta.raft._raft_state cimport DEBUG
-from regatta.raft._raft_state cimport INFO
-from regatta.raft._raft_state cimport WARN
-from regatta.raft._raft_state cimport RaftState
-from regatta.raft._replication cimport append_accepted
-from regatta.raft._replication cimport append_refused
-from regatta.raft._replication cimport broadcast_append
-from regatta.raft._replication cimport broadcast_heartbeat
-from regatta.raft._replication cimport heartbeat_answered
-from regatta.raft._replication cimport peer_unreachable
-from regatta.raft._replication cimport send_append
-from regatta.raft._replication cimport snapshot_reported
+from regatta.raft._raft_state cimport DEBUG, INFO, WARN, RaftState
+from regatta.raft._replication cimport (
+    append_accepted, append_refused, broadcast_append, broadcast_heartbeat, heartbeat_answered,
+    peer_unreachable, send_append, snapshot_reported,
+)
 
 from regatta.raft._codec import decode_conf_change
 from regatta.raft._message import MalformedMessage
 from regatta.raft._ready import ReadState
-from regatta.raft.errors import ProposalDropped
-from regatta.raft.errors import StepError
+from regatta.raft.errors import ProposalDropped, StepError
 
 cdef tuple CHANGE_NAMES = ("ConfChangeAddNode", "ConfChangeRemoveNode", "ConfChangeUpdateNode",
                            "ConfChangeAddLearnerNode")

@@ -1,16 +1,12 @@
 cimport cython
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport ENTRY_NORMAL
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport Snapshot
-from regatta.raft._message cimport entry_size
+from regatta.raft._message cimport ENTRY_NORMAL, Entry, Snapshot, entry_size
 from regatta.raft._storage cimport Storage
 
 from logging import INFO
 
-from regatta.raft._storage import Compacted
-from regatta.raft._storage import EntryUnavailable
+from regatta.raft._storage import Compacted, EntryUnavailable
 
 cdef enum:
     SCAN_BYTES_MAX = 1 << 20    # read at once when looking for changes of the membership

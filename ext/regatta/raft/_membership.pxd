@@ -2,8 +2,7 @@
 cimport cython
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport ConfChange
-from regatta.raft._message cimport ConfState
+from regatta.raft._message cimport ConfChange, ConfState
 from regatta.raft._progress cimport Progress
 
 

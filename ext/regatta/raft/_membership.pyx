@@ -1,21 +1,13 @@
 cimport cython
 from libc.stdint cimport uint64_t
-from libc.stdlib cimport free
-from libc.stdlib cimport malloc
+from libc.stdlib cimport free, malloc
 
-from regatta.raft._message cimport CHANGE_ADD_LEARNER_NODE
-from regatta.raft._message cimport CHANGE_ADD_NODE
-from regatta.raft._message cimport CHANGE_REMOVE_NODE
-from regatta.raft._message cimport TRANSITION_AUTO
-from regatta.raft._message cimport TRANSITION_JOINT_EXPLICIT
-from regatta.raft._message cimport ConfChange
-from regatta.raft._message cimport ConfState
-from regatta.raft._progress cimport Progress
-from regatta.raft._progress cimport progress_new
-from regatta.raft._quorum cimport VOTE_WON
-from regatta.raft._quorum cimport joint_vote
-from regatta.raft._quorum cimport majority_index
-from regatta.raft._quorum cimport majority_vote
+from regatta.raft._message cimport (
+    CHANGE_ADD_LEARNER_NODE, CHANGE_ADD_NODE, CHANGE_REMOVE_NODE, TRANSITION_AUTO,
+    TRANSITION_JOINT_EXPLICIT, ConfChange, ConfState,
+)
+from regatta.raft._progress cimport Progress, progress_new
+from regatta.raft._quorum cimport VOTE_WON, joint_vote, majority_index, majority_vote
 
 
 class MembershipError(ValueError):

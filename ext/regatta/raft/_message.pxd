@@ -2,7 +2,7 @@
 cimport cython
 from libc.stdint cimport uint64_t
 
-from regatta.wire._varint cimport varint_size
+from regatta.base.wire._varint cimport varint_size
 
 cdef enum:                      # EntryKind
     ENTRY_NORMAL = 0

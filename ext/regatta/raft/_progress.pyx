@@ -1,12 +1,9 @@
 cimport cython
 from libc.stdint cimport uint64_t
-from libc.stdlib cimport free
-from libc.stdlib cimport malloc
+from libc.stdlib cimport free, malloc
 from libc.string cimport memcpy
 
-from regatta.raft._message cimport PROGRESS_PROBE
-from regatta.raft._message cimport PROGRESS_REPLICATE
-from regatta.raft._message cimport PROGRESS_SNAPSHOT
+from regatta.raft._message cimport PROGRESS_PROBE, PROGRESS_REPLICATE, PROGRESS_SNAPSHOT
 
 from regatta.raft._message import ProgressState
 

@@ -1,8 +1,7 @@
 from enum import IntEnum
 
 from libc.stdint cimport uint64_t
-from libc.stdlib cimport free
-from libc.stdlib cimport malloc
+from libc.stdlib cimport free, malloc
 
 
 class VoteResult(IntEnum):

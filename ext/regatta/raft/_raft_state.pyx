@@ -2,19 +2,11 @@ cimport cython
 from libc.stdint cimport uint64_t
 
 from regatta.raft._log cimport Log
-from regatta.raft._membership cimport Membership
-from regatta.raft._membership cimport membership_new
-from regatta.raft._message cimport MSG_APP_RESP
-from regatta.raft._message cimport MSG_PRE_VOTE
-from regatta.raft._message cimport MSG_PRE_VOTE_RESP
-from regatta.raft._message cimport MSG_PROP
-from regatta.raft._message cimport MSG_READ_INDEX
-from regatta.raft._message cimport MSG_VOTE
-from regatta.raft._message cimport MSG_VOTE_RESP
-from regatta.raft._message cimport ROLE_CANDIDATE
-from regatta.raft._message cimport ROLE_FOLLOWER
-from regatta.raft._message cimport ROLE_PRE_CANDIDATE
-from regatta.raft._message cimport Message
+from regatta.raft._membership cimport Membership, membership_new
+from regatta.raft._message cimport (
+    MSG_APP_RESP, MSG_PRE_VOTE, MSG_PRE_VOTE_RESP, MSG_PROP, MSG_READ_INDEX, MSG_VOTE,
+    MSG_VOTE_RESP, ROLE_CANDIDATE, ROLE_FOLLOWER, ROLE_PRE_CANDIDATE, Message,
+)
 from regatta.raft._progress cimport Progress
 from regatta.raft._read_index cimport ReadIndexQueue
 from regatta.raft._storage cimport Storage

@@ -1,8 +1,7 @@
 """The work that a replica hands to its driver."""
 cimport cython
 
-from regatta.raft._message cimport HardState
-from regatta.raft._message cimport Snapshot
+from regatta.raft._message cimport HardState, Snapshot
 
 
 @cython.final

@@ -1,21 +1,13 @@
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport MSG_APP
-from regatta.raft._message cimport MSG_HEARTBEAT
-from regatta.raft._message cimport MSG_SNAP
-from regatta.raft._message cimport PROGRESS_PROBE
-from regatta.raft._message cimport PROGRESS_REPLICATE
-from regatta.raft._message cimport PROGRESS_SNAPSHOT
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport Snapshot
-from regatta.raft._message cimport message_new
+from regatta.raft._message cimport (
+    MSG_APP, MSG_HEARTBEAT, MSG_SNAP, PROGRESS_PROBE, PROGRESS_REPLICATE, PROGRESS_SNAPSHOT,
+    Message, Snapshot, message_new,
+)
 from regatta.raft._progress cimport Progress
-from regatta.raft._raft_state cimport DEBUG
-from regatta.raft._raft_state cimport RaftState
+from regatta.raft._raft_state cimport DEBUG, RaftState
 
-from regatta.raft._storage import Compacted
-from regatta.raft._storage import SnapshotTemporarilyUnavailable
-from regatta.raft._storage import EntryUnavailable
+from regatta.raft._storage import Compacted, SnapshotTemporarilyUnavailable, EntryUnavailable
 
 # --- Sending -------------------------------------------------------------------------------------
 

@@ -12,10 +12,7 @@ leaves that much or more:
 """
 from libc.stdint cimport uint64_t
 
-from regatta.raft._message cimport ConfState
-from regatta.raft._message cimport HardState
-from regatta.raft._message cimport Message
-from regatta.raft._message cimport Snapshot
+from regatta.raft._message cimport ConfState, HardState, Message, Snapshot
 from regatta.raft._storage cimport Storage
 
 cdef class Backing:

@@ -1,11 +1,7 @@
-from regatta.raft._message cimport Entry
-from regatta.raft._message cimport entry_size
-from regatta.raft._message cimport hard_state_new
-from regatta.raft._storage import Compacted
-from regatta.raft._storage import SnapshotTemporarilyUnavailable
-from regatta.raft._storage import EntryUnavailable
+from regatta.raft._message cimport Entry, entry_size, hard_state_new
+from regatta.raft._storage import Compacted, SnapshotTemporarilyUnavailable, EntryUnavailable
 
-from regatta.errors import StartError
+from regatta.base.errors import StartError
 
 cdef enum:
     COMPACTION_ENTRIES_MAX = 5_000      # removed by one call: some 2 ms of the log thread

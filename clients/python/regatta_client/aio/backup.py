@@ -8,20 +8,18 @@ from pathlib import Path
 from regatta_client import backup_files
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.arguments import listed_names
-from regatta_client.backup_files import File
-from regatta_client.backup_files import SavedTable
-from regatta_client.backup_files import files_of
-from regatta_client.errors import Aborted
-from regatta_client.errors import FailedPrecondition
-from regatta_client.errors import NotFound
-from regatta_client.errors import Unavailable
-from regatta_client.errors import Unimplemented
-from regatta_client.errors import about
-from regatta_client.listener import BackupListener
-from regatta_client.listener import CopiedTable
+from regatta_client.backup_files import File, SavedTable, files_of
+from regatta_client.errors import (
+    Aborted,
+    FailedPrecondition,
+    NotFound,
+    Unavailable,
+    Unimplemented,
+    about,
+)
+from regatta_client.listener import BackupListener, CopiedTable
 from regatta_client.pb.maintenance_pb2 import BackupRequest
-from regatta_client.pb.regatta_pb2 import StatusRequest
-from regatta_client.pb.regatta_pb2 import StatusResponse
+from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.settings import endless_s
 

@@ -13,25 +13,21 @@ from regatta_client.aio.probe import require
 from regatta_client.async_streams import AsyncGrpcStream
 from regatta_client.async_time_limit import time_limit
 from regatta_client.connection import Connection
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NoConnection
-from regatta_client.errors import RegattaError
-from regatta_client.errors import error_of
+from regatta_client.errors import DeadlineExceeded, NoConnection, RegattaError, error_of
 from regatta_client.features import Feature
-from regatta_client.green import GRPC_OPTION
-from regatta_client.green import adapt_grpc
-from regatta_client.green import check_upload
-from regatta_client.green import check_watch
-from regatta_client.green import start_thread
-from regatta_client.green import uses_eventlet
-from regatta_client.green import uses_gevent
+from regatta_client.green import (
+    GRPC_OPTION,
+    adapt_grpc,
+    check_upload,
+    check_watch,
+    start_thread,
+    uses_eventlet,
+    uses_gevent,
+)
 from regatta_client.messages import Answer
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata
-from regatta_client.settings import Settings
-from regatta_client.tries import Node
-from regatta_client.tries import Tries
-from regatta_client.tries import error_at
+from regatta_client.settings import Metadata, Settings
+from regatta_client.tries import Node, Tries, error_at
 from regatta_client.trust import system_roots
 
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well

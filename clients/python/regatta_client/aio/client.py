@@ -7,33 +7,28 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal, Self
 
-from regatta_client import credentials
-from regatta_client import pb
+from regatta_client import credentials, pb
 from regatta_client.aio.holders import new_holders
-from regatta_client.aio.lock import AsyncElection
-from regatta_client.aio.lock import AsyncLock
+from regatta_client.aio.lock import AsyncElection, AsyncLock
 from regatta_client.aio.membership import AsyncMembership
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.session import AsyncSession
 from regatta_client.aio.table import AsyncTable
 from regatta_client.aio.tables import AsyncTables
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import wrong_type
-from regatta_client.cluster import Member
-from regatta_client.cluster import ReplicationStatus
-from regatta_client.cluster import Status
-from regatta_client.cluster import to_member
-from regatta_client.cluster import to_replication
-from regatta_client.cluster import to_status
+from regatta_client.arguments import Text, check_seconds, to_bytes, wrong_type
+from regatta_client.cluster import (
+    Member,
+    ReplicationStatus,
+    Status,
+    to_member,
+    to_replication,
+    to_status,
+)
 from regatta_client.revisions import Revisions
-from regatta_client.settings import Settings
-from regatta_client.settings import parse_addresses
+from regatta_client.settings import Settings, parse_addresses
 
 if TYPE_CHECKING:
-    from regatta_client.listener import BackupListener
-    from regatta_client.listener import CopiedTable
+    from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
 ttl_s = 15.0  # of what a program holds

@@ -9,15 +9,11 @@ from functools import partial
 from regatta_client import clock
 from regatta_client.aio.holders import AsyncHolders
 from regatta_client.aio.key_watch import AsyncKeyWatch
-from regatta_client.aio.retrying import retry_s_max
-from regatta_client.aio.retrying import succeeds_by
+from regatta_client.aio.retrying import retry_s_max, succeeds_by
 from regatta_client.aio.table import AsyncTable
 from regatta_client.async_background import AsyncBackground
-from regatta_client.errors import NotFound
-from regatta_client.errors import RegattaError
-from regatta_client.errors import ResourceExhausted
-from regatta_client.operations import Delete
-from regatta_client.operations import Key
+from regatta_client.errors import NotFound, RegattaError, ResourceExhausted
+from regatta_client.operations import Delete, Key
 from regatta_client.tries import PASSING
 
 renewals = 3  # in one TTL

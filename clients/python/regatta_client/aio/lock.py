@@ -12,20 +12,14 @@ from types import TracebackType
 from typing import NamedTuple, Self
 
 from regatta_client import clock
-from regatta_client.aio.claim import AsyncClaim
-from regatta_client.aio.claim import holder_of
-from regatta_client.aio.holders import AsyncHolders
-from regatta_client.aio.holders import new_holders
+from regatta_client.aio.claim import AsyncClaim, holder_of
+from regatta_client.aio.holders import AsyncHolders, new_holders
 from regatta_client.aio.key_watch import AsyncKeyWatch
 from regatta_client.aio.leases import AsyncLeases
 from regatta_client.aio.table import AsyncTable
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_ttl_ms
+from regatta_client.arguments import Text, check_seconds, to_bytes, to_ttl_ms
 from regatta_client.async_background import AsyncBackground
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import RegattaError
+from regatta_client.errors import DeadlineExceeded, RegattaError
 from regatta_client.per_process import PerProcess
 from regatta_client.values import Pair
 

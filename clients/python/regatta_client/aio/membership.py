@@ -6,8 +6,7 @@ from google.protobuf.message import Message
 
 from regatta_client import pb
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.cluster import MemberStatus
-from regatta_client.cluster import to_member_status
+from regatta_client.cluster import MemberStatus, to_member_status
 
 Members = list[MemberStatus]
 

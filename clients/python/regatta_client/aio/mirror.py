@@ -7,24 +7,18 @@ from functools import partial
 from types import TracebackType
 from typing import Self
 
-from regatta_client import clock
-from regatta_client import forks
+from regatta_client import clock, forks
 from regatta_client.aio.nodes import AsyncNodes
 from regatta_client.aio.watch_call import AsyncWatchCall
 from regatta_client.arguments import check_seconds
 from regatta_client.async_background import AsyncBackground
 from regatta_client.draft import steps_at_once
-from regatta_client.errors import Cancelled
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NotFound
-from regatta_client.errors import RegattaError
-from regatta_client.mirrored import Listener
-from regatta_client.mirrored import Mirrored
+from regatta_client.errors import Cancelled, DeadlineExceeded, NotFound, RegattaError
+from regatta_client.mirrored import Listener, Mirrored
 from regatta_client.pb.regatta_pb2 import WatchRequest
 from regatta_client.settings import Settings
 from regatta_client.tries import PASSING
-from regatta_client.values import Range
-from regatta_client.values import overlap
+from regatta_client.values import Range, overlap
 
 progress_s = 1.0  # between progress reports, which give the mirror's age
 fork_delay_s = 0.05  # a child may be about to close all its files, or to run another program

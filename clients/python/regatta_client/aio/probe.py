@@ -3,17 +3,18 @@
 from typing import Protocol
 
 from regatta_client import clock
-from regatta_client.errors import Cancelled
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import InvalidArgument
-from regatta_client.errors import NoConnection
-from regatta_client.errors import PermissionDenied
-from regatta_client.errors import RegattaError
-from regatta_client.errors import Unimplemented
+from regatta_client.errors import (
+    Cancelled,
+    DeadlineExceeded,
+    InvalidArgument,
+    NoConnection,
+    PermissionDenied,
+    RegattaError,
+    Unimplemented,
+)
 from regatta_client.features import Feature
 from regatta_client.settings import Metadata
-from regatta_client.tries import Node
-from regatta_client.tries import Tries
+from regatta_client.tries import Node, Tries
 
 HEALTH, TOUCH = "/grpc.health.v1.Health/Check", "/regatta.v1.KV/Touch"
 WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service that came with 0.7

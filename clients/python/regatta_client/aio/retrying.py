@@ -5,8 +5,7 @@ from typing import Protocol
 
 from regatta_client import clock
 from regatta_client.aio.key_watch import PAUSE_S
-from regatta_client.errors import Cancelled
-from regatta_client.errors import NoConnection
+from regatta_client.errors import Cancelled, NoConnection
 from regatta_client.tries import PASSING
 
 retry_s_max = 5.0  # enough for an election, or for a proxy to avoid a dead node

@@ -7,23 +7,13 @@ from types import TracebackType
 from typing import Literal, Self
 
 from regatta_client import clock
-from regatta_client.aio.holders import AsyncHolders
-from regatta_client.aio.holders import new_holders
-from regatta_client.aio.key_watch import PAUSE_S
-from regatta_client.aio.key_watch import AsyncKeyWatch
-from regatta_client.aio.leases import AsyncLease
-from regatta_client.aio.leases import AsyncLeases
+from regatta_client.aio.holders import AsyncHolders, new_holders
+from regatta_client.aio.key_watch import PAUSE_S, AsyncKeyWatch
+from regatta_client.aio.leases import AsyncLease, AsyncLeases
 from regatta_client.aio.table import AsyncTable
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_ttl_ms
-from regatta_client.errors import FailedPrecondition
-from regatta_client.errors import RegattaError
-from regatta_client.operations import Delete
-from regatta_client.operations import Key
-from regatta_client.operations import Put
-from regatta_client.operations import TxnResult
+from regatta_client.arguments import Text, check_seconds, to_bytes, to_ttl_ms
+from regatta_client.errors import FailedPrecondition, RegattaError
+from regatta_client.operations import Delete, Key, Put, TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
 

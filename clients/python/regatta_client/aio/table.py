@@ -8,56 +8,59 @@ from typing import TYPE_CHECKING, TypeVar, overload
 
 from google.protobuf.message import Message
 
-from regatta_client import clock
-from regatta_client import compiled
-from regatta_client import features
-from regatta_client import pb
+from regatta_client import clock, compiled, features, pb
 from regatta_client.aio.batch import AsyncBatch
 from regatta_client.aio.nodes import AsyncNodes
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_count
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_keys
-from regatta_client.arguments import to_milliseconds
-from regatta_client.arguments import to_ttl_ms
+from regatta_client.arguments import (
+    Text,
+    check_count,
+    check_seconds,
+    to_bytes,
+    to_keys,
+    to_milliseconds,
+    to_ttl_ms,
+)
 from regatta_client.blocking_only import blocking_only
-from regatta_client.errors import Aborted
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import KeyNotFound
-from regatta_client.errors import PermissionDenied
-from regatta_client.errors import RegattaError
-from regatta_client.errors import RevisionMissing
-from regatta_client.errors import Unimplemented
+from regatta_client.errors import (
+    Aborted,
+    DeadlineExceeded,
+    KeyNotFound,
+    PermissionDenied,
+    RegattaError,
+    RevisionMissing,
+    Unimplemented,
+)
 from regatta_client.features import Feature
 from regatta_client.messages import decode
-from regatta_client.operations import Condition
-from regatta_client.operations import Delete
-from regatta_client.operations import Get
-from regatta_client.operations import Key
-from regatta_client.operations import Operation
-from regatta_client.operations import Put
-from regatta_client.operations import TxnResult
-from regatta_client.operations import to_compares
-from regatta_client.operations import to_messages
-from regatta_client.operations import to_result
-from regatta_client.operations import written_ranges
+from regatta_client.operations import (
+    Condition,
+    Delete,
+    Get,
+    Key,
+    Operation,
+    Put,
+    TxnResult,
+    to_compares,
+    to_messages,
+    to_result,
+    written_ranges,
+)
 from regatta_client.revisions import Revisions
-from regatta_client.settings import Metadata
-from regatta_client.settings import Settings
-from regatta_client.settings import answer_bytes_max
-from regatta_client.values import ZERO
-from regatta_client.values import Pair
-from regatta_client.values import Pairs
-from regatta_client.values import Write
-from regatta_client.values import Written
-from regatta_client.values import behind
-from regatta_client.values import chosen_range
-from regatta_client.values import each_of
-from regatta_client.values import key_range
-from regatta_client.values import previous_of
-from regatta_client.values import to_pair
-from regatta_client.values import watched_range
+from regatta_client.settings import Metadata, Settings, answer_bytes_max
+from regatta_client.values import (
+    ZERO,
+    Pair,
+    Pairs,
+    Write,
+    Written,
+    behind,
+    chosen_range,
+    each_of,
+    key_range,
+    previous_of,
+    to_pair,
+    watched_range,
+)
 
 if TYPE_CHECKING:
     from regatta_client.aio.mirror import AsyncMirror

@@ -4,9 +4,7 @@
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_count
-from regatta_client.arguments import to_bytes
+from regatta_client.arguments import Text, check_count, to_bytes
 from regatta_client.values import Write
 
 if TYPE_CHECKING:

@@ -12,37 +12,26 @@ import os
 from collections.abc import Callable
 from functools import partial
 
-from regatta_client import clock
-from regatta_client import features
-from regatta_client import pb
+from regatta_client import clock, features, pb
 from regatta_client.background import Background
 from regatta_client.blocking.holders import Holders
-from regatta_client.blocking.key_watch import PAUSE_S
-from regatta_client.blocking.key_watch import KeyWatch
-from regatta_client.blocking.leases import Lease
-from regatta_client.blocking.leases import renewals
-from regatta_client.blocking.retrying import retry_s_max
-from regatta_client.blocking.retrying import succeeds_by
+from regatta_client.blocking.key_watch import PAUSE_S, KeyWatch
+from regatta_client.blocking.leases import Lease, renewals
+from regatta_client.blocking.retrying import retry_s_max, succeeds_by
 from regatta_client.blocking.table import Table
-from regatta_client.errors import DOUBTFUL
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import NoConnection
-from regatta_client.errors import NotFound
-from regatta_client.errors import OutOfRange
-from regatta_client.errors import PermissionDenied
-from regatta_client.errors import RegattaError
-from regatta_client.operations import Condition
-from regatta_client.operations import Delete
-from regatta_client.operations import Get
-from regatta_client.operations import Key
-from regatta_client.operations import Operation
-from regatta_client.operations import Put
-from regatta_client.operations import Scan
+from regatta_client.errors import (
+    DOUBTFUL,
+    DeadlineExceeded,
+    NoConnection,
+    NotFound,
+    OutOfRange,
+    PermissionDenied,
+    RegattaError,
+)
+from regatta_client.operations import Condition, Delete, Get, Key, Operation, Put, Scan
 from regatta_client.settings import endless_s
 from regatta_client.tries import PASSING
-from regatta_client.values import Pair
-from regatta_client.values import behind_prefix
-from regatta_client.values import key_bytes_max
+from regatta_client.values import Pair, behind_prefix, key_bytes_max
 
 QUEUES = b"~waiters/"
 TICKET_MAX = 2**64 - 1

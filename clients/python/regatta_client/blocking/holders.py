@@ -10,9 +10,7 @@ from typing import Protocol
 
 from regatta_client import clock
 from regatta_client.background import Background
-from regatta_client.errors import CLOSED
-from regatta_client.errors import Cancelled
-from regatta_client.errors import RegattaError
+from regatta_client.errors import CLOSED, Cancelled, RegattaError
 from regatta_client.local_queues import LocalQueues
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING

@@ -8,10 +8,7 @@ from typing import TYPE_CHECKING
 
 from regatta_client import clock
 from regatta_client.blocking.table import Table
-from regatta_client.errors import CLOSED
-from regatta_client.errors import Cancelled
-from regatta_client.errors import NotFound
-from regatta_client.errors import RegattaError
+from regatta_client.errors import CLOSED, Cancelled, NotFound, RegattaError
 from regatta_client.values import Pair
 
 if TYPE_CHECKING:  # they load protobuf

@@ -11,14 +11,10 @@ from regatta_client import clock
 from regatta_client.background import Background
 from regatta_client.blocking.holders import Holders
 from regatta_client.blocking.key_watch import KeyWatch
-from regatta_client.blocking.retrying import retry_s_max
-from regatta_client.blocking.retrying import succeeds_by
+from regatta_client.blocking.retrying import retry_s_max, succeeds_by
 from regatta_client.blocking.table import Table
-from regatta_client.errors import NotFound
-from regatta_client.errors import RegattaError
-from regatta_client.errors import ResourceExhausted
-from regatta_client.operations import Delete
-from regatta_client.operations import Key
+from regatta_client.errors import NotFound, RegattaError, ResourceExhausted
+from regatta_client.operations import Delete, Key
 from regatta_client.tries import PASSING
 
 renewals = 3  # in one TTL

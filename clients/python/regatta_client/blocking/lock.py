@@ -12,20 +12,14 @@ from types import TracebackType
 from typing import NamedTuple, Self
 
 from regatta_client import clock
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_ttl_ms
+from regatta_client.arguments import Text, check_seconds, to_bytes, to_ttl_ms
 from regatta_client.background import Background
-from regatta_client.blocking.claim import Claim
-from regatta_client.blocking.claim import holder_of
-from regatta_client.blocking.holders import Holders
-from regatta_client.blocking.holders import new_holders
+from regatta_client.blocking.claim import Claim, holder_of
+from regatta_client.blocking.holders import Holders, new_holders
 from regatta_client.blocking.key_watch import KeyWatch
 from regatta_client.blocking.leases import Leases
 from regatta_client.blocking.table import Table
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import RegattaError
+from regatta_client.errors import DeadlineExceeded, RegattaError
 from regatta_client.per_process import PerProcess
 from regatta_client.values import Pair
 

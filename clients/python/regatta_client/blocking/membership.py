@@ -7,8 +7,7 @@ from google.protobuf.message import Message
 
 from regatta_client import pb
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.cluster import MemberStatus
-from regatta_client.cluster import to_member_status
+from regatta_client.cluster import MemberStatus, to_member_status
 
 Members = list[MemberStatus]
 

@@ -9,22 +9,16 @@ from typing import TYPE_CHECKING, Protocol
 
 from google.protobuf.message import Message
 
-from regatta_client import clock
-from regatta_client import compiled
-from regatta_client import forks
+from regatta_client import clock, compiled, forks
 from regatta_client.address import Address
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.probe import require
 from regatta_client.errors import RegattaError
-from regatta_client.features import Feature
-from regatta_client.features import explained
-from regatta_client.messages import Answer
-from regatta_client.messages import decode
+from regatta_client.features import Feature, explained
+from regatta_client.messages import Answer, decode
 from regatta_client.proxies import proxy_variable
-from regatta_client.settings import Metadata
-from regatta_client.settings import Settings
-from regatta_client.tries import Node
-from regatta_client.tries import Tries
+from regatta_client.settings import Metadata, Settings
+from regatta_client.tries import Node, Tries
 
 if TYPE_CHECKING:
     from regatta_client.blocking.channels import Channels

@@ -6,22 +6,14 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from regatta_client import backup_files
-from regatta_client import clock
-from regatta_client.backup_files import SavedTable
-from regatta_client.backup_files import name_of
+from regatta_client import backup_files, clock
+from regatta_client.backup_files import SavedTable, name_of
 from regatta_client.blocking.nodes import Nodes
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import Unavailable
-from regatta_client.errors import Unimplemented
-from regatta_client.errors import about
+from regatta_client.errors import DeadlineExceeded, Unavailable, Unimplemented, about
 from regatta_client.features import RESTORED_TTLS
 from regatta_client.frames import place_of
-from regatta_client.listener import BackupListener
-from regatta_client.listener import CopiedTable
-from regatta_client.pb.maintenance_pb2 import RestoreInfo
-from regatta_client.pb.maintenance_pb2 import RestoreMessage
-from regatta_client.pb.maintenance_pb2 import RestoreResponse
+from regatta_client.listener import BackupListener, CopiedTable
+from regatta_client.pb.maintenance_pb2 import RestoreInfo, RestoreMessage, RestoreResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.records import has_ttls
 from regatta_client.settings import endless_s

@@ -7,23 +7,13 @@ from types import TracebackType
 from typing import Literal, Self
 
 from regatta_client import clock
-from regatta_client.arguments import Text
-from regatta_client.arguments import check_seconds
-from regatta_client.arguments import to_bytes
-from regatta_client.arguments import to_ttl_ms
-from regatta_client.blocking.holders import Holders
-from regatta_client.blocking.holders import new_holders
-from regatta_client.blocking.key_watch import PAUSE_S
-from regatta_client.blocking.key_watch import KeyWatch
-from regatta_client.blocking.leases import Lease
-from regatta_client.blocking.leases import Leases
+from regatta_client.arguments import Text, check_seconds, to_bytes, to_ttl_ms
+from regatta_client.blocking.holders import Holders, new_holders
+from regatta_client.blocking.key_watch import PAUSE_S, KeyWatch
+from regatta_client.blocking.leases import Lease, Leases
 from regatta_client.blocking.table import Table
-from regatta_client.errors import FailedPrecondition
-from regatta_client.errors import RegattaError
-from regatta_client.operations import Delete
-from regatta_client.operations import Key
-from regatta_client.operations import Put
-from regatta_client.operations import TxnResult
+from regatta_client.errors import FailedPrecondition, RegattaError
+from regatta_client.operations import Delete, Key, Put, TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
 

@@ -10,12 +10,8 @@ from regatta_client import clock
 from regatta_client.arguments import check_seconds
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.blocking.watch_call import WatchCall
-from regatta_client.changes import Change
-from regatta_client.changes import Position
-from regatta_client.changes import Reader
-from regatta_client.changes import Update
-from regatta_client.errors import Cancelled
-from regatta_client.errors import RegattaError
+from regatta_client.changes import Change, Position, Reader, Update
+from regatta_client.errors import Cancelled, RegattaError
 from regatta_client.interrupts import take_first
 from regatta_client.pb.regatta_pb2 import WatchRequest
 

@@ -7,13 +7,9 @@ from collections.abc import Callable
 from regatta_client import clock
 from regatta_client.blocking.nodes import Nodes
 from regatta_client.delays import Delays
-from regatta_client.errors import Cancelled
-from regatta_client.errors import DeadlineExceeded
-from regatta_client.errors import RegattaError
-from regatta_client.errors import Unavailable
+from regatta_client.errors import Cancelled, DeadlineExceeded, RegattaError, Unavailable
 from regatta_client.messages import decode
-from regatta_client.pb.regatta_pb2 import WatchRequest
-from regatta_client.pb.regatta_pb2 import WatchResponse
+from regatta_client.pb.regatta_pb2 import WatchRequest, WatchResponse
 from regatta_client.reconnects import Reconnects
 from regatta_client.streams import Stream
 

@@ -1,0 +1,66 @@
+"""The interface between an HTTP/2 session and a native handler, which answers calls in C."""
+from cpython.object cimport PyObject
+from libc.stdint cimport int64_t, uint8_t, uint64_t
+
+from regatta.base.http2._stream cimport Stream
+from regatta.base.wire._buffer cimport Buffer
+
+cdef enum:
+    ERROR = 0                   # an exception was raised and logged; handlers must not return this
+    FALLBACK = 1                # the call goes to the Python router
+    ANSWERED = 2                # answered: Reply is filled in
+    PENDING = 3                 # answer_pending of Reply.streams will answer it later
+    BATCHED = 4                 # on_batched must be called at the end of the input batch
+
+cdef struct Caller:             # a client's rights, cached by a handler; initially zero
+    Buffer authorization        # the header for which they were looked up
+    uint64_t version            # version of the rights, 0 for none
+    void *rights                # borrowed from the handler
+
+cdef struct Reply:              # a unary response; the session owns the memory
+    uint8_t *data               # the response message, without gRPC's five-byte prefix
+    size_t size                 # its size
+    size_t capacity             # bytes allocated; grow with reply_reserve only
+    int status                  # gRPC code, 0 for OK; if not 0, data is ignored
+    const char *message         # grpc-message when status is not 0, borrowed until on_call has returned
+    size_t batch_index                # set by the handler for a batched call, and passed to on_batched
+    # For pending calls.
+    PyObject *streams           # the call's Streams, borrowed: keep a reference
+    Stream *stream              # for answer_pending
+    int64_t timeout_ns          # NO_TIMEOUT when the client gave none
+    # The call's authorization header, borrowed during on_call; size 0 if there is none.
+    const uint8_t *authorization
+    size_t authorization_size
+    # The handler sets this to the address of its Stream pointer, which the session sets to NULL
+    # when the stream closes. The handler must set stream.slot to NULL before it frees that pointer.
+    Stream **slot
+
+# Let a handler write directly into the buffer of a stream's response, which must have room for a
+# prefix; and end that.
+cdef void reply_begin(Reply *reply, PyObject *streams, Stream *stream) noexcept nogil
+cdef void reply_end(const Reply *reply) noexcept nogil
+# Increase the memory to *capacity* bytes. Returns -1 if there is no memory, else 0.
+cdef int reply_reserve(Reply *reply, size_t capacity) noexcept nogil
+
+# Move the reply's memory to *buffer*, so that functions can append to it; and back, with the
+# appended data.
+cdef void reply_lend(const Reply *reply, Buffer *buffer) noexcept nogil
+cdef void reply_take_back(Reply *reply, const Buffer *buffer) noexcept nogil
+# Free the memory of a large response, if the handler declines the call after all.
+cdef void reply_shrink(Reply *reply) noexcept nogil
+
+cdef class NativeHandler:
+    # Return whether on_call may answer calls of this path. Called once the headers are received.
+    # Only such calls wait until their message is complete; all others go to the Python router at
+    # once.
+    cdef bint wants(self, const char *path, size_t path_size) noexcept nogil
+    # Called for each complete unary gRPC call with its decompressed message, before any Python
+    # object is created for it. *path* and *message* are borrowed during the call.
+    cdef int on_call(self, const char *path, size_t path_size,
+                     const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil
+    # Called at the end of the input batch for each batched call, in order, unless its stream is
+    # closed. If the output limit is reached, on_call is called again later instead. The result is
+    # as for on_call, but must not be BATCHED.
+    cdef int on_batched(self, size_t batch_index, Reply *reply) except -1 nogil
+    # Called once after each batch of received bytes in which on_call was called.
+    cdef int on_batch_end(self) except -1 nogil

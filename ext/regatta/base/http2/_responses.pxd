@@ -1,0 +1,74 @@
+"""Functions that end responses, and send errors. They are inline, for several modules."""
+from libc.stdio cimport snprintf
+from libc.string cimport strlen
+
+from regatta.base.http2._error_responses cimport http_error, write_grpc_error, write_json_error
+from regatta.base.http2._headers cimport (
+    ANSWER_HEADERS_MAX, begin_count, begin_headers, set_header, set_headers,
+)
+from regatta.base.http2._nghttp2_h cimport nghttp2_nv
+from regatta.base.http2._stream cimport Stream
+from regatta.base.http2._streams cimport Streams, count_memory
+
+
+cdef inline int finish_grpc(Streams streams, Stream *stream, int http_status) noexcept nogil:
+    """Send the trailers after the response's messages, or alone if there are none."""
+    cdef nghttp2_nv[ANSWER_HEADERS_MAX + 3] headers
+    cdef size_t count = begin_count(stream, 0)
+    cdef char[16] digits
+    stream.finished = True
+    streams.abandon_request(stream)
+    if stream.response_begun:
+        return streams.resume_data(stream)
+    snprintf(digits, sizeof(digits), "%d", http_status)
+    set_header(&headers[0], ":status", digits, strlen(digits), False)
+    headers[1], headers[2] = begin_headers(0)[1], begin_headers(0)[2]
+    count += set_headers(&headers[count], &stream.trailers)
+    return streams.submit(stream, headers, count, False)
+
+
+cdef inline int send_error(Streams streams, Stream *stream, int http_status, int code,
+                           const char *text) noexcept nogil:
+    """Send an error as gRPC trailers or as JSON, depending on the request."""
+    if stream.grpc:
+        return send_grpc_error(streams, stream, 200, code, text)
+    return send_json_error(streams, stream, http_status, code, text)
+
+
+cdef inline int send_grpc_error(Streams streams, Stream *stream, int http_status, int code,
+                                const char *text) noexcept nogil:
+    """Send a gRPC error. *text* may be NULL."""
+    if write_grpc_error(stream, code, text) < 0:
+        return -1
+    stream.failed = True
+    if stream.call != NULL:
+        streams.notify(stream)
+    return finish_grpc(streams, stream, http_status)
+
+
+cdef inline int send_json_error(Streams streams, Stream *stream, int http_status, int code,
+                                const char *text) noexcept nogil:
+    """Send an error in response to a plain request, unless the response has begun."""
+    cdef nghttp2_nv[2] headers
+    cdef char[16] digits
+    if stream.response_begun:
+        return 0
+    if write_json_error(stream, code, text) < 0:
+        return -1
+    streams.output_limit.unsent_bytes += stream.answer.size
+    count_memory(streams, stream)
+    stream.failed = stream.finished = True
+    if stream.call != NULL:
+        streams.notify(stream)
+    streams.abandon_request(stream)
+    snprintf(digits, sizeof(digits), "%d", http_status)
+    set_header(&headers[0], ":status", digits, strlen(digits), False)
+    set_header(&headers[1], "content-type", b"application/json", 16, True)
+    return streams.submit(stream, headers, 2, True)
+
+
+cdef inline int send_http_error(Streams streams, Stream *stream, int http_status) noexcept nogil:
+    """Send one of the errors of HTTP itself: 413, 417 or 431."""
+    cdef int code
+    cdef const char *text = http_error(http_status, &code)
+    return send_json_error(streams, stream, http_status, code, text)

@@ -1,0 +1,304 @@
+from libc.stdint cimport int32_t, int64_t, uint8_t, uint64_t
+from libc.string cimport memset
+
+from regatta.base.wire._format6 cimport command_upgrade, is_state_source, meta_upgrade
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, meta_merge
+
+
+cdef int command_decode(Slice message, Command *command) noexcept nogil:
+    if _fields_decode(message, command) < 0:
+        return -1
+    if command.type == COMMAND_DUMMY or command.type == COMMAND_REPLICATED:
+        if command.type == COMMAND_REPLICATED and command.restore.incarnation.size:
+            command.meta.role = ROLE_FOLLOWED
+            _upgrade_sequence(message, &command.meta)
+        command_upgrade(command)
+    return 0
+
+
+cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil:
+    cdef Command command
+    cdef int code = _fields_decode(message, &command)
+    meta[0] = command.meta
+    _upgrade_sequence(message, meta)
+    return code
+
+
+cdef void _upgrade_sequence(Slice rest, TableMeta *meta) noexcept nogil:
+    """Add the state to *meta* that format 6 lists among the positions."""
+    cdef Command command
+    cdef Slice message
+    while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if _fields_decode(message, &command) == 0:
+            meta_upgrade(&command.source, meta)
+
+
+cdef bint next_position(Slice *rest, Source *position) noexcept nogil:
+    cdef Command command
+    cdef Field field
+    while field_next(rest, &field) > 0:
+        if field.kind == KIND_BYTES and field.number == COMMAND_POSITIONS_FIELD:
+            memset(position, 0, sizeof(Source))
+            position.leader_epoch = -1
+            if _source_merge(field.bytes, position) == 0:
+                return True
+        elif (field.kind == KIND_BYTES and field.number == COMMAND_SEQUENCE_FIELD   # format 6
+              and _fields_decode(field.bytes, &command) == 0 and command.has_source
+              and not is_state_source(&command.source)):
+            position[0] = command.source
+            position.applied = command.pairs_max
+            return True
+    return False
+
+
+cdef uint64_t result_revision(Slice result, uint64_t index) noexcept nogil:
+    cdef Field field
+    if field_next(&result, &field) > 0 and field.number == RESULT_REVISION_FIELD:
+        return field.value
+    return index
+
+
+cdef int _fields_decode(Slice message, Command *command) noexcept nogil:
+    cdef Field field
+    cdef int code
+    memset(command, 0, sizeof(Command))
+    command.source.leader_epoch = -1
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT:
+            if field.number == 2:
+                command.type = <int>field.value
+            elif field.number == 9:
+                command.prev_kvs = field.value != 0
+            elif field.number == 11:
+                command.count = field.value != 0
+            elif field.number == COMMAND_PAIRS_MAX_FIELD:
+                command.pairs_max = field.value
+            elif field.number == COMMAND_ANSWER_BYTES_MAX_FIELD:
+                command.answer_bytes_max = field.value
+            elif field.number == COMMAND_CLOSES_TABLE_FIELD:
+                command.closes_table = field.value != 0
+            elif field.number == COMMAND_TIME_FIELD:
+                command.time_ms = field.value
+            elif field.number == COMMAND_BY_FIELD:
+                command.by = <int64_t>field.value
+            elif field.number == 113:
+                command.previous_revision = field.value
+            elif field.number == 114:
+                command.revision_floor = field.value
+        elif field.kind == KIND_BYTES:
+            if field.number == 3:
+                if _pair_merge(field.bytes, &command.kv) < 0:
+                    return -1
+            elif field.number == 7:
+                command.txn = field.bytes
+            elif field.number == 8:
+                command.range_end = field.bytes
+            elif field.number == 100:
+                command.has_source = True
+                if _source_merge(field.bytes, &command.source) < 0:
+                    return -1
+            elif field.number == 104:
+                command.has_restore = True
+                if _restore_merge(field.bytes, &command.restore) < 0:
+                    return -1
+            elif field.number == COMMAND_COMPARISON_FIELD:
+                command.comparison = field.bytes
+            elif field.number == 112:
+                if meta_merge(field.bytes, &command.meta) < 0:
+                    return -1
+
+
+cdef int replicated_decode(Slice message, Replicated *entry) noexcept nogil:
+    cdef Field field
+    cdef int code
+    memset(entry, 0, sizeof(Replicated))
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT and field.number == COMMAND_REVISION_FIELD:
+            entry.revision = field.value
+        elif field.kind == KIND_VARINT and field.number == COMMAND_CHECKSUM_FIELD:
+            entry.checksum = <uint32_t>field.value
+        elif field.kind == KIND_BYTES and field.number == COMMAND_MARKS_FIELD:
+            entry.marks = field.bytes
+        elif field.kind == KIND_BYTES and field.number == COMMAND_DELETIONS_FIELD:
+            entry.deletions = field.bytes
+
+
+cdef int pair_decode(Slice message, Pair *pair) noexcept nogil:
+    memset(pair, 0, sizeof(Pair))
+    return _pair_merge(message, pair)
+
+
+cdef int _pair_merge(Slice message, Pair *pair) noexcept nogil:
+    # protobuf merges a message field that occurs twice.
+    cdef Field field
+    cdef int code
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_BYTES:
+            if field.number == 1:
+                pair.key = field.bytes
+            elif field.number == 4:
+                pair.value = field.bytes
+        elif field.kind == KIND_VARINT and field.number == 2:
+            pair.create_revision = field.value
+        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
+            pair.keeps_deadline = field.value == <uint64_t>-1
+            pair.deadline_ms = 0 if pair.keeps_deadline else field.value
+
+
+cdef int _source_merge(Slice message, Source *source) noexcept nogil:
+    cdef Field field
+    cdef int code
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT:
+            if field.number == 2:
+                source.partition = <int32_t>field.value
+            elif field.number == 3:
+                source.previous = <int64_t>field.value
+            elif field.number == 4:
+                source.next = <int64_t>field.value
+            elif field.number == 5:
+                source.skipped = <int64_t>field.value
+            elif field.number == 7:
+                source.leader_epoch = <int32_t>field.value
+            elif field.number == 8:
+                source.complete_ms = <int64_t>field.value
+            elif field.number == 9:
+                source.ttl_ms = <int64_t>field.value
+            elif field.number == 10:
+                source.applied = field.value
+        elif field.kind == KIND_BYTES:
+            if field.number == 1:
+                source.topic = field.bytes
+            elif field.number == 6:
+                source.topic_id = field.bytes
+
+
+cdef int _restore_merge(Slice message, Restore *restore) noexcept nogil:
+    cdef Field field
+    cdef int code
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT:
+            if field.number == 2:
+                restore.previous = field.value
+            elif field.number == 3:
+                restore.next = field.value
+        elif field.kind == KIND_BYTES:
+            if field.number == 1:
+                restore.id = field.bytes
+            elif field.number == 4:
+                restore.incarnation = field.bytes
+
+
+cdef int operation_decode(Slice message, Operation *operation) noexcept nogil:
+    cdef Field field
+    cdef int code
+    memset(operation, 0, sizeof(Operation))
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        # The last field of a oneof counts.
+        if field.kind == KIND_BYTES and OP_RANGE <= <int>field.number <= OP_DELETE:
+            if operation.type != <int>field.number:
+                memset(operation, 0, sizeof(Operation))
+                operation.type = <int>field.number
+            if _request_decode(field.bytes, operation) < 0:
+                return -1
+
+
+cdef int _request_decode(Slice message, Operation *operation) noexcept nogil:
+    cdef Field field
+    cdef int code
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_BYTES and field.number == 1:
+            operation.key = field.bytes
+        elif field.kind == KIND_BYTES and field.number == 2:
+            if operation.type == OP_PUT:
+                operation.value = field.bytes
+            else:
+                operation.range_end = field.bytes
+        elif field.kind == KIND_VARINT:
+            _set_flag(operation, field)
+
+
+cdef void _set_flag(Operation *operation, Field field) noexcept nogil:
+    cdef bint on = field.value != 0
+    if operation.type == OP_RANGE:
+        if field.number == 3:
+            operation.limit = <int64_t>field.value
+        elif field.number == 4:
+            operation.keys_only = on
+        elif field.number == 5:
+            operation.count_only = on
+    elif operation.type == OP_PUT:
+        if field.number == 3:
+            operation.prev_kv = on
+        elif field.number == 100:
+            operation.ttl_ms = field.value
+        elif field.number == 101:
+            operation.keeps_deadline = on
+    elif field.number == 4:
+        operation.prev_kv = on
+    elif field.number == 5:
+        operation.count = on
+
+
+cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil:
+    cdef Field field
+    cdef int code
+    memset(comparison, 0, sizeof(Comparison))
+    while True:
+        code = field_next(&message, &field)
+        if code <= 0:
+            return code
+        if field.kind == KIND_VARINT:
+            if field.number == 1:
+                comparison.result = <int>field.value
+            elif field.number == 2:
+                comparison.target = <int>field.value
+            elif field.number == TARGET_CREATE_REVISION or field.number == TARGET_MOD_REVISION:
+                # The fields of the revisions have the numbers of their targets.
+                comparison.revision = <int64_t>field.value
+        elif field.kind == KIND_BYTES:
+            if field.number == 3:
+                comparison.key = field.bytes
+            elif field.number == 4:
+                comparison.value = field.bytes
+                comparison.has_value = True
+            elif field.number == 64:
+                comparison.range_end = field.bytes
+
+
+cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nogil:
+    cdef Field field
+    cdef int code
+    while True:
+        code = field_next(rest, &field)
+        if code <= 0:
+            return code
+        if field.number == number and field.kind == KIND_BYTES:
+            message[0] = field.bytes
+            return 1
+
+
+def revision_of_result(bytes result not None, uint64_t index):
+    return result_revision(Slice(<const uint8_t *><char *>result, len(result)), index)

@@ -1,0 +1,43 @@
+"""The metadata of a table (mvcc.v1.TableMeta), as commands carry it and the catalogue stores it."""
+from libc.stdint cimport uint8_t, uint32_t, uint64_t
+
+from regatta.base.wire._reader cimport Slice
+
+cdef enum:
+    ROLE_ORDINARY = 0
+    ROLE_KAFKA = 1
+    ROLE_FOLLOWED = 2
+    CLUSTER_ID_SIZE = 16
+
+cdef struct Upstream:           # all zeroes unless the table is followed and has a complete copy
+    uint8_t[CLUSTER_ID_SIZE] cluster
+    uint64_t revision
+    uint32_t checksum
+    uint8_t has_diverged
+    uint8_t was_own
+    uint8_t is_held
+    uint8_t unused
+
+cdef struct Promotion:          # all zeroes unless the table was promoted
+    uint64_t revision
+    uint64_t last_index
+    uint64_t floor
+
+cdef struct TableOptions:
+    uint64_t history_retention_ms
+    uint64_t quota_bytes
+
+cdef struct TableMeta:          # stored as it is, little-endian; it has no padding
+    uint32_t role               # ROLE_*
+    uint32_t unused
+    Upstream upstream
+    Promotion promotion
+    uint64_t revision_offset
+    TableOptions options
+
+# Return whether a followed table still lacks its first copy, so that it can't be read.
+cdef inline bint is_awaited(const TableMeta *meta) noexcept nogil:
+    return meta.role == ROLE_FOLLOWED and meta.upstream.revision == 0
+
+# Merge an encoded TableMeta into *meta*. Returns -1 if it is malformed.
+cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil

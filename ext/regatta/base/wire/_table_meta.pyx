@@ -1,0 +1,54 @@
+from libc.string cimport memcpy
+
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
+
+
+cdef int meta_merge(Slice message, TableMeta *meta) noexcept nogil:
+    cdef Field field
+    cdef int code = field_next(&message, &field)
+    while code > 0:
+        if field.kind == KIND_VARINT and field.number == 1:
+            meta.role = <uint32_t>field.value
+        elif field.kind == KIND_BYTES and field.number == 2:
+            code = _upstream_merge(field.bytes, &meta.upstream)
+        elif field.kind == KIND_BYTES and field.number == 3:
+            code = _numbers_merge(field.bytes, &meta.promotion.revision, 3)
+        elif field.kind == KIND_VARINT and field.number == 4:
+            meta.revision_offset = field.value
+        elif field.kind == KIND_BYTES and field.number == 5:
+            code = _numbers_merge(field.bytes, &meta.options.history_retention_ms, 2)
+        if code >= 0:
+            code = field_next(&message, &field)
+    return code
+
+
+cdef int _upstream_merge(Slice message, Upstream *upstream) noexcept nogil:
+    cdef Field field
+    cdef int code = field_next(&message, &field)
+    while code > 0:
+        if field.kind == KIND_BYTES and field.number == 1:
+            memcpy(upstream.cluster, field.bytes.data, min(field.bytes.size, <size_t>CLUSTER_ID_SIZE))
+        elif field.kind == KIND_VARINT:
+            if field.number == 2:
+                upstream.revision = field.value
+            elif field.number == 3:
+                upstream.checksum = <uint32_t>field.value
+            elif field.number == 4:
+                upstream.has_diverged = field.value != 0
+            elif field.number == 5:
+                upstream.was_own = field.value != 0
+            elif field.number == 6:
+                upstream.is_held = field.value != 0
+        code = field_next(&message, &field)
+    return code
+
+
+cdef int _numbers_merge(Slice message, uint64_t *numbers, uint32_t count) noexcept nogil:
+    """Merge a message of *count* integers into a struct that has them in the same order."""
+    cdef Field field
+    cdef int code = field_next(&message, &field)
+    while code > 0:
+        if field.kind == KIND_VARINT and field.number <= count:
+            numbers[field.number - 1] = field.value
+        code = field_next(&message, &field)
+    return code

@@ -1,0 +1,53 @@
+"""Types for driver.py, which is compiled with them: a lone write passes through it four times."""
+from regatta.cluster.replica._cluster_clock cimport ClusterClock
+from regatta.cluster.replica._leaders cimport Leaders
+from regatta.cluster.replica._pending cimport Backlog
+
+cdef class Driver:
+    cdef readonly object storage
+    cdef readonly object handler
+    cdef readonly Backlog backlog
+    cdef readonly Leaders leaders
+    cdef readonly object admission
+    cdef readonly object renewals
+    cdef readonly ClusterClock clock
+    cdef readonly object cluster_time
+    cdef public object on_applied
+    cdef object _log
+    cdef object _node
+    cdef object _cluster
+    cdef object _send_to_peer
+    cdef object _on_behind
+    cdef object _ticker
+    cdef dict _offers
+    cdef double _ticked_s
+    cdef object _ticking
+    cdef bint _is_idle
+    cdef object _log_seen
+    cdef double _log_seen_s
+    cdef bint _log_is_slow
+    cdef double _full_s
+    cdef double _room_seen_s
+    cdef object _on_failure
+    cdef object _crash_report
+    cdef object _loop
+    cdef object _start_error
+    cdef list _recovering
+    cdef bint _is_due
+    cdef list _asking
+    cdef list _early
+    cdef unsigned long long _newest
+    cdef readonly dict _with_deadlines
+    cdef readonly object _deadline_timer
+    cdef object _look
+    cdef object _commit_timer
+    cdef list _unswept
+    cdef double _swept_s
+    cdef object _batches_seen
+    cdef object _log_batches_seen
+    cdef bint _failed
+    cdef bint _stalled
+
+    cpdef schedule(self, replica)
+    cpdef schedule_with_deadlines(self, replica)
+    cpdef _run_soon(self)

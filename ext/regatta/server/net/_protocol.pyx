@@ -1,0 +1,405 @@
+"""The asyncio protocol of an accepted connection: detects HTTP/2 or HTTP/1.1, and moves bytes.
+
+The protocol is known from ALPN, or without ALPN from the first bytes. HTTP/2 goes to a Session,
+directly from C, since a Python frame for each request costs measurable time. HTTP/1.1 goes to a
+protocol object of aiohttp.
+"""
+cimport cython
+from cpython.bytes cimport PyBytes_FromStringAndSize
+from cpython.memoryview cimport PyMemoryView_FromMemory
+from libc.stdint cimport uint8_t
+
+from regatta.base.clock cimport coarse_ns
+from regatta.base.http2._budget cimport Budget, budget_is_spent, process_budget
+from regatta.base.http2._handler cimport NativeHandler
+from regatta.base.http2._session cimport Session
+from regatta.server.net._sweep cimport Sweeper, Swept
+from regatta.server.net._tls_records import PacedTls
+from regatta.server.net.identify import parse_identity, peer_of
+from regatta.server.net.origin import refuse_all
+
+cdef extern from "Python.h":
+    int PyBUF_WRITE
+
+cdef enum:
+    INPUT_BYTES = 128 * 1024
+    FIRST_LINE_BYTES_MAX = 8192  # aiohttp refuses longer ones
+    TLS_HANDSHAKE = 22          # the first byte of a TLS record with a handshake
+    OUTPUT_BYTES = 256 * 1024   # of one write
+    ITERATION_OUTPUT_BYTES = 2 << 20  # sent before other connections get a turn
+
+cdef enum:
+    WRITTEN_SHARE = 64          # a peer makes progress if it reads this share of the unsent bytes
+
+cdef double DRAIN_TIMEOUT_S = 1.0  # for a peer to acknowledge the GOAWAY
+cdef double CLOSE_TIMEOUT_S = 2.0  # for a peer to close its side after ours
+
+cdef Budget *budget = process_budget()
+
+cdef bytes PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+
+# One buffer for the whole process, since its data is processed before the next read.
+cdef uint8_t[INPUT_BYTES] INPUT
+cdef object INPUT_VIEW = PyMemoryView_FromMemory(<char *>INPUT, INPUT_BYTES, PyBUF_WRITE)
+
+
+@cython.final
+cdef class Connection(Swept):
+    """An accepted connection, as an asyncio.BufferedProtocol. The stub describes its members."""
+
+    cdef object loop, listener, transport, write
+    cdef Sweeper sweeper
+    cdef double written_s       # while writing is paused: time of the last progress, or 0.0
+    cdef size_t written_bytes   # unsent bytes in the transport, as counted in the budget
+    cdef NativeHandler handler
+    cdef object connect, make_http1
+    cdef readonly object peer   # identity of the client, None until it is known
+    cdef readonly object slot   # of the connection limit
+    cdef readonly double used_s  # when the peer last sent something
+    cdef object on_disconnect            # called when the connection is lost, or None
+    cdef Session session        # for HTTP/2, once the protocol is known
+    cdef object http1           # for HTTP/1.1, once the protocol is known
+    cdef object draining        # task that waits for the last response over HTTP/1.1
+    cdef object first_bytes_timer  # closes the connection if the peer sends nothing
+    cdef object timer           # timeout for the peer's answer to the drain or the close, or None
+    cdef bint has_received      # the peer has sent something
+    cdef bint is_closing        # all data was sent, and the peer has to close
+    cdef bytes first_bytes      # buffered while the protocol is unknown
+    cdef bint writing_paused, reading_paused
+
+    def __cinit__(self, object loop, object listener, NativeHandler handler, object connect,
+                  object make_http1, object slot):
+        self.loop, self.listener, self.handler = loop, listener, handler
+        self.sweeper, self.slot = listener.sweeper, slot
+        self.connect, self.make_http1 = connect, make_http1
+        self.first_bytes = b""
+        self.used_s = coarse_ns() / 1e9
+
+    # -- called by the event loop ----------------------------------------------------------------
+
+    def connection_made(self, object transport):
+        cdef object tls = transport.get_extra_info("ssl_object")
+        cdef object protocol = None if tls is None else tls.selected_alpn_protocol()
+        self.transport = transport
+        self.write = transport.write
+        self.peer = None if self.listener.is_relayed else peer_of(transport)
+        self.first_bytes_timer = self.loop.call_later(
+            self.listener.first_bytes_timeout_s, self.close_if_silent)
+        if isinstance(tls, PacedTls):
+            tls.on_more = self.read_soon
+        self.listener.opened(self)
+        if protocol == "h2":
+            self.start_http2()
+            self.flush()
+        elif protocol is not None:
+            self.start_http1()
+
+    def get_buffer(self, Py_ssize_t sizehint):
+        return INPUT_VIEW
+
+    def buffer_updated(self, Py_ssize_t nbytes):
+        self.used_s = coarse_ns() / 1e9
+        if not self.has_received:
+            self.has_received = True
+            if self.session is not None:
+                self.first_bytes_timer.cancel()
+        if self.session is not None:
+            self.session.feed(INPUT, nbytes)
+            if self.session.streams.abuse_limits.ping_count and not self.session.streams.broken:
+                self.session.limit_pings(self.used_s)
+            self.flush()
+            if nbytes == INPUT_BYTES and self.transport is not None:
+                # There is more data. Without a pause, uvloop would read 32 such buffers before it
+                # serves other connections.
+                self.transport.pause_reading()
+                self.loop.call_soon(self.read_on)
+        elif self.http1 is not None:
+            self.feed_http1(PyBytes_FromStringAndSize(<char *>INPUT, nbytes))
+        else:
+            self.detect_protocol(PyBytes_FromStringAndSize(<char *>INPUT, nbytes))
+
+    def eof_received(self):
+        if self.http1 is not None:
+            return self.http1.eof_received()
+        return False
+
+    def pause_writing(self):
+        self.writing_paused = True
+        self.count_written()
+        self.sweeper.watch(self)
+        if budget_is_spent(budget):
+            self.sweeper.evict_soon()
+        if self.http1 is not None:
+            self.http1.pause_writing()
+
+    def resume_writing(self):
+        self.writing_paused = False
+        self.written_s = 0.0
+        self.count_written()
+        if self.http1 is not None:
+            self.http1.resume_writing()
+        self.flush()
+
+    def connection_lost(self, object exc):
+        cdef Session session = self.session
+        cdef object http1 = self.http1
+        cdef object tls = self.transport.get_extra_info("ssl_object")
+        if isinstance(tls, PacedTls):
+            tls.on_more = None
+        self.sweeper.unwatch(self)
+        self.writing_paused = False
+        self.count_written()
+        self.transport = self.write = self.session = self.http1 = self.draining = None
+        self.first_bytes_timer.cancel()
+        self.stop_timer()
+        if session is not None:
+            session.close()
+        if http1 is not None:
+            http1.connection_lost(exc)
+        if self.on_disconnect is not None:
+            self.on_disconnect()
+        self.listener.closed(self)
+
+    # -- called by the listener ------------------------------------------------------------------
+
+    @property
+    def stream_count(self):
+        return 0 if self.session is None else self.session.streams.call_count
+
+    def start_drain(self):
+        if self.is_closing:
+            return
+        if self.session is not None:
+            self.stop_timer()
+            self.timer = self.loop.call_later(DRAIN_TIMEOUT_S, self.session.end_drain)
+            self.session.start_drain()
+            self.flush()
+        elif self.http1 is None:
+            self.abort()
+        elif self.draining is None:
+            self.draining = self.loop.create_task(self.http1.drain())
+            self.draining.add_done_callback(self.report_drained)
+
+    @property
+    def idle(self):
+        if self.session is not None:
+            return self.session.streams.unanswered_count == 0
+        return self.http1 is None or self.http1.idle
+
+    def displace(self):
+        if self.transport is not None:
+            self.evict()
+
+    def report_drained(self, object task=None):
+        self.listener.note_drained(self)
+
+    def abort(self):
+        if self.transport is not None:
+            self.transport.abort()
+
+    cdef object stop_timer(self):
+        if self.timer is not None:
+            self.timer.cancel()
+
+    def close_if_silent(self):
+        # An unused connection costs as much as one in use.
+        if not self.has_received or (self.session is None and self.http1 is None):
+            self.abort()
+
+    # -- called by the sweeper -------------------------------------------------------------------
+
+    @property
+    def held_bytes(self):
+        return self.held()
+
+    cdef Py_ssize_t check(self, double now) except -1:
+        cdef size_t before = self.written_bytes
+        cdef Py_ssize_t count = self.writing_paused
+        if self.writing_paused:
+            self.count_written()
+            if self.written_s == 0.0 or self.written_bytes + before // WRITTEN_SHARE < before:
+                self.written_s = now
+            elif now - self.written_s >= self.listener.answer_idle_s_max:
+                self.abort()
+                return 0
+        if self.http1 is not None:
+            count += <bint>self.http1.reads_body
+            if self.http1.headers_begun_s:
+                count += 1
+                if now - self.http1.headers_begun_s >= self.listener.headers_s_max:
+                    self.abort()
+                    return 0
+        if self.session is not None and not self.is_closing:
+            count += self.session.sweep(now)
+            self.flush()
+        return count
+
+    cdef size_t held(self) noexcept:
+        if self.http1 is not None:
+            return self.written_bytes + <size_t>self.http1.body_bytes
+        return self.written_bytes + (0 if self.session is None else self.session.streams.held_bytes)
+
+    cdef double progress_s(self) noexcept:
+        if self.http1 is not None and self.written_bytes == 0:
+            return self.used_s
+        if self.session is not None and self.session.streams.held_bytes >= self.written_bytes:
+            return self.session.streams.progress.marked_s
+        return self.written_s
+
+    cdef int evict(self) except -1:
+        self.sweeper.unwatch(self)
+        if self.session is not None:
+            if not self.is_closing and not self.writing_paused:
+                self.session.evict()
+                self.write(self.session.output(1))
+            self.is_closing = True
+            self.session.close()
+        if self.http1 is not None:
+            self.http1.hold_body(0)
+        # In the next iteration, once the GOAWAY is sent.
+        self.loop.call_soon(self.abort)
+        return 0
+
+    cdef object count_written(self):
+        cdef size_t size = 0
+        if self.writing_paused:
+            size = self.transport.get_write_buffer_size()
+            if self.http1 is not None:
+                size += <size_t>self.http1.unsent_bytes
+        budget.unsent += size - self.written_bytes
+        self.written_bytes = size
+
+    # -- internal --------------------------------------------------------------------------------
+
+    cdef object detect_protocol(self, bytes data):
+        """Detect the protocol from the first bytes, which may come in pieces, and pass them on."""
+        cdef bytes first_bytes = self.first_bytes + data
+        cdef bytes line = first_bytes.lstrip(b"\r\n")
+        self.first_bytes = b""
+        if self.peer is None:
+            self.read_identity(first_bytes)
+        elif first_bytes[0] == TLS_HANDSHAKE:
+            self.listener.wrong_protocol.log_tls(self.peer)
+            self.write(self.listener.wrong_protocol.use_http_answer)
+            self.transport.close()
+        elif first_bytes.startswith(PREFACE):
+            self.start_http2()
+            self.session.receive(first_bytes)
+            self.flush()
+        elif PREFACE.startswith(first_bytes) or (
+                b"\n" not in line and len(first_bytes) < FIRST_LINE_BYTES_MAX):
+            self.first_bytes = first_bytes
+        elif b" HTTP/" in line.partition(b"\n")[0] or len(first_bytes) >= FIRST_LINE_BYTES_MAX:
+            self.start_http1()
+            self.feed_http1(first_bytes)
+        else:
+            # Neither HTTP/1.1 nor HTTP/2, so no error can be sent.
+            self.transport.close()
+
+    cdef object read_identity(self, bytes first_bytes):
+        """Read the identity of the client, which a reader process sends first."""
+        cdef bytes line, end, rest
+        line, end, rest = first_bytes.partition(b"\n")
+        if end:
+            self.peer = parse_identity(line)
+            if rest:
+                self.detect_protocol(rest)
+        elif len(first_bytes) < FIRST_LINE_BYTES_MAX:
+            self.first_bytes = first_bytes
+        else:
+            self.transport.close()
+
+    cdef object start_http2(self):
+        if self.has_received:
+            self.first_bytes_timer.cancel()
+        cdef object guard = self.listener.guard
+        cdef str problem = ""
+        cdef object connection = None
+        cdef NativeHandler handler = self.handler
+        if guard is not None:
+            problem = guard.certificate_problem(self.transport.get_extra_info("peercert"))
+        if problem:
+            handler, on_call = None, refuse_all(problem)
+        else:
+            on_call = connection = self.connect(self.peer)
+            self.on_disconnect = getattr(on_call, "on_disconnect", None)
+            if guard is not None:
+                on_call = guard.checked_calls(on_call)
+        self.session = Session(handler, on_call, self.flush_soon, self.listener.streams_max)
+        self.session.connection = connection
+        self.session.streams.checks_hosts = guard is not None and guard.checks_hosts
+        self.session.streams.client_name = self.peer.common_name.encode()
+
+    cdef object start_http1(self):
+        if self.has_received:
+            self.first_bytes_timer.cancel()
+        self.http1 = self.make_http1()
+        self.http1.connection_made(self.transport)
+
+    cdef object feed_http1(self, bytes data):
+        self.http1.data_received(data)
+        if self.http1 is not None and (self.http1.headers_begun_s or self.http1.reads_body):
+            self.sweeper.watch(self)
+            if budget_is_spent(budget):
+                self.sweeper.evict_soon()
+
+    def read_soon(self):
+        """Read data that has already arrived in the next iteration."""
+        self.transport.pause_reading()
+        self.transport.resume_reading()
+
+    def read_on(self):
+        if self.transport is not None and not self.reading_paused:
+            self.transport.resume_reading()
+
+    cdef object close_gracefully(self):
+        """Close the sending side, and wait for the peer: a reset could lose the last bytes."""
+        self.is_closing = True
+        self.stop_timer()
+        if self.transport.can_write_eof():
+            self.timer = self.loop.call_later(CLOSE_TIMEOUT_S, self.transport.close)
+            self.transport.write_eof()
+        else:
+            self.transport.close()  # this waits for the peer's close_notify
+        self.report_drained()
+
+    def flush_soon(self):
+        # All responses of one iteration are sent in one write.
+        self.loop.call_soon(self.flush)
+
+    cpdef object flush(self):
+        """Send the session's output, and pause or resume reading."""
+        cdef bytes data
+        cdef bint paused
+        cdef Py_ssize_t left = ITERATION_OUTPUT_BYTES
+        if self.session is None or self.is_closing:
+            return
+        while not self.writing_paused:
+            if left <= 0:
+                self.flush_soon()
+                break
+            data = self.session.output(OUTPUT_BYTES)
+            if not data:
+                break
+            left -= len(data)
+            self.write(data)
+            if self.session is None:
+                return
+        if self.session.streams.call_count:
+            self.sweeper.watch(self)
+        if budget_is_spent(budget):
+            self.sweeper.evict_soon()
+        if self.session.streams.broken:
+            # Abuse, or invalid HTTP/2.
+            self.abort()
+            return
+        if self.session.is_finished():
+            self.close_gracefully()
+            return
+        paused = self.session.is_reading_paused()
+        if paused != self.reading_paused:
+            self.reading_paused = paused
+            if paused:
+                self.transport.pause_reading()
+            else:
+                self.transport.resume_reading()

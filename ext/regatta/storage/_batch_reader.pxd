@@ -1,0 +1,39 @@
+"""A read snapshot that is renewed for each batch of reads, with the table names cached."""
+from libc.stddef cimport size_t
+from libc.stdint cimport uint8_t, uint16_t, uint64_t
+
+from regatta.storage._env cimport Environment
+from regatta.storage._lmdb_h cimport MDB_cursor, MDB_txn, MDB_val
+from regatta.storage._lookup cimport Pages
+from regatta.storage._names cimport Named, Names
+
+cdef class BatchReader:
+    """The snapshot that one thread reads from. Renewing it is cheap without new commits."""
+    cdef readonly Environment environment
+    cdef MDB_txn *txn           # reset when not live
+    cdef bint live
+    cdef MDB_cursor *cursor     # over the pairs; NULL until it is first needed
+    cdef bint cursor_live       # the cursor belongs to the current snapshot
+    cdef size_t transaction     # id of the transaction that the fields below were loaded from
+    cdef Pages pages            # of the pairs
+    cdef bint loaded
+    cdef Names names            # the tables loaded so far, by name
+    cdef uint64_t next_table    # the first table id that may not be loaded yet
+    cdef uint64_t deleted_index  # when last loaded; if it has changed, tables were deleted
+    cdef uint16_t installed     # when last loaded; if it has changed, tables were replaced
+    cdef bint is_incomplete     # some tables are not loaded
+
+    # Begin a new snapshot, unless one is live. Returns 0, an LMDB code or CATALOGUE_DAMAGED.
+    cdef int renew(self) noexcept nogil
+    cdef void release(self) noexcept nogil
+    # Set *cursor* to a cursor over the pairs of the current snapshot. It is shared, so its position
+    # is arbitrary. Borrowed until release. Returns 0 or an LMDB code.
+    cdef int pairs(self, MDB_cursor **cursor) noexcept nogil
+    # Set *table* to the table of that name in the current snapshot, borrowed until the next renew.
+    # Returns MDB_NOTFOUND if there is none, TABLE_DAMAGED, or as renew.
+    cdef int find(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil
+
+    cdef int _load(self) noexcept nogil
+    cdef int _load_tables(self, uint64_t end) noexcept nogil
+    cdef int _load_from(self, MDB_cursor *cursor, uint64_t end) noexcept nogil
+    cdef int _find_stored(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil

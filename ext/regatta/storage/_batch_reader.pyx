@@ -1,0 +1,164 @@
+cimport cython
+from libc.errno cimport ENOMEM
+
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._catalogue cimport (
+    CATALOGUE_DAMAGED, LEVEL_HISTORY, NAME_SIZE_MAX, TABLE_AWAITED, TABLE_DAMAGED, Counters, Group,
+    counters_load, group_load, table_load, table_next, table_seek,
+)
+from regatta.storage._damage cimport damage_covers
+from regatta.storage._env cimport (
+    cursor_close, cursor_open, cursor_renew, error_text, txn_id, txn_renew, txn_reset,
+)
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND
+from regatta.storage._lookup cimport pages_load
+from regatta.storage._names cimport names_find, names_free, names_key, names_set
+
+from regatta.base import limits
+from regatta.base.errors import StartError
+
+cdef size_t view_tables_max = limits.view_tables_max
+
+
+# Never part of a cycle. The collector must not clear the environment before the transaction has
+# ended.
+@cython.no_gc
+@cython.final
+cdef class BatchReader:
+    """The snapshot that one thread reads from; see the .pxd for its methods."""
+
+    def __cinit__(self, Environment environment not None):
+        self.environment = environment
+        cdef uint64_t before = 0
+        cdef int code = environment.begin_reading(&self.txn)
+        if code != 0:
+            raise StartError(f"can't read {environment.path}: {error_text(code).decode()}")
+        names_key(&self.names)
+        self.next_table = 1
+        self.live = True
+        # Load all tables at once: no reader is waiting yet.
+        while self._load() == 0 and self.is_incomplete and self.next_table > before:
+            before = self.next_table
+        if self.live:
+            self.release()
+
+    def __dealloc__(self):
+        names_free(&self.names)
+        if self.cursor != NULL:
+            # LMDB doesn't close the cursors of read-only transactions, and the environment may
+            # close with the transaction.
+            cursor_close(self.cursor)
+        if self.txn != NULL:
+            self.environment.end_reading(self.txn)
+
+    cdef int renew(self) noexcept nogil:
+        cdef int code
+        if self.live:
+            return 0
+        code = txn_renew(self.txn)
+        if code != 0:
+            return code
+        self.live = True
+        if self.loaded and txn_id(self.txn) == self.transaction:
+            return 0
+        return self._load()
+
+    cdef void release(self) noexcept nogil:
+        if self.live:
+            txn_reset(self.txn)
+            self.live = self.cursor_live = False
+
+    cdef int pairs(self, MDB_cursor **cursor) noexcept nogil:
+        cdef int code = 0
+        if self.cursor == NULL:
+            code = cursor_open(self.txn, self.environment.data, &self.cursor)
+        elif not self.cursor_live:
+            code = cursor_renew(self.txn, self.cursor)
+        self.cursor_live = code == 0
+        cursor[0] = self.cursor
+        return code
+
+    cdef int find(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil:
+        cdef uint64_t id = <uint64_t>-1     # of no table yet; covered if the catalogue is damaged
+        cdef int code = 0
+        if self.is_incomplete:
+            code = self._find_stored(name, size, table)
+        else:
+            table[0] = names_find(&self.names, name, size)
+            if table[0] == NULL:
+                code = MDB_NOTFOUND
+        if code == 0:
+            id = table[0].table_id
+            if id == 0:
+                return TABLE_AWAITED
+        elif code != MDB_NOTFOUND:
+            return code
+        return TABLE_DAMAGED if damage_covers(self.environment.damage.words, id) else code
+
+    cdef int _load(self) noexcept nogil:
+        """Update the cached tables to this snapshot, if the catalogue has changed."""
+        cdef Counters counters
+        cdef int code = counters_load(self.txn, self.environment.meta, &counters)
+        if code == 0 and counters.level < LEVEL_HISTORY:
+            self.is_incomplete = True  # for good: an old catalogue doesn't record changes
+        elif code == 0:
+            if (counters.deleted_index != self.deleted_index
+                    or counters.installed != self.installed):
+                names_free(&self.names)
+                self.next_table, self.deleted_index = 1, counters.deleted_index
+                self.installed = counters.installed
+            if counters.next_table != self.next_table:
+                code = self._load_tables(counters.next_table)
+        if code != 0:
+            self.release()
+            return code
+        self.transaction, self.loaded = txn_id(self.txn), not self.is_incomplete
+        pages_load(&self.pages, self.environment, self.txn)
+        return 0
+
+    cdef int _load_tables(self, uint64_t end) noexcept nogil:
+        """Load the tables with ids from next_table up to *end*, view_tables_max at most."""
+        cdef MDB_cursor *cursor = NULL
+        cdef int code = cursor_open(self.txn, self.environment.meta, &cursor)
+        if code == 0:
+            self.is_incomplete = True
+            code = self._load_from(cursor, end)
+            cursor_close(cursor)
+        if code == MDB_NOTFOUND:
+            self.next_table, self.is_incomplete = end, False
+            code = 0
+        return code
+
+    cdef int _load_from(self, MDB_cursor *cursor, uint64_t end) noexcept nogil:
+        """Load the next tables. Returns MDB_NOTFOUND after the last one."""
+        cdef uint64_t table, id
+        cdef Group group
+        cdef size_t _taken
+        cdef int code = table_seek(cursor, self.next_table, &table, &id)
+        for _taken in range(view_tables_max):
+            if code != 0:
+                return code
+            code = group_load(self.txn, self.environment.meta, id, &group)
+            if code == 0 and group.table.id != table or code == MDB_NOTFOUND:
+                return CATALOGUE_DAMAGED
+            if code == 0 and names_set(&self.names, &group) == NULL:
+                return ENOMEM
+            if code != 0:
+                return code
+            self.next_table = table + 1
+            code = table_next(cursor, &table, &id)
+        return code
+
+    cdef int _find_stored(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil:
+        """Find a table in the catalogue itself, while the cache is incomplete."""
+        cdef Slice wanted
+        cdef Group group
+        cdef int code
+        if not 1 <= size <= NAME_SIZE_MAX:
+            return MDB_NOTFOUND
+        wanted.data, wanted.size = name, size
+        code = table_load(self.txn, self.environment.meta, wanted, &group)
+        if code != 0:
+            return code
+        table[0] = names_set(&self.names, &group)
+        return 0 if table[0] != NULL else ENOMEM

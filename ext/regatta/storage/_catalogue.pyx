@@ -1,0 +1,368 @@
+from libc.stdint cimport uint16_t
+from libc.string cimport memcmp, memcpy, memset
+
+from regatta.storage._env cimport (
+    Environment, cursor_close, cursor_get, cursor_open, delete, error_text, get, put, txn_abort,
+    txn_begin, txn_commit,
+)
+from regatta.storage._lmdb_h cimport MDB_NEXT, MDB_NOTFOUND, MDB_SET_RANGE, MDB_cursor
+from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
+
+from regatta.base.errors import StartError
+
+cdef enum:
+    ID_KEY_SIZE = 9             # a letter and a number
+    GROUP_RECORD_MAX = 1024     # more than a record with the longest name and membership takes
+
+# Little-endian. A TableMeta follows unless it is all zeroes, then the table's name and the membership.
+cdef struct GroupRecord:
+    uint32_t checksum           # of the key and of everything after this field
+    uint16_t name_size
+    uint16_t membership_size    # 0 in format 1, where name_size had 32 bits
+    uint64_t applied_index
+    uint64_t applied_term
+    Table table
+    uint64_t first_index        # this and the following: since format 6
+    uint64_t closed_index
+    uint8_t[INCARNATION_SIZE] incarnation
+
+cdef struct CountersRecord:
+    uint32_t checksum
+    uint16_t level              # LEVEL_*, or less
+    uint16_t installed
+    uint64_t next_group
+    uint64_t next_table
+    uint64_t version
+    uint64_t deleted_index      # since format 6
+
+REVISION_FLOOR_MAX = <uint64_t>1 << 62
+cdef TableMeta default_meta     # all zeroes
+# The sizes before format 6.
+cdef size_t group_record_min = sizeof(GroupRecord) - 16 - INCARNATION_SIZE
+cdef size_t counters_record_min = sizeof(CountersRecord) - 8
+
+
+cdef inline void id_key(uint8_t *room, uint8_t letter, uint64_t id, MDB_val *key) noexcept nogil:
+    room[0] = letter
+    number_write(room + 1, id)
+    key.mv_data, key.mv_size = room, ID_KEY_SIZE
+
+
+cdef inline int id_remove(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t id) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef MDB_val key
+    id_key(room, letter, id, &key)
+    return delete(txn, meta, &key)
+
+
+cdef int group_load(MDB_txn *txn, MDB_dbi meta, uint64_t id, Group *group) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef MDB_val key, value
+    id_key(room, c'g', id, &key)
+    cdef int code = get(txn, meta, &key, &value)
+    if code != 0:
+        return code
+    return group_parse(&key, &value, group)
+
+
+cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noexcept nogil:
+    cdef GroupRecord record
+    cdef size_t size, names_size
+    cdef const uint8_t *key_bytes = <const uint8_t *>key.mv_data
+    if key.mv_size != ID_KEY_SIZE or key_bytes[0] != c'g':
+        return MDB_NOTFOUND
+    if value.mv_size < group_record_min or not checksum_matches(key, value):
+        return CATALOGUE_DAMAGED
+    memset(&record, 0, sizeof(record))
+    memcpy(&record, value.mv_data, group_record_min)
+    names_size = <size_t>record.name_size + record.membership_size
+    size = value.mv_size - names_size
+    if (record.name_size > NAME_SIZE_MAX or record.membership_size > MEMBERSHIP_SIZE_MAX
+            or value.mv_size < names_size
+            or size not in (group_record_min, sizeof(record), sizeof(record) + sizeof(TableMeta))):
+        return CATALOGUE_DAMAGED
+    memcpy(&record, value.mv_data, min(size, sizeof(record)))
+    memset(group, 0, sizeof(Group))
+    if size > sizeof(record):
+        memcpy(&group.meta, <const uint8_t *>value.mv_data + sizeof(record), sizeof(TableMeta))
+    group.id = number_read(key_bytes + 1)
+    group.applied_index, group.applied_term = record.applied_index, record.applied_term
+    group.table = record.table
+    group.name_size = record.name_size
+    group.membership_size = record.membership_size
+    group.first_index, group.closed_index = max(record.first_index, <uint64_t>1), record.closed_index
+    memcpy(group.incarnation, record.incarnation, INCARNATION_SIZE)
+    memcpy(group.name, <const uint8_t *>value.mv_data + size, record.name_size)
+    memcpy(group.membership, <const uint8_t *>value.mv_data + size + record.name_size,
+           record.membership_size)
+    return 0
+
+
+cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[GROUP_RECORD_MAX] content
+    cdef GroupRecord record
+    cdef MDB_val key, value
+    cdef size_t size = sizeof(record)
+    id_key(room, c'g', group.id, &key)
+    record.checksum, record.name_size = 0, <uint16_t>group.name_size
+    record.membership_size = <uint16_t>group.membership_size
+    record.applied_index, record.applied_term = group.applied_index, group.applied_term
+    record.table = group.table
+    record.first_index, record.closed_index = group.first_index, group.closed_index
+    memcpy(record.incarnation, group.incarnation, INCARNATION_SIZE)
+    memcpy(content, &record, sizeof(record))
+    if memcmp(&group.meta, &default_meta, sizeof(TableMeta)) != 0:
+        memcpy(content + size, &group.meta, sizeof(TableMeta))
+        size += sizeof(TableMeta)
+    memcpy(content + size, group.name, group.name_size)
+    memcpy(content + size + group.name_size, group.membership, group.membership_size)
+    value.mv_data = content
+    value.mv_size = size + group.name_size + group.membership_size
+    record.checksum = stored_checksum(&key, &value)
+    memcpy(content, &record.checksum, sizeof(record.checksum))
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef int group_remove(MDB_txn *txn, MDB_dbi meta, uint64_t id) noexcept nogil:
+    return id_remove(txn, meta, c'g', id)
+
+
+cdef int incarnation_derive(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
+    cdef MDB_val key, node
+    cdef size_t i
+    key.mv_data, key.mv_size = <char *>b"node", 4
+    cdef int code = get(txn, meta, &key, &node)
+    number_write(group.incarnation, group.id)
+    if code == 0 and node.mv_size == INCARNATION_SIZE:
+        for i in range(INCARNATION_SIZE):
+            group.incarnation[i] ^= (<const uint8_t *>node.mv_data)[i]
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int counters_load(MDB_txn *txn, MDB_dbi meta, Counters *counters) noexcept nogil:
+    cdef MDB_val key, value
+    cdef CountersRecord record
+    key.mv_data, key.mv_size = <char *>b"i", 1
+    cdef int code = get(txn, meta, &key, &value)
+    memset(counters, 0, sizeof(Counters))
+    if code == MDB_NOTFOUND:    # a new environment
+        counters.next_group, counters.next_table = FIRST_TABLE_GROUP, 1
+        counters.level = LEVEL_TABLE_META
+        return 0
+    if code != 0:
+        return code
+    if (value.mv_size not in (counters_record_min, sizeof(record))
+            or not checksum_matches(&key, &value)):
+        return CATALOGUE_DAMAGED
+    memset(&record, 0, sizeof(record))
+    memcpy(&record, value.mv_data, value.mv_size)
+    counters.next_group, counters.next_table = record.next_group, record.next_table
+    counters.version, counters.level = record.version, record.level
+    counters.deleted_index, counters.installed = record.deleted_index, record.installed
+    return 0
+
+
+cdef int counters_store(MDB_txn *txn, MDB_dbi meta, const Counters *counters) noexcept nogil:
+    cdef MDB_val key, value
+    cdef CountersRecord record
+    key.mv_data, key.mv_size = <char *>b"i", 1
+    record.checksum, record.level = 0, counters.level
+    record.installed = counters.installed
+    record.next_group, record.next_table = counters.next_group, counters.next_table
+    record.version, record.deleted_index = counters.version, counters.deleted_index
+    value.mv_data, value.mv_size = &record, sizeof(record)
+    record.checksum = stored_checksum(&key, &value)
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef inline void name_key(uint8_t *room, Slice name, MDB_val *key) noexcept nogil:
+    room[0] = c't'
+    memcpy(room + 1, name.data, name.size)
+    key.mv_data, key.mv_size = room, 1 + name.size
+
+
+cdef int name_lookup(MDB_txn *txn, MDB_dbi meta, Slice name, uint64_t *group) noexcept nogil:
+    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef MDB_val key, value
+    name_key(room, name, &key)
+    cdef int code = get(txn, meta, &key, &value)
+    if code != 0:
+        return code
+    if value.mv_size != 8:
+        return CATALOGUE_DAMAGED
+    group[0] = number_read(<const uint8_t *>value.mv_data)
+    return 0
+
+
+cdef int table_load(MDB_txn *txn, MDB_dbi meta, Slice name, Group *group) noexcept nogil:
+    cdef uint64_t id
+    cdef int code = name_lookup(txn, meta, name, &id)
+    if code != 0:
+        return code
+    code = group_load(txn, meta, id, group)
+    # The name's record has no checksum: check that it leads to the right table.
+    if code == MDB_NOTFOUND or code == 0 and (
+            group.name_size != name.size or memcmp(group.name, name.data, name.size) != 0):
+        return CATALOGUE_DAMAGED
+    return code
+
+
+cdef int name_store(MDB_txn *txn, MDB_dbi meta, Slice name, uint64_t group) noexcept nogil:
+    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef uint8_t[8] number
+    cdef MDB_val key, value
+    name_key(room, name, &key)
+    number_write(number, group)
+    value.mv_data, value.mv_size = number, 8
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef int name_remove(MDB_txn *txn, MDB_dbi meta, Slice name) noexcept nogil:
+    cdef uint8_t[1 + NAME_SIZE_MAX] room
+    cdef MDB_val key
+    name_key(room, name, &key)
+    return delete(txn, meta, &key)
+
+
+cdef inline int name_parse(const MDB_val *key, const MDB_val *value, Slice *name,
+                           uint64_t *group) noexcept nogil:
+    cdef const uint8_t *bytes = <const uint8_t *>key.mv_data
+    if bytes[0] != c't':
+        return MDB_NOTFOUND
+    if value.mv_size != 8:
+        return CATALOGUE_DAMAGED
+    name.data, name.size = bytes + 1, key.mv_size - 1
+    group[0] = number_read(<const uint8_t *>value.mv_data)
+    return 0
+
+
+cdef int name_first(MDB_cursor *cursor, Slice *name, uint64_t *group) noexcept nogil:
+    cdef MDB_val key, value
+    key.mv_data, key.mv_size = <char *>b"t", 1
+    cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    return name_parse(&key, &value, name, group) if code == 0 else code
+
+
+cdef int name_next(MDB_cursor *cursor, Slice *name, uint64_t *group) noexcept nogil:
+    cdef MDB_val key, value
+    cdef int code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    return name_parse(&key, &value, name, group) if code == 0 else code
+
+
+cdef int table_add(MDB_txn *txn, MDB_dbi meta, uint64_t table, uint64_t group) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef uint8_t[8] number
+    cdef MDB_val key, value
+    id_key(room, c'v', table, &key)
+    number_write(number, group)
+    value.mv_data, value.mv_size = number, 8
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef int table_remove(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:
+    cdef int code = id_remove(txn, meta, c'v', table)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef inline int table_parse(const MDB_val *key, const MDB_val *value, uint64_t *table,
+                            uint64_t *group) noexcept nogil:
+    cdef const uint8_t *bytes = <const uint8_t *>key.mv_data
+    if key.mv_size != ID_KEY_SIZE or bytes[0] != c'v':
+        return MDB_NOTFOUND
+    if value.mv_size != 8:
+        return CATALOGUE_DAMAGED
+    table[0] = number_read(bytes + 1)
+    group[0] = number_read(<const uint8_t *>value.mv_data)
+    return 0
+
+
+cdef int table_seek(MDB_cursor *cursor, uint64_t least, uint64_t *table, uint64_t *group) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef MDB_val key, value
+    id_key(room, c'v', least, &key)
+    cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    return table_parse(&key, &value, table, group) if code == 0 else code
+
+
+cdef int table_next(MDB_cursor *cursor, uint64_t *table, uint64_t *group) noexcept nogil:
+    cdef MDB_val key, value
+    cdef int code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    return table_parse(&key, &value, table, group) if code == 0 else code
+
+
+def replace_members(Environment environment not None, bytes membership not None,
+                    bytes members not None, bytes salt not None):
+    """Set the members of all groups and change all tables' incarnations, in one transaction."""
+    cdef MDB_txn *txn = NULL
+    cdef MDB_val key, value
+    cdef int code
+    if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX or len(salt) != INCARNATION_SIZE:
+        raise ValueError(f"a membership of {len(membership)} bytes, and a salt of {len(salt)}")
+    members_key(&key)
+    value.mv_data, value.mv_size = <char *>members, len(members)
+    code = txn_begin(environment.env, NULL, 0, &txn)
+    if code == 0:
+        code = put(txn, environment.meta, &key, &value, 0)
+        if code == 0:
+            code = _replace_members(txn, environment.meta, membership, salt)
+        if code == 0:
+            code = txn_commit(txn)
+        else:
+            txn_abort(txn)
+    if code != 0:
+        what = "a stored record is damaged" if code == CATALOGUE_DAMAGED else error_text(code).decode()
+        raise StartError(f"can't change the members in {environment.path}: {what}")
+
+
+cdef int _replace_members(MDB_txn *txn, MDB_dbi meta, bytes membership, bytes salt):
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef Group group
+    cdef size_t i
+    cdef int code = cursor_open(txn, meta, &cursor)
+    if code != 0:
+        return code
+    key.mv_data, key.mv_size = <char *>b"g", 1
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    while code == 0:
+        code = group_parse(&key, &value, &group)
+        if code == 0:
+            group.membership_size = <uint32_t>len(membership)
+            memcpy(group.membership, <const char *>membership, group.membership_size)
+            for i in range(INCARNATION_SIZE if group.name_size else 0):
+                group.incarnation[i] ^= (<const uint8_t *><const char *>salt)[i]
+            code = group_store(txn, meta, &group)
+        if code == 0:
+            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int garbage_add(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:
+    cdef uint8_t[ID_KEY_SIZE] room
+    cdef MDB_val key, value
+    id_key(room, c'x', table, &key)
+    value.mv_data, value.mv_size = room, 0    # an empty value, but no null pointer
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef int garbage_first(MDB_txn *txn, MDB_dbi meta, uint64_t *table) noexcept nogil:
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef int code = cursor_open(txn, meta, &cursor)
+    if code != 0:
+        return code
+    key.mv_data, key.mv_size = <char *>b"x", 1
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    if code == 0:
+        if key.mv_size == ID_KEY_SIZE and (<const uint8_t *>key.mv_data)[0] == c'x':
+            table[0] = number_read(<const uint8_t *>key.mv_data + 1)
+        else:
+            code = MDB_NOTFOUND
+    cursor_close(cursor)
+    return code
+
+
+cdef int garbage_remove(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:
+    return id_remove(txn, meta, c'x', table)

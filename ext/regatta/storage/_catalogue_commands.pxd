@@ -1,0 +1,46 @@
+"""Creates, empties, replaces and deletes tables, within the data thread's transactions.
+
+Functions return 0, or an LMDB code.
+"""
+from libc.stdint cimport uint64_t
+
+from regatta.base.wire._command cimport Command, Pair, Restore
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._catalogue cimport Counters, Group
+from regatta.storage._groups cimport CachedGroup, GroupCache
+from regatta.storage._lanes cimport Item
+from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
+from regatta.storage._pairs cimport CommandStatus
+from regatta.storage._restoring cimport Restoring
+
+cdef uint64_t OUTCOMES_OF       # | a group's id: its outcomes, in the list of data to delete
+
+cdef struct Tables:             # start with all zeroes but for *meta*
+    MDB_dbi meta
+    GroupCache groups
+    Counters counters
+    bint counters_loaded
+    bint counters_dirty
+    bint has_garbage            # replaced tables still hold pairs
+
+# Replace the record of the cluster's members, unless it has changed since the caller read it.
+cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
+                         CommandStatus *status) noexcept nogil
+cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
+                      CommandStatus *status) noexcept nogil
+cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil
+cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
+# Remove a table's id from the catalogue, and delete the pairs under it later.
+cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil
+# Load the restore that *part* continues. The first part begins a new restore, and cancels any
+# other.
+cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Restore *part,
+                       Restoring *found, CommandStatus *status) noexcept nogil
+# Replace a table by the restored one, with a new *incarnation*.
+cdef int restore_end(Tables *tables, MDB_txn *txn, Group *group, const Restoring *restored,
+                     Slice incarnation) noexcept nogil
+# Load the counters, unless they are loaded.
+cdef int counters_need(Tables *tables, MDB_txn *txn) noexcept nogil
+# Replace the tables by those of another node's catalogue. Tables new to this node are empty.
+cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
+                           CommandStatus *status) noexcept nogil

@@ -1,0 +1,352 @@
+from libc.errno cimport ENOMEM
+from libc.stddef cimport size_t
+from libc.stdint cimport uint32_t, uint8_t
+from libc.string cimport memcmp, memcpy, memset
+
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
+from regatta.base.wire._format6 cimport incarnation_upgrade
+from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED
+from regatta.storage._catalogue cimport (
+    INCARNATION_SIZE, META_GROUP, NAME_SIZE_MAX, REVISION_FLOOR_MAX, counters_load, garbage_add,
+    incarnation_derive, members_key, name_first, name_lookup, name_next, name_remove, name_store,
+    table_add, table_remove,
+)
+from regatta.storage._env cimport cursor_close, cursor_open, get, put
+from regatta.storage._groups cimport group_add, group_changed, group_find, group_delete
+from regatta.storage._lanes cimport item_data
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
+from regatta.storage._positions cimport positions_drop
+from regatta.storage._record cimport number_read, number_write
+from regatta.storage._restoring cimport (
+    RESTORE_ID_SIZE, restoring_drop, restoring_load, restoring_remove,
+)
+from regatta.storage._snapshot_transfer cimport (
+    COPY_INSTALLED, TABLE_IS_AWAITED, CatalogueHead, MEMBERS_RECORD, Copy, TableHead, catalogue_has,
+    copy_store, table_next_in,
+)
+
+from regatta.base.errors import Code
+
+cdef int ABORTED = Code.ABORTED
+cdef int INTERNAL = Code.INTERNAL
+cdef uint8_t[2] NOBODY = [0x28, 0x01]   # an encoded ConfState with nothing but auto_leave
+OUTCOMES_OF = <uint64_t>1 << 63
+
+
+cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
+                         CommandStatus *status) noexcept nogil:
+    """Replace the record of members. *wanted* is the index of the old record, then the new one.
+
+    It is refused if the stored record has another index.
+    """
+    cdef uint8_t[8] number
+    cdef MDB_val key, value
+    cdef Buffer record
+    cdef uint64_t before = 0
+    members_key(&key)
+    cdef int code = get(txn, tables.meta, &key, &value)
+    if code == 0 and value.mv_size >= sizeof(number):
+        before = number_read(<const uint8_t *>value.mv_data)
+    elif code != 0 and code != MDB_NOTFOUND:
+        return code
+    if wanted.size < sizeof(number):
+        status.code, status.text = INTERNAL, b"malformed members in the log"
+        return 0
+    if number_read(wanted.data) != before:
+        status.code, status.text = ABORTED, b"the members have changed meanwhile: nothing was changed"
+        return 0
+    number_write(number, index)
+    memset(&record, 0, sizeof(record))
+    if (buffer_append(&record, number, sizeof(number)) < 0
+            or buffer_append(&record, wanted.data + sizeof(number), wanted.size - sizeof(number)) < 0):
+        code = ENOMEM
+    else:
+        code = members_store(tables, txn, record.data, record.size)
+    buffer_free(&record)
+    return code
+
+
+cdef int members_store(Tables *tables, MDB_txn *txn, const uint8_t *data, size_t size) noexcept nogil:
+    cdef MDB_val key, value
+    members_key(&key)
+    value.mv_data, value.mv_size = <void *>data, size
+    return put(txn, tables.meta, &key, &value, 0)
+
+
+cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
+                      CommandStatus *status) noexcept nogil:
+    """Create a table unless it exists.
+
+    Its members are the catalogue's. Its log begins after the logs of all deleted tables, so that no
+    index is used twice for one name, and after the command's revision floor.
+    """
+    cdef Slice name = command.kv.key, incarnation = command.kv.value
+    cdef Group group
+    cdef CachedGroup *slot
+    cdef uint64_t existing, base = min(command.revision_floor, REVISION_FLOOR_MAX)
+    cdef int code
+    if not 1 <= name.size <= NAME_SIZE_MAX:
+        status.code, status.text = INTERNAL, b"malformed table name in the log"
+        return 0
+    code = name_lookup(txn, tables.meta, name, &existing)
+    if code != MDB_NOTFOUND:
+        return code
+    code = counters_need(tables, txn)
+    if code != 0:
+        return code
+    memset(&group, 0, sizeof(group))
+    group.id, tables.counters.next_group = tables.counters.next_group, tables.counters.next_group + 1
+    code = table_id_assign(tables, txn, &group)
+    if code != 0:
+        return code
+    group.name_size = <uint32_t>name.size
+    memcpy(group.name, name.data, name.size)
+    group.membership_size = catalogue.membership_size
+    memcpy(group.membership, catalogue.membership, catalogue.membership_size)
+    group.applied_index = max(tables.counters.deleted_index, base)
+    group.first_index = group.applied_index + 1
+    group.applied_term = group.applied_index > 0    # the term in which such a log begins
+    if command.meta.role == ROLE_FOLLOWED:
+        group.meta.role = ROLE_FOLLOWED
+    if incarnation.size == INCARNATION_SIZE:
+        memcpy(group.incarnation, incarnation.data, INCARNATION_SIZE)
+        incarnation_upgrade(group.incarnation, &group.meta)
+    else:
+        code = incarnation_derive(txn, tables.meta, &group)
+        if code != 0:
+            return code
+    slot = group_add(&tables.groups, &group)
+    if slot == NULL:
+        return ENOMEM
+    group_changed(&tables.groups, slot)
+    return name_store(txn, tables.meta, name, group.id)
+
+
+cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil:
+    """Delete a table. *deleted* is its name, and its group's id and last index.
+
+    If it was deleted already, a new table of the same name is kept.
+    """
+    cdef CachedGroup *slot = NULL
+    cdef uint64_t existing, group, last
+    cdef int code
+    if not 1 <= deleted.key.size <= NAME_SIZE_MAX or deleted.value.size != 16:
+        status.code, status.text = INTERNAL, b"malformed deletion of a table in the log"
+        return 0
+    group, last = number_read(deleted.value.data), number_read(deleted.value.data + 8)
+    code = name_lookup(txn, tables.meta, deleted.key, &existing)
+    if code != 0 or existing != group:
+        return 0 if code == MDB_NOTFOUND else code
+    code = group_find(&tables.groups, txn, tables.meta, group, &slot)
+    if code == 0:
+        code = table_drop(tables, txn, slot)
+    # This counter tells readers to reload their cached tables.
+    tables.counters.deleted_index = max(tables.counters.deleted_index + 1, last)
+    return code
+
+
+cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot) noexcept nogil:
+    """Delete a group with its records. Its pairs are deleted later."""
+    cdef uint64_t group = slot.group.id
+    cdef Slice name
+    cdef int code = pairs_detach(tables, txn, &slot.group)
+    name.data, name.size = slot.group.name, slot.group.name_size
+    if code == 0:
+        code = garbage_add(txn, tables.meta, OUTCOMES_OF | group)
+    if code == 0:
+        code = positions_drop(txn, tables.meta, group)
+    if code == 0:
+        code = restoring_drop(txn, tables.meta, group)
+    if code == 0:
+        code = name_remove(txn, tables.meta, name)
+    if code == 0:
+        code = group_delete(&tables.groups, txn, tables.meta, slot)
+    return code
+
+
+cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
+    """Empty a table: give it a new id now, and delete the pairs under the old one later."""
+    cdef int code = pairs_detach(tables, txn, group)
+    if code == 0:
+        code = table_id_assign(tables, txn, group)
+    if code == 0:
+        group.table.key_count = group.table.byte_count = 0
+    return code
+
+
+cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil:
+    """Remove a table's id from the catalogue, and delete the pairs under it later."""
+    cdef int code = counters_need(tables, txn)
+    if code == 0:
+        code = garbage_add(txn, tables.meta, group.table.id)
+    if code == 0:
+        code = table_remove(txn, tables.meta, group.table.id)
+    tables.has_garbage = True
+    tables.counters.version += 1
+    tables.counters_dirty = True
+    return code
+
+
+cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Restore *part,
+                       Restoring *found, CommandStatus *status) noexcept nogil:
+    cdef int code = restoring_load(txn, tables.meta, group, found)
+    cdef bint is_there = code == 0 and memcmp(found.id, part.id.data, RESTORE_ID_SIZE) == 0
+    if code != 0 and code != MDB_NOTFOUND:
+        return code
+    if part.previous != (found.position if is_there else 0):
+        status.code, status.text = ABORTED, b"another part of a restore came first"
+        return 0
+    if is_there:
+        return 0
+    code = restoring_drop(txn, tables.meta, group)
+    if code == 0:
+        code = counters_need(tables, txn)
+    memset(found, 0, sizeof(found[0]))
+    memcpy(found.id, part.id.data, RESTORE_ID_SIZE)
+    found.table.id = tables.counters.next_table
+    tables.counters.next_table += 1
+    tables.counters_dirty = tables.has_garbage = True
+    return code
+
+
+cdef int restore_end(Tables *tables, MDB_txn *txn, Group *group, const Restoring *restored,
+                     Slice incarnation) noexcept nogil:
+    cdef int code = pairs_detach(tables, txn, group)
+    if code == 0:
+        code = table_add(txn, tables.meta, restored.table.id, group.id)
+    if code == 0:
+        code = restoring_remove(txn, tables.meta, group.id)
+    if code == MDB_NOTFOUND:
+        code = 0                # an empty backup has no stored part
+    # The restored table's id is not a new one. This counter tells readers to reload their cached
+    # tables.
+    tables.counters.installed += 1
+    group.table = restored.table
+    memcpy(group.incarnation, incarnation.data, INCARNATION_SIZE)
+    return code
+
+
+cdef int counters_need(Tables *tables, MDB_txn *txn) noexcept nogil:
+    cdef int code = 0
+    if not tables.counters_loaded:
+        code = counters_load(txn, tables.meta, &tables.counters)
+        tables.counters_loaded = code == 0
+    return code
+
+
+cdef int table_id_assign(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
+    group.table.id = tables.counters.next_table
+    tables.counters.next_table += 1
+    tables.counters.version += 1
+    tables.counters_dirty = True
+    return table_add(txn, tables.meta, group.table.id, group.id)
+
+
+cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
+                           CommandStatus *status) noexcept nogil:
+    """Replace the tables by those of another node's catalogue. New tables are empty."""
+    cdef const uint8_t *at = item_data(item) + item.entry_kind
+    cdef size_t size = <size_t>item.size - item.entry_kind
+    cdef CatalogueHead head
+    cdef CachedGroup *slot = NULL
+    cdef Copy copy
+    cdef int code = counters_need(tables, txn)
+    if code != 0:
+        return code
+    if size < sizeof(head):
+        status.code, status.text = INTERNAL, b"malformed copy of the catalogue"
+        return 0
+    memcpy(&head, at, sizeof(head))
+    code = drop_others(tables, txn, at + sizeof(head), size - sizeof(head))
+    if code == 0:
+        code = add_tables(tables, txn, at + sizeof(head), size - sizeof(head), item)
+    if code == 0:
+        code = group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot)
+    if code != 0:
+        return code
+    tables.counters.next_group, tables.counters.deleted_index = head.next_group, head.deleted_index
+    tables.counters.installed += 1
+    tables.counters_dirty = True
+    slot.group.applied_index, slot.group.applied_term = item.index, item.term
+    slot.group.membership_size = item.entry_kind
+    memcpy(slot.group.membership, item_data(item), item.entry_kind)
+    group_changed(&tables.groups, slot)
+    memset(&copy, 0, sizeof(copy))
+    copy.index, copy.term, copy.state = item.index, item.term, COPY_INSTALLED
+    return copy_store(txn, tables.meta, META_GROUP, &copy)
+
+
+cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:
+    """Delete the tables that another catalogue does not have; its groups are sorted."""
+    cdef MDB_cursor *cursor = NULL
+    cdef CachedGroup *slot = NULL
+    cdef Buffer gone
+    cdef Slice name
+    cdef uint64_t group
+    cdef size_t i
+    cdef int code = cursor_open(txn, tables.meta, &cursor)
+    if code != 0:
+        return code
+    memset(&gone, 0, sizeof(gone))
+    code = name_first(cursor, &name, &group)
+    while code == 0:
+        if not catalogue_has(at, size, group) and buffer_append(&gone, &group, sizeof(group)) < 0:
+            code = ENOMEM
+        else:
+            code = name_next(cursor, &name, &group)
+    cursor_close(cursor)
+    code = 0 if code == MDB_NOTFOUND else code
+    for i in range(gone.size // sizeof(group)):
+        if code == 0:
+            memcpy(&group, gone.data + i * sizeof(group), sizeof(group))
+            code = group_find(&tables.groups, txn, tables.meta, group, &slot)
+        if code == 0:
+            code = table_drop(tables, txn, slot)
+    buffer_free(&gone)
+    return code
+
+
+cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size,
+                    const Item *item) noexcept nogil:
+    """Add the tables that are new to this node, without members until their copies are installed.
+
+    The members at the begin of their logs are unknown, so the logs can't be applied from there.
+    """
+    cdef TableHead head
+    cdef CachedGroup *slot = NULL
+    cdef Group group
+    cdef Slice name
+    cdef int code = 0
+    while code == 0 and table_next_in(&at, &size, &head, &name):
+        code = group_find(&tables.groups, txn, tables.meta, head.group, &slot)
+        if code != MDB_NOTFOUND:
+            continue
+        memset(&group, 0, sizeof(group))
+        group.id = head.group
+        group.name_size = <uint32_t>name.size
+        memcpy(group.name, name.data, name.size)
+        group.membership_size = sizeof(NOBODY)
+        memcpy(group.membership, NOBODY, sizeof(NOBODY))
+        memcpy(group.incarnation, head.incarnation, INCARNATION_SIZE)
+        incarnation_upgrade(group.incarnation, &group.meta)
+        if head.flags & TABLE_IS_AWAITED:
+            group.meta.role = ROLE_FOLLOWED
+        group.applied_index, group.first_index = head.first_index - 1, head.first_index
+        group.applied_term = group.applied_index > 0
+        code = table_id_assign(tables, txn, &group)
+        if code == 0:
+            slot = group_add(&tables.groups, &group)
+            if slot == NULL:
+                return ENOMEM
+            group_changed(&tables.groups, slot)
+            code = name_store(txn, tables.meta, name, group.id)
+    if code == 0 and size > sizeof(head):
+        memcpy(&head, at, sizeof(head))
+        if head.group == MEMBERS_RECORD and head.name_size == size - sizeof(head):
+            code = members_store(tables, txn, at + sizeof(head), head.name_size)
+            if code == 0:
+                code = group_find(&tables.groups, txn, tables.meta, META_GROUP, &slot)
+            if code == 0:
+                memcpy(slot.group.incarnation, head.incarnation, INCARNATION_SIZE)
+    return code

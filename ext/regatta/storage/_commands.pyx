@@ -1,0 +1,562 @@
+from libc.errno cimport ENOMEM
+from libc.stddef cimport size_t
+from libc.stdint cimport int64_t, uint8_t, uint64_t
+from libc.string cimport memcmp, memcpy, memset
+
+from regatta.base.wire._buffer cimport buffer_append
+from regatta.base.wire._command cimport (
+    COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_CANCEL_RESTORE, COMMAND_CLOSE_TABLE,
+    COMMAND_COMPARE, COMMAND_CREATE_TABLE, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_EXPIRE,
+    COMMAND_FINISH_RESTORE, COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PROMOTE,
+    COMMAND_PUT, COMMAND_PUT_BATCH, COMMAND_RAISE_REVISION, COMMAND_REPLICATED, COMMAND_SEQUENCE,
+    COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_TXN, OP_DELETE, OP_PUT,
+    RESULT_MORE_FIELD, RESULT_NUMBER_FIELD, RESULT_REST_FIELD, Command, Pair, Restore,
+    changes_pairs, command_decode, is_known, next_message, pair_decode,
+)
+from regatta.base.wire._format6 cimport creation_upgrade
+from regatta.base.wire._table_meta cimport ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion
+from regatta.base.wire._writer cimport message_begin, message_end, write_varint
+from regatta.storage._catalogue cimport INCARNATION_SIZE, META_GROUP, REVISION_FLOOR_MAX
+from regatta.storage._catalogue_commands cimport (
+    counters_need, members_replace, restore_claim, restore_end, table_create, table_delete,
+    table_empty,
+)
+from regatta.storage._deletions cimport (
+    DeletionMark, deletions_add, deletions_begin, deletions_end, deletions_look, deletions_mark,
+    deletions_take, deletions_undo,
+)
+from regatta.storage._env cimport cursor_close, cursor_open
+from regatta.storage._expiry_index cimport deadline_first
+from regatta.storage._increments cimport (
+    DEADLINE_SIZE, NOT_A_NUMBER, NUMBER_SIZE_MAX, number_format, number_load, sum_fits,
+)
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor
+from regatta.storage._meta_commands cimport (
+    meta_change, revision_raise, role_update, upstream_advance,
+)
+from regatta.storage._outcomes cimport (
+    MARK_NOTHING, MARK_OTHERWISE, MARK_REFUSED, history_begin, marks_add, marks_set, marks_set_part,
+)
+from regatta.storage._pairs cimport (
+    Step, Table, Touched, batch_touch, pair_expire, pair_put, pair_put_at, pairs_delete,
+    pairs_touch, status_from_code,
+)
+from regatta.storage._positions cimport (
+    SourcePosition, position_advance, position_claim, positions_compare, positions_drop,
+    positions_replace,
+)
+from regatta.storage._record cimport USER_KEY_MAX, number_write
+from regatta.storage._replay cimport (
+    COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay_replicated,
+)
+from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_drop, restoring_store
+from regatta.storage._scan cimport Query, compare_bytes
+from regatta.storage._txn cimport transact
+from regatta.storage._writer_thread cimport ITEM_UNDONE
+
+from regatta.base.errors import Code
+
+cdef enum:
+    SEQUENCE_DEPTH_MAX = 4
+    MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
+    CLUSTER_ID_KEY = 2          # likewise, if it gives the cluster its id
+
+cdef int ABORTED = Code.ABORTED
+cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
+cdef int INTERNAL = Code.INTERNAL
+cdef int UNAVAILABLE = Code.UNAVAILABLE
+
+
+cdef int command_run(Execution *run, MDB_txn *txn, Group *group, Slice message, uint64_t revision,
+                     CommandStatus *status) noexcept nogil:
+    cdef Command command
+    if marks_add(&run.marks) < 0:
+        return ENOMEM
+    if command_decode(message, &command) < 0:
+        status.code, status.text = INTERNAL, b"malformed command in the log"
+        return 0
+    if not is_known(command.type):
+        return COMMAND_UNKNOWN
+    if group.id == META_GROUP:
+        return change_catalogue(run, txn, group, &command, revision, status)
+    if command.type == COMMAND_COMPARE:
+        run.comparison = command.comparison
+    if command.type == COMMAND_CLOSE_TABLE:
+        group.closed_index = group.closed_index or group.applied_index
+        return 0
+    if not is_allowed(run, group, &command, status):
+        marks_set(&run.marks, MARK_NOTHING)
+        return 0
+    if command.type == COMMAND_CANCEL_RESTORE:
+        return cancel_restore(run, txn, group)
+    if command.has_restore:
+        return restore(run, txn, group, message, &command, revision, status)
+    if command.has_source:
+        return run_from_source(run, txn, group, message, &command, revision, status)
+    return execute(run, txn, group, message, &command, revision, status)
+
+
+cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Command *command,
+                          uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef int first = command.kv.key.data[0] if command.kv.key.size else 0
+    if first == MEMBERS_KEY:
+        return members_replace(run.tables, txn, command.kv.value, revision, status)
+    if first == CLUSTER_ID_KEY:     # the value is the old id and the new one
+        if (command.kv.value.size == 2 * INCARNATION_SIZE
+                and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
+            memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
+        else:
+            status.code, status.text = ABORTED, b"the cluster has got another id meanwhile"
+        return 0
+    if command.type == COMMAND_DELETE:
+        return table_delete(run.tables, txn, command.kv, status)
+    if command.type == COMMAND_RAISE_REVISION:
+        return raise_new_tables(run.tables, txn, command.revision_floor)
+    if command.type == COMMAND_PUT:
+        creation_upgrade(command)
+    if command.type != COMMAND_CREATE_TABLE:
+        return COMMAND_UNKNOWN
+    return table_create(run.tables, txn, catalogue, command, status)
+
+
+cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:
+    """Make the revisions of tables that are created from now on begin above *floor*."""
+    cdef int code = counters_need(tables, txn)
+    if code == 0:
+        tables.counters.deleted_index = max(tables.counters.deleted_index,
+                                            min(floor, REVISION_FLOOR_MAX))
+        tables.counters_dirty = True
+    return code
+
+
+cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,
+                            CommandStatus *status) noexcept nogil:
+    """Refuse local writes to a followed table, upstream writes to others, and all to a closed one."""
+    cdef bint is_followed = group.meta.role == ROLE_FOLLOWED
+    if group.closed_index:
+        status.code, status.text = UNAVAILABLE, b"the table is being deleted: nothing was written"
+        return False
+    if command.type == COMMAND_REPLICATED or (
+            command.type == COMMAND_FINISH_RESTORE and command.meta.role == ROLE_FOLLOWED):
+        if is_followed and run.depth == 0 and not group.meta.upstream.is_held:
+            return True
+        status.text = b"the table is held, or follows no other cluster"
+    elif not is_followed or command.has_restore or not (
+            changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
+        return True
+    else:
+        status.text = b"the table follows that of another cluster: write there; nothing was written"
+    status.code = FAILED_PRECONDITION
+    return False
+
+
+cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice message,
+                         const Command *command, uint64_t revision,
+                         CommandStatus *status) noexcept nogil:
+    """Execute a batch of a topic's records if it follows on the position, and advance that."""
+    cdef SourcePosition position
+    cdef uint64_t count_before = run.record_count
+    cdef int code
+    if run.in_source:
+        status.code, status.text = INTERNAL, b"sources in the log are nested"
+        marks_set(&run.marks, MARK_NOTHING)
+        return 0
+    code = position_claim(txn, run.tables.meta, group.id, &command.source, &position,
+                          status)
+    if code == 0 and status.code != 0:
+        marks_set(&run.marks, MARK_NOTHING)
+    if code != 0 or status.code != 0:
+        return code
+    run.in_source = True
+    code = execute(run, txn, group, message, command, revision, status)
+    run.in_source = False
+    if code != 0:
+        return code
+    if group.meta.role == ROLE_ORDINARY:
+        group.meta.role = ROLE_KAFKA
+    return position_advance(txn, run.tables.meta, group.id, &command.source, &position,
+                            run.record_count - count_before)
+
+
+cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
+                 uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef uint64_t count_before = run.record_count
+    cdef DeletionMark before = deletions_mark(&run.deletions)
+    cdef int code
+    if is_atomic(command.type):
+        code = execute_one(run, txn, group, command, revision, status)
+        if status.code != 0:
+            marks_set(&run.marks, MARK_REFUSED)
+            run.record_count = count_before
+            deletions_undo(&run.deletions, before)
+        elif status.failure_branch:
+            marks_set(&run.marks, MARK_OTHERWISE)
+        return code
+    if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
+        return run_batch(run, txn, group, message, command.type, revision, status)
+    if command.type == COMMAND_SEQUENCE:
+        return run_sequence(run, txn, group, message, revision, status)
+    if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
+        return touch(run, txn, group, message, command)
+    if command.type == COMMAND_EXPIRE:
+        return expire(run, txn, group, command)
+    if command.type == COMMAND_REPLICATED:
+        upstream_advance(group, command, status)
+        if status.code == 0:
+            return replicate(run, txn, group, message, Slice(<const uint8_t *>b"\0", 1), status)
+        code = 0
+    else:
+        code = meta_change(txn, run.tables.meta, group, command, status)
+    if status.code != 0:
+        marks_set(&run.marks, MARK_NOTHING)
+    elif code == 0 and (command.type == COMMAND_PROMOTE
+                        or group.applied_index + group.meta.revision_offset != revision):
+        return cancel_restore(run, txn, group)      # its pairs have revisions from before
+    return code
+
+
+cdef inline bint is_atomic(int type) noexcept nogil:
+    """Return whether a command either succeeds or changes nothing."""
+    return (type == COMMAND_PUT or type == COMMAND_DELETE or type == COMMAND_TXN
+            or type == COMMAND_INCREMENT or type == COMMAND_INCREMENT_WITH_TTL)
+
+
+cdef int execute_one(Execution *run, MDB_txn *txn, Group *group, const Command *command,
+                     uint64_t revision, CommandStatus *status) noexcept nogil:
+    """Execute an atomic command."""
+    if command.type == COMMAND_PUT:
+        return put(run, txn, group, command, revision, status)
+    if command.type == COMMAND_DELETE:
+        return delete(run, txn, group, command, status)
+    if command.type == COMMAND_INCREMENT or command.type == COMMAND_INCREMENT_WITH_TTL:
+        return increment(run, txn, group, command, revision, status)
+    return status_from_code(transact(run.env, txn, run.data, &group.table, command, revision,
+                                     run.depth > 0, &run.results, &run.deletions, status),
+                            NULL, status)
+
+
+cdef int put(Execution *run, MDB_txn *txn, Group *group, const Command *command, uint64_t revision,
+             CommandStatus *status) noexcept nogil:
+    cdef size_t response, body
+    cdef Buffer *result = &run.results
+    cdef int code
+    if not key_is_valid(command.kv.key, status):
+        return 0
+    run.record_count += 1
+    if not command.prev_kvs:
+        return pair_put(txn, run.data, &group.table, &command.kv, revision, NULL, 0, NULL)
+    if message_begin(result, 1, &response) < 0 or message_begin(result, OP_PUT, &body) < 0:
+        return ENOMEM
+    code = pair_put(txn, run.data, &group.table, &command.kv, revision, result, 1, NULL)
+    if code == 0 and (message_end(result, body) < 0 or message_end(result, response) < 0):
+        return ENOMEM
+    return status_from_code(code, NULL, status)
+
+
+cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *command,
+                CommandStatus *status) noexcept nogil:
+    cdef size_t response, body
+    cdef uint64_t deleted
+    cdef Buffer *result = &run.results
+    cdef Query query
+    cdef Slice rest
+    cdef Step step
+    cdef bint in_steps = command.pairs_max > 0 and command.range_end.size > 0
+    cdef int code
+    if not key_is_valid(command.kv.key, status):
+        return 0
+    run.record_count += 1
+    if message_begin(result, 1, &response) < 0 or message_begin(result, OP_DELETE, &body) < 0:
+        return ENOMEM
+    memset(&query, 0, sizeof(query))
+    query.key, query.range_end = command.kv.key, command.range_end
+    step.left, step.rest_size = command.pairs_max, 0
+    code = deletions_look(&run.deletions, txn, run.data, group.table.id, &query)
+    if code != 0:
+        return code
+    if is_whole_table(&query) and not command.prev_kvs:
+        deleted = group.table.key_count
+        code = table_empty(run.tables, txn, group)
+    else:
+        code = pairs_delete(txn, run.data, &group.table, &query,
+                            result if command.prev_kvs else NULL, 2, NULL,
+                            &step if in_steps else NULL, &deleted)
+    if code == 0 and deletions_add(&run.deletions, &query, deleted) < 0:
+        return ENOMEM
+    if code == 0 and is_whole_table(&query):
+        code = topics_rewind(run, txn, group)
+        if command.kv.value.size == INCARNATION_SIZE:
+            memcpy(group.incarnation, command.kv.value.data, INCARNATION_SIZE)
+    if code == 0 and (command.count or command.prev_kvs):
+        write_varint(result, 1, deleted)
+    if code == 0 and (message_end(result, body) < 0 or message_end(result, response) < 0):
+        return ENOMEM
+    if code == 0 and in_steps and step.rest_size > 0:
+        rest.data, rest.size = step.rest, step.rest_size
+        if write_varint(result, RESULT_MORE_FIELD, 1) < 0 or marks_set_part(&run.marks, rest) < 0:
+            return ENOMEM
+    return status_from_code(code, NULL, status)
+
+
+cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *command,
+                   uint64_t revision, CommandStatus *status) noexcept nogil:
+    """Add to the number that a value is. A missing key counts as 0."""
+    cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] room
+    cdef bint has_ttl = command.type == COMMAND_INCREMENT_WITH_TTL
+    cdef int64_t number = 0
+    cdef uint64_t deadline_ms = 0
+    cdef Pair pair = command.kv
+    cdef Slice outcome
+    cdef int code
+    if not key_is_valid(pair.key, status):
+        return 0
+    code = number_load(txn, run.data, group.table.id, pair.key, command.time_ms if has_ttl else 0,
+                       &number, &deadline_ms)
+    if code == NOT_A_NUMBER or code == 0 and not sum_fits(number, command.by):
+        status.code = FAILED_PRECONDITION
+        status.text = (b"the value is not a whole number of up to 64 bits; nothing was changed"
+                       if code == NOT_A_NUMBER else
+                       b"the sum does not fit into 64 bits; nothing was changed")
+        return 0
+    if code != 0:
+        return status_from_code(code, NULL, status)
+    number += command.by
+    outcome = pair.value = number_format(number, room + DEADLINE_SIZE)
+    pair.keeps_deadline = not has_ttl
+    if has_ttl:
+        pair.deadline_ms = deadline_ms or command.kv.deadline_ms
+        outcome = Slice(pair.value.data - DEADLINE_SIZE, DEADLINE_SIZE + pair.value.size)
+        number_write(<uint8_t *>outcome.data, pair.deadline_ms)
+    run.record_count += 1
+    code = pair_put(txn, run.data, &group.table, &pair, revision, NULL, 0, NULL)
+    if code == 0 and (write_varint(&run.results, RESULT_NUMBER_FIELD, <uint64_t>number) < 0
+                      or marks_set_part(&run.marks, outcome) < 0):
+        return ENOMEM
+    return code
+
+
+cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
+               const Command *command) noexcept nogil:
+    """Extend or add the deadlines of keys; of a range, as many as one step may."""
+    cdef bint adds_ttl = command.type == COMMAND_ADD_TTL
+    cdef Touched touched
+    cdef Query query
+    cdef Slice rest
+    cdef size_t field
+    cdef Step step
+    cdef int code
+    step.left, step.rest_size = command.pairs_max or <size_t>-1, 0
+    if command.type == COMMAND_TOUCH_BATCH:
+        code = batch_touch(txn, run.data, &group.table, message, &touched)
+    elif not 1 <= command.kv.key.size <= USER_KEY_MAX:
+        return 0                # refused before it was proposed
+    else:
+        memset(&query, 0, sizeof(query))
+        query.key, query.range_end = command.kv.key, command.range_end
+        code = pairs_touch(txn, run.data, &group.table, &query, &command.kv, adds_ttl, &step,
+                           &touched)
+    if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
+        return ENOMEM
+    if code == 0 and touched.count == 0 and command.kv.create_revision:
+        marks_set(&run.marks, MARK_NOTHING)     # backups don't have the revision
+    elif code == 0 and adds_ttl and touched.added == 0 and step.rest_size == 0:
+        marks_set(&run.marks, MARK_OTHERWISE)   # older followers can apply it as a TOUCH
+    if code == 0 and step.rest_size > 0:
+        rest.data, rest.size = step.rest, step.rest_size
+        if (write_varint(&run.results, RESULT_MORE_FIELD, 1) < 0
+                or message_begin(&run.results, RESULT_REST_FIELD, &field) < 0
+                or buffer_append(&run.results, rest.data, rest.size) < 0
+                or message_end(&run.results, field) < 0
+                or marks_set_part(&run.marks, rest) < 0):
+            return ENOMEM
+    return code
+
+
+cdef int topics_rewind(Execution *run, MDB_txn *txn, Group *group) noexcept nogil:
+    """Drop the Kafka positions of an emptied table, so that its topics are imported again."""
+    cdef int code
+    if group.meta.promotion.revision and not group.meta.promotion.floor:
+        return 0                # promoted in format 6, whose replicas keep the positions
+    code = positions_drop(txn, run.tables.meta, group.id)
+    return role_update(txn, run.tables.meta, group) if code == 0 else code
+
+
+cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *command) noexcept nogil:
+    """Delete the pairs with deadlines up to a time, and in that millisecond up to a key."""
+    cdef uint8_t[USER_KEY_MAX] room
+    cdef MDB_cursor *cursor = NULL
+    cdef uint64_t deadline_ms, count = 0
+    cdef bint expired
+    cdef Slice key
+    cdef int code = cursor_open(txn, run.data, &cursor)
+    if code != 0:
+        return code
+    deletions_begin(&run.deletions)
+    code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
+    while code == 0 and (deadline_ms < command.time_ms or deadline_ms == command.time_ms and (
+            compare_bytes(key.data, key.size, command.kv.key.data, command.kv.key.size) <= 0)):
+        memcpy(room, key.data, key.size)
+        key.data = room
+        code = pair_expire(cursor, &group.table, deadline_ms, key, &expired)
+        if code == 0 and expired:
+            count += 1
+            code = ENOMEM if deletions_take(&run.deletions, key) < 0 else 0
+        if code == 0:
+            code = deadline_first(cursor, group.table.id, &deadline_ms, &key)
+    cursor_close(cursor)
+    if code != 0 and code != MDB_NOTFOUND:
+        return code
+    if (deletions_end(&run.deletions, count) < 0
+            or write_varint(&run.results, RESULT_NUMBER_FIELD, count) < 0):
+        return ENOMEM
+    return 0
+
+
+cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Slice high,
+                   CommandStatus *status) noexcept nogil:
+    """Apply entries of another cluster to the keys below *high*, and add the pairs behind them."""
+    cdef Part part = Part(group.table, Slice(<const uint8_t *>b"\0", 1), high, NULL)
+    cdef Slice last
+    cdef int code = 0
+    if high.size:
+        code = replay_replicated(txn, run.data, &part, message)
+    if code == 0:
+        code = load_pairs(txn, run.data, &part.table, message, COMMAND_BATCH_FIELD, &last)
+    group.table = part.table
+    if code == MARKS_DAMAGED:
+        status.code, status.text = INTERNAL, b"what the leader has sent is malformed"
+        return ITEM_UNDONE
+    return code
+
+
+cdef int run_batch(Execution *run, MDB_txn *txn, Group *group, Slice rest, int type,
+                   uint64_t revision, CommandStatus *status) noexcept nogil:
+    cdef Slice message
+    cdef Pair pair
+    cdef Query query
+    cdef uint64_t deleted
+    cdef MDB_cursor *cursor = NULL
+    cdef int code = cursor_open(txn, run.data, &cursor)
+    if code != 0:
+        return code
+    memset(&query, 0, sizeof(query))
+    while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
+        if pair_decode(message, &pair) < 0:
+            status.code, status.text = INTERNAL, b"malformed pair in the log"
+            continue
+        if not key_is_valid(pair.key, status):
+            continue
+        run.record_count += 1
+        if type == COMMAND_PUT_BATCH:
+            code = pair_put_at(cursor, &group.table, &pair, revision, NULL, 0, NULL)
+        else:
+            query.key = pair.key
+            code = pairs_delete(txn, run.data, &group.table, &query,
+                                NULL, 0, NULL, NULL, &deleted)
+            if code == 0 and deletions_add(&run.deletions, &query, deleted) < 0:
+                code = ENOMEM
+    cursor_close(cursor)
+    return code
+
+
+cdef int run_sequence(Execution *run, MDB_txn *txn, Group *group, Slice rest, uint64_t revision,
+                      CommandStatus *status) noexcept nogil:
+    """Run commands that succeed or fail independently; *status* is that of the last failure."""
+    cdef Slice message
+    cdef CommandStatus one
+    cdef int code = 0
+    if run.depth == SEQUENCE_DEPTH_MAX:
+        status.code, status.text = INTERNAL, b"sequences in the log are nested too deeply"
+        marks_set(&run.marks, MARK_REFUSED)
+        return 0
+    run.depth += 1
+    while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        memset(&one, 0, sizeof(one))
+        code = command_run(run, txn, group, message, revision, &one)
+        if one.code != 0:
+            status[0] = one
+    run.depth -= 1
+    return code
+
+
+cdef int cancel_restore(Execution *run, MDB_txn *txn, const Group *group) noexcept nogil:
+    run.tables.has_garbage = True
+    return restoring_drop(txn, run.tables.meta, group.id)
+
+
+cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
+                 uint64_t revision, CommandStatus *status) noexcept nogil:
+    """Execute a command of a restore, on the table that will replace the existing one."""
+    cdef const Restore *part = &command.restore
+    cdef bint is_last = command.type == COMMAND_FINISH_RESTORE
+    cdef Table table = group.table
+    cdef DeletionMark before = deletions_mark(&run.deletions)
+    cdef Restoring found
+    cdef int code
+    if part.id.size != RESTORE_ID_SIZE or part.incarnation.size != (INCARNATION_SIZE if is_last else 0):
+        status.code, status.text = INTERNAL, b"malformed command in the log"
+        return 0
+    code = restore_claim(run.tables, txn, group.id, part, &found, status)
+    if code != 0 or status.code != 0:
+        return code
+    found.revision_floor = max(found.revision_floor, min(command.revision_floor, REVISION_FLOOR_MAX))
+    if is_last:
+        return finish_restore(run, txn, group, message, command, &found, status)
+    group.table = found.table
+    code = change(run, txn, group, message, command, max(revision, found.revision_floor), status)
+    deletions_undo(&run.deletions, before)
+    found.table, found.position, group.table = group.table, part.next, table
+    return restoring_store(txn, run.tables.meta, group.id, &found) if code == 0 else code
+
+
+cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice message,
+                        const Command *command, const Restoring *restored,
+                        CommandStatus *status) noexcept nogil:
+    """Replace the table, its Kafka positions and its upstream position, unless one would go back."""
+    cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
+    if 0 < command.meta.upstream.revision < group.meta.upstream.revision:
+        status.code, status.text = ABORTED, b"the table has a later upstream revision than its copy"
+    if code != 0 or status.code != 0:
+        return code
+    group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
+    group.meta.promotion = Promotion(0, 0, 0)
+    code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
+    if code == 0:               # the log doesn't tell what has changed
+        code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
+    if code == 0:
+        code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
+    if code == 0:
+        code = positions_replace(txn, run.tables.meta, group.id, message)
+    return role_update(txn, run.tables.meta, group) if code == 0 else code
+
+
+cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
+                uint64_t revision, CommandStatus *status) noexcept nogil:
+    """Put, delete or renew the pairs of a backup's records, or add a piece of a leader's table."""
+    cdef uint64_t deleted
+    cdef Query query
+    if command.type == COMMAND_REPLICATED:
+        return replicate(run, txn, group, message, command.range_end, status)
+    if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
+        return run_batch(run, txn, group, message, command.type, revision, status)
+    if command.type in (COMMAND_TOUCH, COMMAND_TOUCH_BATCH, COMMAND_ADD_TTL):
+        return touch(run, txn, group, message, command)
+    if command.type != COMMAND_DELETE or not key_is_valid(command.kv.key, status):
+        return 0
+    memset(&query, 0, sizeof(query))
+    query.key, query.range_end = command.kv.key, command.range_end
+    return pairs_delete(txn, run.data, &group.table, &query, NULL, 0, NULL, NULL,
+                        &deleted)
+
+
+cdef bint key_is_valid(Slice key, CommandStatus *status) noexcept nogil:
+    """Check the size of a key again, since the log may come from elsewhere."""
+    if 1 <= key.size <= USER_KEY_MAX:
+        return True
+    status.code, status.text = INTERNAL, b"malformed key in the log"
+    return False
+
+
+cdef bint is_whole_table(const Query *query) noexcept nogil:
+    return (query.key.size == 1 and query.key.data[0] == 0
+            and query.range_end.size == 1 and query.range_end.data[0] == 0)

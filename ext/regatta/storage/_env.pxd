@@ -1,0 +1,99 @@
+"""The only module that calls LMDB: environments, transactions, cursors and syncs.
+
+LMDB is linked into this module only. Others use the functions below, which have the arguments and
+results of the lmdb.h functions they are named after.
+"""
+from libc.stddef cimport size_t
+from libc.stdint cimport int64_t, uint8_t, uint64_t
+
+from regatta.base.measure._histogram cimport Histogram
+from regatta.storage._damage cimport Damage
+from regatta.storage._lmdb_h cimport (
+    MDB_cursor, MDB_cursor_op, MDB_dbi, MDB_env, MDB_envinfo, MDB_stat, MDB_txn, MDB_val,
+)
+from regatta.storage._named_file cimport NamedFile
+
+cdef enum:
+    MAIN_DATABASE = 1           # LMDB's unnamed one, which has the names of the others
+
+cdef class Environment:
+    cdef MDB_env *env           # NULL once closed
+    cdef MDB_dbi data           # pairs, or log entries
+    cdef MDB_dbi meta           # all other records
+    cdef readonly str path      # of the directory
+    cdef readonly Damage damage     # found in the environment
+    cdef bytes file_name        # of data.mdb, for the storage threads
+    cdef NamedFile file
+    # Read transactions that outlast a call. After close(), the last of them to end closes the
+    # environment, because LMDB forbids it before.
+    cdef size_t readers
+    cdef bint closing
+    cdef readonly Histogram sync_time       # of the data file's syncs
+    cdef int descriptor         # of the data file, -1 while none is open
+    # Disk space to reserve after the last page of the file, and the offset up to which it is
+    # reserved.
+    cdef int64_t room_bytes, reserved_end
+    cdef object checkpoints     # a CheckpointFile, or None where each commit is synced
+    cdef MDB_txn *pin           # reads the newest checkpoint, if any, to keep its pages
+    cdef MDB_txn *doubtful_pin  # the same for a checkpoint whose sync has failed
+    cdef MDB_txn *spare_pin     # reset; reserves a reader slot for the next checkpoint
+
+    cdef void close_file(self) noexcept
+    cdef int begin_reading(self, MDB_txn **txn) noexcept
+    cdef void end_reading(self, MDB_txn *txn) noexcept
+
+    cdef int _reserve_reader(self, MDB_txn **txn) noexcept nogil
+    cdef void _keep_spare(self, MDB_txn *pin) noexcept nogil
+    cdef int _pin(self, MDB_txn **pinned, uint8_t *meta) noexcept nogil
+
+    cdef int _free_spares(self) noexcept nogil
+    cdef void _write_out(self) noexcept nogil
+    cdef void _reserve_room(self) noexcept nogil
+    cdef int64_t _file_bytes(self) noexcept nogil
+
+    # The approximate number of bytes that the next checkpoint has to write. For any thread.
+    cdef size_t fresh_bytes(self) noexcept nogil
+    # Whether that is so much that a checkpoint is due.
+    cdef bint checkpoint_is_due(self) noexcept nogil
+
+    # Whether a batch may be retried after its commit or sync has failed with *code*. A failed sync
+    # or write of the meta page is final: the kernel may have dropped the pages.
+    cdef bint may_retry(self, int code) noexcept nogil
+
+    # Whether the open file is still the one at its path. A deleted file can be written and synced
+    # without an error.
+    cdef bint is_in_place(self) noexcept nogil
+
+cdef struct SyncStats:          # of the whole process since its start
+    uint64_t count              # syncs that succeeded
+    uint64_t total_ns           # time spent in them
+    int failure                 # errno of the first one that failed, 0 if none has
+
+cdef SyncStats sync_stats() noexcept nogil
+# Sync a file, and record failures and durations as for LMDB's files. Returns 0 or an errno.
+cdef int sync_file(int descriptor) noexcept nogil
+# Record the durations of a file's syncs in *times*; None ends that.
+cdef void syncs_count(int descriptor, Histogram times) noexcept
+
+cdef int env_info(MDB_env *env, MDB_envinfo *info) noexcept nogil
+cdef int txn_begin(MDB_env *env, MDB_txn *parent, unsigned int flags, MDB_txn **txn) noexcept nogil
+cdef int txn_commit(MDB_txn *txn) noexcept nogil
+ctypedef int (*Ready)(void *context) noexcept nogil
+# Write the pages, call *ready*, and commit unless that returns an error, which is the result then.
+cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogil
+cdef void txn_abort(MDB_txn *txn) noexcept nogil
+cdef void txn_reset(MDB_txn *txn) noexcept nogil
+cdef int txn_renew(MDB_txn *txn) noexcept nogil
+cdef size_t txn_id(MDB_txn *txn) noexcept nogil
+cdef int stat(MDB_txn *txn, MDB_dbi dbi, MDB_stat *stat) noexcept nogil
+cdef int get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value) noexcept nogil
+cdef int put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
+cdef int delete(MDB_txn *txn, MDB_dbi dbi, MDB_val *key) noexcept nogil
+cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept nogil
+cdef void cursor_close(MDB_cursor *cursor) noexcept nogil
+cdef int cursor_renew(MDB_txn *txn, MDB_cursor *cursor) noexcept nogil
+cdef int cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op op) noexcept nogil
+cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil
+cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil
+cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil
+cdef const char *error_text(int code) noexcept nogil

@@ -1,0 +1,784 @@
+import gc
+import os
+import shutil
+import resource
+import signal
+from pathlib import Path
+
+cimport cython
+from cpython.bytes cimport PyBytes_FromStringAndSize
+from cpython.object cimport PyObject
+from libc.errno cimport EDQUOT, EINVAL, EIO, ENOMEM, ENOSPC, errno
+from libc.string cimport memcpy
+from posix.unistd cimport fdatasync, pread
+
+from regatta.base.measure._histogram cimport Histogram, now_ns
+from regatta.storage._damage cimport Damage
+from regatta.storage._lmdb_h cimport *
+from regatta.storage._named_file cimport named_file_is_in_place, named_file_note
+from regatta.storage._page cimport PageHead
+from regatta.storage._seal cimport page_seal
+
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.base.errors import ResourceExhausted, StartError
+from regatta.base.files import open_own, sync_directory
+from regatta.base.measure import disk_bounds_s
+from regatta.storage.checkpoint import CheckpointFile, missing_checkpoint, note_newest
+
+cdef extern from *:
+    uint64_t __sync_fetch_and_add(uint64_t *counter, uint64_t value) nogil
+    bint __sync_bool_compare_and_swap(int *cell, int old, int new) nogil
+
+cdef extern from "<fcntl.h>" nogil:
+    enum:
+        SYNC_FILE_RANGE_WAIT_BEFORE
+        SYNC_FILE_RANGE_WRITE
+        SYNC_FILE_RANGE_WAIT_AFTER
+        FALLOC_FL_KEEP_SIZE
+    int sync_file_range(int fd, int64_t offset, int64_t size, unsigned int flags)
+    int fallocate(int fd, int mode, int64_t offset, int64_t size)
+
+cdef extern from "<sys/statvfs.h>" nogil:
+    ctypedef struct statvfs_result "struct statvfs":
+        uint64_t f_bavail
+        uint64_t f_frsize
+    int fstatvfs(int fd, statvfs_result *)
+
+cdef enum:
+    # Of all processes. Clients' snapshots have a much lower limit (limits.snapshots_max). The rest
+    # is for the node itself: two for checkpoints, one for each process, some for metrics.
+    READERS_MAX = 4096
+    MAP_BYTES_MIN_SHIFT = 30
+    META_BYTES = 152            # used in a meta page
+    WRITE_OUT_BYTES = 256 << 10   # at a time: a sync of the journal has to wait for them
+    WRITE_OUTS_MAX = 4096       # of one file
+    LOCK_FILE_BYTES = 4096 + 64 * READERS_MAX   # a little more than LMDB asks for
+    DESCRIPTORS_MAX = 1024      # environments are opened before anything else takes descriptors
+
+cdef extern from * nogil:
+    """
+    #include "lmdb.h"
+    extern int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *);
+    extern int regatta_spares_end(MDB_txn *);
+    extern void regatta_spares_begin(MDB_txn *, size_t);
+    extern size_t regatta_fresh_bytes(MDB_env *);
+    extern int regatta_commit_when(MDB_txn *, int (*)(void *), void *);
+    """
+    int regatta_leaves_drop(MDB_cursor *, MDB_val *, size_t *, size_t *, size_t *)
+    int regatta_spares_end(MDB_txn *)
+    void regatta_spares_begin(MDB_txn *, size_t)
+    size_t regatta_fresh_bytes(MDB_env *)
+    int regatta_commit_when(MDB_txn *, Ready, void *)
+
+cdef size_t checkpoint_bytes_max = limits.checkpoint_bytes_max
+OPEN_REMEDY = "check that the directory is there, writable and not full"
+READERS_FULL = MDB_READERS_FULL     # the errno of an OSError when all reader slots are taken
+CHECKPOINTED = b"checkpointed"      # a key of ``meta``, stored after the first checkpoint
+MAP_BYTES = 1 << 40             # address space, not disk
+
+# The histograms of each open environment's syncs, by file descriptor.
+cdef PyObject *SYNC_TIMES[DESCRIPTORS_MAX]
+cdef SyncStats stats            # written by the storage threads, with atomic operations
+
+
+cdef public int regatta_fdatasync(int fd) noexcept nogil:
+    """Called by LMDB to sync. Records failures, which can't be told from the result of a commit."""
+    cdef int64_t start = now_ns()
+    cdef int code = fdatasync(fd)
+    cdef int64_t duration = now_ns() - start
+    if code != 0:
+        __sync_bool_compare_and_swap(&stats.failure, 0, errno)
+        return code
+    __sync_fetch_and_add(&stats.count, 1)
+    __sync_fetch_and_add(&stats.total_ns, <uint64_t>duration)
+    if 0 <= fd < DESCRIPTORS_MAX and SYNC_TIMES[fd] != NULL:
+        (<Histogram>SYNC_TIMES[fd]).add_ns(duration, 1)
+    return 0
+
+
+cdef public void regatta_seal_page(void *page, size_t size) noexcept nogil:
+    """Called by LMDB for each page before it is written."""
+    (<PageHead *>page).pad = page_seal(<const uint8_t *>page, size)
+
+
+cdef SyncStats sync_stats() noexcept nogil:
+    return stats
+
+
+cdef int sync_file(int descriptor) noexcept nogil:
+    return errno if regatta_fdatasync(descriptor) != 0 else 0
+
+
+cdef void syncs_count(int descriptor, Histogram times) noexcept:
+    if 0 <= descriptor < DESCRIPTORS_MAX:
+        SYNC_TIMES[descriptor] = <PyObject *>times if times is not None else NULL
+
+
+def sync_counts():
+    """Return (syncs done, nanoseconds spent in them) of this process's environments."""
+    return stats.count, stats.total_ns
+
+
+@cython.final
+cdef class Environment:
+    """An LMDB environment with two databases, ``data`` and ``meta``.
+
+    With *checkpointed*, commits are not synced: after a power cut or a crash, the environment is
+    restored to the newest checkpoint. Raises StartError if the environment can't be opened or is
+    damaged.
+    """
+
+    def __cinit__(self):
+        self.env = NULL
+        self.descriptor = -1
+        self.sync_time = Histogram(disk_bounds_s)
+
+    def __init__(self, path, *, bint checkpointed=False, bint read_only=False, Damage damage=None):
+        cdef unsigned int flags = MDB_NOTLS | MDB_NORDAHEAD
+        self.path = os.fspath(path)
+        self.damage = Damage() if damage is None else damage
+        if read_only:
+            self._open_read_only(flags)
+            return
+        self.file_name = os.fsencode(os.path.join(self.path, "data.mdb"))
+        self.file.path = self.file_name
+        try:
+            if checkpointed:
+                self.checkpoints = CheckpointFile(self.path)
+            self._create_or_restore()
+            # Until the first checkpoint, each commit is synced.
+            if checkpointed and self.checkpoints.descriptor >= 0:
+                flags |= MDB_NOSYNC
+            self._reserve_lock_file()
+            self._open(flags)
+            self._note_file()
+            self._count_syncs()
+            # First, since access to a missing page would be a SIGBUS.
+            self._check_length()
+            self._open_databases()
+            # Writes of a killed process may not be on the disk yet: sync them before others depend
+            # on them.
+            self._check(mdb_env_sync(self.env, 1))
+            sync_directory(self.path)
+            if checkpointed:
+                self.room_bytes = min(limits.file_room_bytes, self.disk_bytes()[1] // 32)
+                self._begin_at_checkpoint()
+        except BaseException:
+            self.close()
+            raise
+
+    def _create_or_restore(self):
+        if os.path.exists(self.file_name):
+            if self.checkpoints is not None:
+                self.checkpoints.restore()
+            return
+        if self.checkpoints is not None:
+            self.checkpoints.remove()
+        make_environment(self.path)
+
+    def _begin_at_checkpoint(self):
+        """Pin the pages of the checkpoint that the environment was restored to."""
+        cdef uint8_t[META_BYTES] meta
+        if self.checkpoints.descriptor >= 0:
+            self._check(self._pin(&self.pin, meta))
+        elif self.read_meta(CHECKPOINTED) is not None:
+            raise missing_checkpoint(self.path)
+        else:
+            self._check(self._reserve_reader(&self.pin))
+        self._check(self._reserve_reader(&self.spare_pin))
+
+    cdef int _reserve_reader(self, MDB_txn **txn) noexcept nogil:
+        """Reserve a reader slot before clients can take it, without reading yet."""
+        cdef int code = mdb_txn_begin(self.env, NULL, MDB_RDONLY, txn)
+        if code == 0:
+            mdb_txn_reset(txn[0])
+        return code
+
+    def _open_read_only(self, unsigned int flags):
+        """Open an environment that another process of this node has checked and writes to."""
+        cdef MDB_txn *txn = NULL
+        cdef int code
+        self._open(flags | MDB_RDONLY)
+        try:
+            self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
+            code = mdb_dbi_open(txn, b"data", 0, &self.data)
+            if code == 0:
+                code = mdb_dbi_open(txn, b"meta", 0, &self.meta)
+            if code != 0:
+                mdb_txn_abort(txn)
+                self._check(code)
+            self._check(mdb_txn_commit(txn))
+        except BaseException:
+            self.close()
+            raise
+
+    def checkpoint(self):
+        """Make everything committed so far survive a power cut or a crash.
+
+        For one thread at a time; others may commit meanwhile. Raises OSError on failure. It may be
+        retried unless a sync has failed.
+        """
+        cdef MDB_txn *pinned = NULL
+        cdef uint8_t[META_BYTES] meta
+        cdef int code
+        cdef int descriptor = self.checkpoints.descriptor
+        raise_unless_done(stats.failure)
+        with nogil:
+            code = self._pin(&pinned, meta)
+            if code == 0:
+                self._write_out()
+                code = mdb_env_sync(self.env, 1)
+                self._reserve_room()
+        try:
+            raise_unless_done(code)
+            copy = PyBytes_FromStringAndSize(<char *>meta, META_BYTES)
+            if descriptor < 0:
+                self.checkpoints.make(copy)
+            else:
+                self.checkpoints.write(copy)
+        except BaseException:
+            self._keep_spare(pinned)
+            raise
+        if descriptor < 0:
+            self._keep_spare(self.pin)
+            self.pin = pinned
+            mdb_env_set_flags(self.env, MDB_NOSYNC, 1)
+            # From now on, a start without the checkpoint file is refused.
+            self.write_meta({CHECKPOINTED: b""})
+            return
+        with nogil:
+            code = regatta_fdatasync(descriptor)
+        try:
+            raise_unless_done(stats.failure if code != 0 else 0)
+            note_newest(copy, self.descriptor)
+        except OSError:
+            # The next start may find either checkpoint: keep the pages of both.
+            self.doubtful_pin = pinned
+            raise
+        self.checkpoints.switch_slot()
+        self._keep_spare(self.pin)
+        self.pin = pinned
+
+    cdef void _keep_spare(self, MDB_txn *pin) noexcept nogil:
+        """End a pin, but keep its reader slot for the next checkpoint."""
+        if pin != NULL:
+            mdb_txn_reset(pin)
+            self.spare_pin = pin
+
+    cdef int _pin(self, MDB_txn **pinned, uint8_t *meta) noexcept nogil:
+        """Begin to read the newest state, which pins its pages, and copy its meta page."""
+        cdef MDB_txn *writer = NULL
+        cdef MDB_stat stat
+        cdef int code = self._free_spares()
+        if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
+            code = 0        # the list of free pages is damaged: these are not added
+        if code == 0:       # while it is open, the meta page is not overwritten
+            code = mdb_txn_begin(self.env, NULL, 0, &writer)
+        if code != 0:
+            return code
+        if self.spare_pin == NULL:      # at the start, and after a sync that failed
+            code = mdb_txn_begin(self.env, NULL, MDB_RDONLY, pinned)
+        else:
+            code = mdb_txn_renew(self.spare_pin)
+            if code == 0:
+                pinned[0] = self.spare_pin
+                self.spare_pin = NULL
+        if code == 0:
+            mdb_env_stat(self.env, &stat)
+            if pread(self.descriptor, meta, META_BYTES,
+                     (mdb_txn_id(pinned[0]) & 1) * stat.ms_psize) != META_BYTES:
+                code = EIO
+        if code == 0:
+            regatta_spares_begin(writer, mdb_txn_id(pinned[0]))
+        mdb_txn_abort(writer)
+        return code
+
+    cdef size_t fresh_bytes(self) noexcept nogil:
+        return regatta_fresh_bytes(self.env) if self.env != NULL else 0
+
+    cdef bint checkpoint_is_due(self) noexcept nogil:
+        return self.fresh_bytes() > checkpoint_bytes_max
+
+    cdef int _free_spares(self) noexcept nogil:
+        """Add the pages to the free list that only this process knows to be free."""
+        cdef MDB_txn *writer = NULL
+        cdef int code = mdb_txn_begin(self.env, NULL, 0, &writer)
+        if code != 0:
+            return code
+        code = regatta_spares_end(writer)
+        if code != 0:
+            mdb_txn_abort(writer)
+            return code
+        return mdb_txn_commit(writer)
+
+    def read_checkpoint(self, bytes key not None):
+        """Return the bytes stored under *key* in ``meta`` as of the newest checkpoint, or None.
+
+        For the thread that makes checkpoints.
+        """
+        cdef MDB_val wanted, value
+        wanted.mv_data, wanted.mv_size = <char *>key, len(key)
+        if self.checkpoints.descriptor < 0 or mdb_get(self.pin, self.meta, &wanted, &value) != 0:
+            return None
+        return PyBytes_FromStringAndSize(<char *>value.mv_data, value.mv_size)
+
+    def free_dead_readers(self):
+        """Free the slots of readers whose processes have died, and return their number."""
+        cdef int dead = 0
+        self._check(mdb_reader_check(self.env, &dead))
+        return dead
+
+    def __dealloc__(self):
+        self.close_file()
+
+    def _reserve_lock_file(self):
+        """Allocate the disk space of the reader table.
+
+        LMDB creates a sparse file and writes to it through a map: on a full disk that is a SIGBUS.
+        """
+        try:
+            with open(os.path.join(self.path, "lock.mdb"), "ab", opener=open_own) as file:
+                os.chmod(file.fileno(), 0o600)
+                os.posix_fallocate(file.fileno(), 0, LOCK_FILE_BYTES)
+        except OSError as error:
+            raise StartError(f"can't open {self.path}: {error.strerror}", OPEN_REMEDY) from None
+
+    cdef void _reserve_room(self) noexcept nogil:
+        """Reserve disk space after the end of the file.
+
+        With it, the journal can be replayed and a checkpoint be made when other files have filled
+        the disk.
+        """
+        cdef statvfs_result system
+        cdef int64_t end = self._file_bytes()
+        if end + self.room_bytes // 2 <= self.reserved_end or fstatvfs(self.descriptor, &system) != 0:
+            return
+        # Leave space for the other environment.
+        if (<int64_t>(system.f_bavail * system.f_frsize) >= 4 * self.room_bytes
+                and fallocate(self.descriptor, FALLOC_FL_KEEP_SIZE, end, self.room_bytes) == 0):
+            self.reserved_end = end + self.room_bytes
+
+    cdef int64_t _file_bytes(self) noexcept nogil:
+        """Return the offset at which LMDB's last page ends."""
+        cdef MDB_envinfo info
+        cdef MDB_stat stat
+        mdb_env_info(self.env, &info)
+        mdb_env_stat(self.env, &stat)
+        return <int64_t>((info.me_last_pgno + 1) * stat.ms_psize)
+
+    def _note_file(self):
+        cdef int descriptor
+        self._check(mdb_env_get_fd(self.env, &descriptor))
+        self._check(named_file_note(&self.file, descriptor))
+        # LMDB opens the file by its name, and follows links.
+        named = os.lstat(self.file_name)
+        if (named.st_dev, named.st_ino) != (self.file.device, self.file.number):
+            raise StartError(f"{self.path}/data.mdb was exchanged while it was being opened")
+
+    cdef bint is_in_place(self) noexcept nogil:
+        return named_file_is_in_place(&self.file)
+
+    def close(self):
+        """Close the environment, now or when its last reader ends."""
+        self.closing = True
+        if self.readers == 0:
+            self.close_file()
+
+    cdef void close_file(self) noexcept:
+        if self.env != NULL:
+            if 0 <= self.descriptor < DESCRIPTORS_MAX:
+                SYNC_TIMES[self.descriptor] = NULL
+            mdb_txn_abort(self.pin)
+            mdb_txn_abort(self.doubtful_pin)
+            mdb_txn_abort(self.spare_pin)
+            self.pin = self.doubtful_pin = self.spare_pin = NULL
+            mdb_env_close(self.env)
+            self.env = NULL
+        if self.checkpoints is not None:
+            self.checkpoints.close()
+
+    def _count_syncs(self):
+        self._check(mdb_env_get_fd(self.env, &self.descriptor))
+        if 0 <= self.descriptor < DESCRIPTORS_MAX:
+            SYNC_TIMES[self.descriptor] = <PyObject *>self.sync_time
+
+    cdef int begin_reading(self, MDB_txn **txn) noexcept:
+        cdef int code
+        if self.closing:
+            return EINVAL
+        code = mdb_txn_begin(self.env, NULL, MDB_RDONLY, txn)
+        if code == 0:
+            self.readers += 1
+        return code
+
+    cdef void end_reading(self, MDB_txn *txn) noexcept:
+        mdb_txn_abort(txn)
+        self.readers -= 1
+        if self.closing:
+            self.close()
+
+    def _open(self, unsigned int flags):
+        cdef int code
+        cdef int dead
+        cdef size_t map_bytes = MAP_BYTES
+        while True:
+            self._check(mdb_env_create(&self.env))
+            self._check(mdb_env_set_maxdbs(self.env, 2))
+            self._check(mdb_env_set_maxreaders(self.env, READERS_MAX))
+            self._check(mdb_env_set_mapsize(self.env, map_bytes))
+            code = mdb_env_open(self.env, os.fsencode(self.path), flags, 0o600)
+            if code == 0:
+                break
+            mdb_env_close(self.env)
+            self.env = NULL
+            # The machine may have less address space.
+            if code != ENOMEM or map_bytes >> MAP_BYTES_MIN_SHIFT <= 1:
+                self._check(code)
+            map_bytes >>= 1
+        mdb_reader_check(self.env, &dead)
+
+    def _open_databases(self):
+        cdef MDB_txn *txn = NULL
+        cdef MDB_stat stat
+        self._check(mdb_txn_begin(self.env, NULL, 0, &txn))
+        # Create both in one transaction.
+        mdb_stat(txn, MAIN_DATABASE, &stat)
+        cdef unsigned int flags = MDB_CREATE if stat.ms_entries == 0 else 0
+        cdef int code = mdb_dbi_open(txn, b"data", flags, &self.data)
+        if code == 0:
+            code = mdb_dbi_open(txn, b"meta", flags, &self.meta)
+        if code != 0:
+            mdb_txn_abort(txn)
+            self._check(MDB_INVALID if code == MDB_NOTFOUND else code)
+        self._check(mdb_txn_commit(txn))
+
+    def _check(self, int code):
+        if code == 0:
+            return
+        if code == MDB_READERS_FULL:
+            raise ResourceExhausted("too much is being read at once: try again")
+        if code in (MDB_INVALID, MDB_VERSION_MISMATCH, MDB_CORRUPTED, MDB_PAGE_NOTFOUND):
+            remedy = "restore the directory from a copy, or give an empty one"
+        else:
+            remedy = OPEN_REMEDY
+        raise StartError(f"can't open {self.path}: {mdb_strerror(code).decode()}", remedy)
+
+    def _check_length(self):
+        """Refuse a truncated file: LMDB would only fail when it accesses the missing pages.
+
+        Free pages at the end may be missing, since pages that are allocated and freed in one
+        transaction are never written. The free list itself may be missing, so it is read by a child
+        process, which may crash.
+        """
+        cdef MDB_envinfo info
+        cdef MDB_stat stat
+        mdb_env_info(self.env, &info)
+        mdb_env_stat(self.env, &stat)
+        cdef size_t pages_used = info.me_last_pgno + 1
+        cdef size_t pages_there = os.path.getsize(os.path.join(self.path, "data.mdb")) // stat.ms_psize
+        if pages_there >= pages_used:
+            return
+        child = os.fork()
+        if child == 0:
+            gc.disable()        # finalizers may wait for threads that the child doesn't have
+            missing = True
+            try:
+                # Crash without a core dump or a report.
+                resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+                signal.signal(signal.SIGBUS, signal.SIG_DFL)
+                missing = not self._free_pages(pages_there).issuperset(range(pages_there, pages_used))
+            finally:
+                os._exit(missing)
+        if os.waitpid(child, 0)[1] != 0:
+            raise StartError(
+                f"{self.path}/data.mdb is {pages_used - pages_there} pages shorter than its contents",
+                "restore the directory from a copy, or give an empty one",
+            )
+
+    def _free_pages(self, size_t least):
+        """Return the numbers of all free pages from *least* on."""
+        cdef MDB_txn *txn = NULL
+        cdef MDB_cursor *cursor = NULL
+        cdef MDB_val key, value
+        cdef size_t i, page, count
+        found = set()
+        self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
+        try:
+            # Database 0 is LMDB's free list: transaction id -> count, then page numbers.
+            self._check(mdb_cursor_open(txn, 0, &cursor))
+            while mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0:
+                memcpy(&count, value.mv_data, sizeof(size_t))
+                for i in range(1, min(count + 1, value.mv_size // sizeof(size_t))):
+                    memcpy(&page, <char *>value.mv_data + i * sizeof(size_t), sizeof(size_t))
+                    if page >= least:
+                        found.add(page)
+            mdb_cursor_close(cursor)
+        finally:
+            mdb_txn_abort(txn)
+        return found
+
+    cdef void _write_out(self) noexcept nogil:
+        """Write the file's new pages to the disk, piece by piece.
+
+        This leaves little for the sync that follows, and syncs of other files wait for one piece at
+        most.
+        """
+        cdef int64_t offset = 0
+        cdef int64_t size = self._file_bytes()
+        cdef int64_t piece = max(<int64_t>WRITE_OUT_BYTES, size // WRITE_OUTS_MAX)
+        while offset < size:
+            sync_file_range(self.descriptor, offset, piece, SYNC_FILE_RANGE_WAIT_BEFORE
+                            | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER)
+            offset += piece
+
+    cdef bint may_retry(self, int code) noexcept nogil:
+        # LMDB reports a short write on a full disk as EIO, and a failed write of the meta page as
+        # well. After the latter, the next attempt fails with MDB_PANIC.
+        if stats.failure != 0:
+            return False
+        return code == ENOSPC or code == EDQUOT or code == EIO or code == MDB_MAP_FULL
+
+    def read_meta(self, bytes key not None):
+        """Return the bytes stored under *key* in ``meta``, or None."""
+        cdef MDB_txn *txn = NULL
+        cdef MDB_val wanted, value
+        wanted.mv_data, wanted.mv_size = <char *>key, len(key)
+        self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
+        cdef int code = mdb_get(txn, self.meta, &wanted, &value)
+        found = None
+        if code == 0:
+            found = PyBytes_FromStringAndSize(<char *>value.mv_data, value.mv_size)
+        mdb_txn_abort(txn)
+        if code != MDB_NOTFOUND:
+            self._check(code)
+        return found
+
+    def write_meta(self, dict pairs not None):
+        """Store every pair of *pairs* in ``meta`` in one transaction, synced."""
+        cdef MDB_txn *txn = NULL
+        cdef MDB_val name, content
+        cdef int code = 0
+        cdef bytes key, value
+        self._check(mdb_txn_begin(self.env, NULL, 0, &txn))
+        for key, value in pairs.items():
+            name.mv_data, name.mv_size = <char *>key, len(key)
+            content.mv_data, content.mv_size = <char *>value, len(value)
+            code = mdb_put(txn, self.meta, &name, &content, 0)
+            if code != 0:
+                mdb_txn_abort(txn)
+                self._check(code)
+        self._check(mdb_txn_commit(txn))
+        if self.checkpoints is None:
+            self._check(mdb_env_sync(self.env, 1))
+            return
+        try:
+            self.checkpoint()
+        except OSError as error:
+            raise StartError(f"can't write to {self.path}: {error.strerror}", OPEN_REMEDY) from None
+
+    @property
+    def entry_count(self):
+        """Return the number of pairs in ``data``."""
+        cdef MDB_txn *txn = NULL
+        cdef MDB_stat stat
+        self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
+        mdb_stat(txn, self.data, &stat)
+        mdb_txn_abort(txn)
+        return stat.ms_entries
+
+    def free_page_count(self):
+        """Return the number of pages in the file that are free, now or soon.
+
+        Pages that the newest checkpoint needs are not counted.
+        """
+        cdef MDB_txn *txn = NULL
+        cdef size_t total = 0
+        cdef size_t pinned = mdb_txn_id(self.pin) if self.pin != NULL else <size_t>-1
+        cdef int code = mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn)
+        if code == MDB_READERS_FULL:
+            return 0            # unknown, so assume none
+        self._check(code)
+        code = count_free_pages(txn, pinned, &total)
+        mdb_txn_abort(txn)
+        self._check(code)
+        return total
+
+    def disk_bytes(self):
+        """Return (bytes by which the file can still grow, size of its file system)."""
+        cdef int descriptor
+        cdef MDB_envinfo info
+        cdef MDB_stat stat
+        self._check(mdb_env_get_fd(self.env, &descriptor))
+        mdb_env_info(self.env, &info)
+        mdb_env_stat(self.env, &stat)
+        system = os.fstatvfs(descriptor)
+        # The address space may be smaller than the disk.
+        unmapped = info.me_mapsize - (info.me_last_pgno + 1) * stat.ms_psize
+        return min(system.f_bavail * system.f_frsize, unmapped), system.f_blocks * system.f_frsize
+
+    def state(self):
+        """Return an EnvironmentState. Works without the GIL."""
+        cdef MDB_txn *txn = NULL
+        cdef MDB_envinfo info
+        cdef MDB_stat stat
+        cdef size_t free_pages = 0
+        cdef size_t readers = self.readers
+        cdef int code
+        self._check(self.begin_reading(&txn))
+        try:
+            with nogil:
+                mdb_env_info(self.env, &info)
+                code = mdb_stat(txn, self.data, &stat)
+                if code == 0:
+                    code = count_free_pages(txn, <size_t>-1, &free_pages)
+            self._check(code)
+        finally:
+            self.end_reading(txn)
+        return EnvironmentState(stat.ms_psize, info.me_last_pgno + 1, free_pages, info.me_mapsize,
+                                stat.ms_entries, stat.ms_depth, readers,
+                                info.me_numreaders)
+
+
+cdef int count_free_pages(MDB_txn *txn, size_t before, size_t *total) noexcept nogil:
+    """Add to *total* the pages freed by transactions older than *before*."""
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef size_t transaction, count
+    # Database 0 is LMDB's free list: transaction id -> count, then page numbers.
+    cdef int code = mdb_cursor_open(txn, 0, &cursor)
+    if code != 0:
+        return code
+    code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
+    while code == 0:
+        if key.mv_size == sizeof(transaction) and value.mv_size >= sizeof(count):
+            memcpy(&transaction, key.mv_data, sizeof(transaction))
+            if transaction >= before:
+                break
+            memcpy(&count, value.mv_data, sizeof(count))
+            total[0] += count
+        code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)
+    mdb_cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+class EnvironmentState(NamedTuple):
+    """Statistics of an environment."""
+
+    page_bytes: int
+    page_count: int         # in the file
+    free_page_count: int    # of those: free now, or once no reader needs them
+    map_bytes: int          # the maximum size of the file
+    entry_count: int        # pairs in ``data``
+    depth: int              # pages from the root of ``data`` to a pair
+    reader_count: int       # open read transactions of this process
+    reader_slots: int       # the most simultaneous readers of all processes so far
+
+
+def make_environment(path):
+    """Create an empty environment in *path*, completely or not at all if the power fails.
+
+    LMDB refuses a file with incomplete first pages, so the file gets its final name last.
+    """
+    cdef Environment made = Environment.__new__(Environment)
+    made.path = os.path.join(path, "unfinished")
+    shutil.rmtree(made.path, ignore_errors=True)
+    try:
+        os.mkdir(made.path, 0o700)
+    except OSError as error:
+        raise StartError(f"can't open {path}: {error.strerror}", OPEN_REMEDY) from None
+    try:
+        made._reserve_lock_file()
+        made._open(MDB_NOTLS)
+        made._open_databases()
+        made._check(mdb_env_sync(made.env, 1))
+    finally:
+        made.close()
+    os.rename(os.path.join(made.path, "data.mdb"), os.path.join(path, "data.mdb"))
+    sync_directory(path)
+    shutil.rmtree(made.path)
+
+
+def make_directory(path):
+    """Create *path* and its parents if they are missing, durably."""
+    path = Path(path).absolute()
+    made = not os.path.lexists(path)
+    if made:
+        make_directory(path.parent)
+        path.mkdir(mode=0o700, exist_ok=True)
+    try:
+        # Even if it existed: the process that created it may have been killed before the sync.
+        sync_directory(path.parent)
+    except PermissionError:
+        if made:
+            raise
+
+
+cdef object raise_unless_done(int code):
+    """Raise OSError unless the code of LMDB or the system is 0."""
+    if code != 0:
+        raise OSError(code, mdb_strerror(code).decode())
+
+
+cdef int env_info(MDB_env *env, MDB_envinfo *info) noexcept nogil:
+    return mdb_env_info(env, info)
+
+cdef int txn_begin(MDB_env *env, MDB_txn *parent, unsigned int flags, MDB_txn **txn) noexcept nogil:
+    if env == NULL:             # closed
+        return EINVAL
+    return mdb_txn_begin(env, parent, flags, txn)
+
+cdef int txn_commit(MDB_txn *txn) noexcept nogil:
+    return mdb_txn_commit(txn)
+
+cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogil:
+    return regatta_commit_when(txn, ready, context)
+
+cdef void txn_abort(MDB_txn *txn) noexcept nogil:
+    mdb_txn_abort(txn)
+
+cdef void txn_reset(MDB_txn *txn) noexcept nogil:
+    mdb_txn_reset(txn)
+
+cdef int txn_renew(MDB_txn *txn) noexcept nogil:
+    return mdb_txn_renew(txn)
+
+cdef size_t txn_id(MDB_txn *txn) noexcept nogil:
+    return mdb_txn_id(txn)
+
+cdef int stat(MDB_txn *txn, MDB_dbi dbi, MDB_stat *stat) noexcept nogil:
+    return mdb_stat(txn, dbi, stat)
+
+cdef int get(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value) noexcept nogil:
+    return mdb_get(txn, dbi, key, value)
+
+cdef int put(MDB_txn *txn, MDB_dbi dbi, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil:
+    return mdb_put(txn, dbi, key, value, flags)
+
+cdef int delete(MDB_txn *txn, MDB_dbi dbi, MDB_val *key) noexcept nogil:
+    return mdb_del(txn, dbi, key, NULL)
+
+cdef int cursor_open(MDB_txn *txn, MDB_dbi dbi, MDB_cursor **cursor) noexcept nogil:
+    return mdb_cursor_open(txn, dbi, cursor)
+
+cdef void cursor_close(MDB_cursor *cursor) noexcept nogil:
+    mdb_cursor_close(cursor)
+
+cdef int cursor_renew(MDB_txn *txn, MDB_cursor *cursor) noexcept nogil:
+    return mdb_cursor_renew(txn, cursor)
+
+cdef int cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *value, MDB_cursor_op op) noexcept nogil:
+    return mdb_cursor_get(cursor, key, value, op)
+
+cdef int cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned int flags) noexcept nogil:
+    return mdb_cursor_put(cursor, key, value, flags)
+
+cdef int cursor_delete(MDB_cursor *cursor) noexcept nogil:
+    return mdb_cursor_del(cursor, 0)
+
+cdef int leaves_drop(MDB_cursor *cursor, MDB_val *end, size_t *pairs, size_t *bytes, size_t *left) noexcept nogil:
+    return regatta_leaves_drop(cursor, end, pairs, bytes, left)
+
+cdef const char *error_text(int code) noexcept nogil:
+    return mdb_strerror(code)

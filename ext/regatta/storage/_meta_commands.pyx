@@ -1,0 +1,102 @@
+from libc.stdint cimport uint64_t
+from libc.string cimport memset
+
+from regatta.base.wire._command cimport (
+    COMMAND_END_FOLLOWING, COMMAND_HOLD, COMMAND_NOTE_PROMOTION, COMMAND_PROMOTE,
+    COMMAND_RAISE_REVISION, COMMAND_RELEASE, COMMAND_SET_OPTIONS, COMMAND_SET_UPSTREAM,
+)
+from regatta.base.wire._table_meta cimport (
+    ROLE_FOLLOWED, ROLE_KAFKA, ROLE_ORDINARY, Promotion, Upstream, is_awaited,
+)
+from regatta.storage._catalogue cimport REVISION_FLOOR_MAX
+from regatta.storage._outcomes cimport history_begin
+from regatta.storage._positions cimport has_positions
+
+from regatta.base.errors import Code
+
+cdef int ABORTED = Code.ABORTED
+
+
+cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command,
+                     CommandStatus *status) noexcept nogil:
+    if command.type == COMMAND_SET_UPSTREAM:
+        upstream_advance(group, command, status)
+    elif command.type == COMMAND_HOLD or command.type == COMMAND_RELEASE:
+        _hold(&group.meta.upstream, command.type == COMMAND_HOLD, status)
+    elif command.type == COMMAND_PROMOTE or command.type == COMMAND_END_FOLLOWING:
+        return _promote(txn, meta, group, command, status)
+    elif command.type == COMMAND_NOTE_PROMOTION:
+        if _is_at(group.meta.promotion.revision, command, status):
+            group.meta.promotion = command.meta.promotion
+    elif command.type == COMMAND_RAISE_REVISION:
+        return revision_raise(txn, meta, group, command.revision_floor)
+    elif command.type == COMMAND_SET_OPTIONS:
+        group.meta.options = command.meta.options
+    return 0
+
+
+cdef bint _is_at(uint64_t revision, const Command *command, CommandStatus *status) noexcept nogil:
+    if revision != command.previous_revision:
+        status.code, status.text = ABORTED, b"the table is at another upstream revision"
+    return status.code == 0
+
+
+cdef void upstream_advance(Group *group, const Command *command, CommandStatus *status) noexcept nogil:
+    cdef bint is_held = group.meta.upstream.is_held
+    if is_awaited(&group.meta) or command.meta.upstream.revision == 0:
+        status.code, status.text = ABORTED, b"the table has no complete copy"
+    elif _is_at(group.meta.upstream.revision, command, status):
+        group.meta.role, group.meta.upstream = ROLE_FOLLOWED, command.meta.upstream
+        group.meta.upstream.is_held = is_held
+
+
+cdef void _hold(Upstream *upstream, bint holds, CommandStatus *status) noexcept nogil:
+    if upstream.revision == 0:
+        status.code, status.text = ABORTED, b"the table has no complete copy of an upstream table"
+    elif upstream.is_held == holds:
+        status.code = ABORTED
+        status.text = b"the table is held already" if holds else b"the table is not held"
+    else:
+        upstream.is_held = holds
+
+
+cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *command,
+                  CommandStatus *status) noexcept nogil:
+    cdef uint64_t last = group.applied_index - 1
+    if group.meta.upstream.revision == 0:
+        status.code, status.text = ABORTED, b"the table has no complete copy of an upstream table"
+    if status.code != 0 or not _is_at(group.meta.upstream.revision, command, status):
+        return 0
+    # The log of a table that has stepped down has its own revisions already.
+    if command.type == COMMAND_PROMOTE and not group.meta.upstream.was_own:
+        _raise_offset(group, last, command.revision_floor)
+        group.meta.promotion = Promotion(group.meta.upstream.revision, last,
+                                         last + group.meta.revision_offset)
+    group.meta.role = ROLE_ORDINARY
+    return role_update(txn, meta, group)
+
+
+cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor) noexcept nogil:
+    if not _raise_offset(group, group.applied_index, floor):
+        return 0
+    # Earlier entries have another offset: no reader may derive revisions from them.
+    return history_begin(txn, meta, group.id, group.applied_index, False)
+
+
+cdef bint _raise_offset(Group *group, uint64_t index, uint64_t floor) noexcept nogil:
+    """Map *index* to a revision of at least *floor*. Returns whether the mapping has changed."""
+    floor = min(floor, REVISION_FLOOR_MAX)
+    if index + group.meta.revision_offset >= floor:
+        return False
+    group.meta.revision_offset = floor - index
+    return True
+
+
+cdef int role_update(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
+    cdef bint has_topic = False
+    cdef int code = 0
+    if group.meta.role != ROLE_FOLLOWED:
+        code = has_positions(txn, meta, group.id, &has_topic)
+        group.meta.role = ROLE_KAFKA if has_topic else ROLE_ORDINARY
+        memset(&group.meta.upstream, 0, sizeof(Upstream))
+    return code

@@ -1,0 +1,115 @@
+"""A hash table of tables by name, safe against names chosen to collide.
+
+Clients choose the names. The hash is SipHash-1-3 with a random key that never leaves the process,
+so that clients can't predict which names collide.
+"""
+from libc.stddef cimport size_t
+from libc.stdint cimport uint8_t, uint64_t
+from libc.string cimport memcmp
+
+from regatta.storage._catalogue cimport Group
+
+cdef extern from *:
+    """
+    #include <stddef.h>
+    #include <stdint.h>
+    #include <string.h>
+
+    #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+    #define regatta_little_endian(number) (number)
+    #else
+    #define regatta_little_endian(number) __builtin_bswap64(number)
+    #endif
+
+    #define REGATTA_ROTATE(number, bits) ((number) << (bits) | (number) >> (64 - (bits)))
+    #define REGATTA_SIP_ROUND(a, b, c, d) do { \\
+        a += b; c += d; b = REGATTA_ROTATE(b, 13) ^ a; d = REGATTA_ROTATE(d, 16) ^ c; \\
+        a = REGATTA_ROTATE(a, 32); c += b; a += d; \\
+        b = REGATTA_ROTATE(b, 17) ^ c; d = REGATTA_ROTATE(d, 21) ^ a; c = REGATTA_ROTATE(c, 32); \\
+    } while (0)
+
+    static inline uint64_t regatta_sip_word(const uint8_t *at) {
+        uint64_t word;
+        memcpy(&word, at, 8);
+        return regatta_little_endian(word);
+    }
+
+    /* The last bytes of a text, fewer than eight, as a little-endian number. */
+    static inline uint64_t regatta_sip_rest(const uint8_t *at, size_t size) {
+        uint64_t rest = 0;
+        size_t i = 0;
+        if (size & 4) {
+            rest = at[0] | at[1] << 8 | at[2] << 16 | (uint64_t)at[3] << 24;
+            i = 4;
+        }
+        if (size & 2) {
+            rest |= (uint64_t)(at[i] | at[i + 1] << 8) << 8 * i;
+            i += 2;
+        }
+        if (size & 1)
+            rest |= (uint64_t)at[i] << 8 * i;
+        return rest;
+    }
+
+    static inline uint64_t regatta_siphash_1_3(const uint64_t *key, const uint8_t *text, size_t size) {
+        uint64_t a = key[0] ^ 0x736f6d6570736575, b = key[1] ^ 0x646f72616e646f6d;
+        uint64_t c = key[0] ^ 0x6c7967656e657261, d = key[1] ^ 0x7465646279746573;
+        const uint8_t *end = text + (size & ~(size_t)7);
+        uint64_t word;
+        for (; text != end; text += 8) {
+            word = regatta_sip_word(text);
+            d ^= word;
+            REGATTA_SIP_ROUND(a, b, c, d);
+            a ^= word;
+        }
+        word = (uint64_t)size << 56 | regatta_sip_rest(text, size & 7);
+        d ^= word;
+        REGATTA_SIP_ROUND(a, b, c, d);
+        a ^= word;
+        c ^= 0xff;
+        REGATTA_SIP_ROUND(a, b, c, d);
+        REGATTA_SIP_ROUND(a, b, c, d);
+        REGATTA_SIP_ROUND(a, b, c, d);
+        return a ^ b ^ c ^ d;
+    }
+    """
+    uint64_t siphash_1_3 "regatta_siphash_1_3"(const uint64_t *key, const uint8_t *text, size_t size) nogil
+
+cdef struct Named:              # a table
+    uint64_t id                 # of its group
+    uint64_t table_id           # 0 while it is yet to be copied from another cluster
+    size_t name_size
+    # Then the name.
+
+cdef struct Names:              # all zeroes but for the key if empty
+    uint64_t[2] key             # random
+    Named **slots               # open addressing; NULL is free
+    size_t count
+    size_t capacity             # a power of two, or 0
+
+
+cdef inline const uint8_t *name_of(const Named *table) noexcept nogil:
+    return <const uint8_t *>(table + 1)
+
+
+cdef inline size_t names_slot(const Names *names, const uint8_t *name, size_t size) noexcept nogil:
+    """Return the slot of that name, or the free slot where it belongs."""
+    cdef size_t i = siphash_1_3(names.key, name, size) & (names.capacity - 1)
+    cdef const Named *table = names.slots[i]
+    while table != NULL and not (table.name_size == size
+                                 and memcmp(name_of(table), name, size) == 0):
+        i = (i + 1) & (names.capacity - 1)
+        table = names.slots[i]
+    return i
+
+
+cdef inline const Named *names_find(const Names *names, const uint8_t *name, size_t size) noexcept nogil:
+    """Return the table of that name or NULL. Borrowed from *names*."""
+    if names.capacity == 0:
+        return NULL
+    return names.slots[names_slot(names, name, size)]
+
+cdef void names_key(Names *names)
+# Add or update a table. Returns it, or NULL if there is no memory.
+cdef const Named *names_set(Names *names, const Group *group) noexcept nogil
+cdef void names_free(Names *names) noexcept nogil

@@ -1,0 +1,424 @@
+from libc.errno cimport ENOMEM
+from libc.stdint cimport uint8_t
+from libc.string cimport memcpy, memset
+
+from regatta.base.wire._buffer cimport buffer_append, buffer_free
+from regatta.base.wire._command cimport COMMAND_BATCH_FIELD, next_message, pair_decode
+from regatta.storage._env cimport (
+    cursor_close, cursor_delete, cursor_get, cursor_open, cursor_put, leaves_drop,
+)
+from regatta.storage._expiry_index cimport deadline_add, deadline_first, deadline_remove
+from regatta.storage._lmdb_h cimport (
+    MDB_CURRENT, MDB_KEYEXIST, MDB_NEXT, MDB_NOOVERWRITE, MDB_NOTFOUND, MDB_RESERVE, MDB_SET_KEY,
+    MDB_SET_RANGE, MDB_cursor, MDB_val,
+)
+from regatta.storage._record cimport (
+    STORED_KEY_MAX, TABLE_ID_SIZE, Record, number_read, number_write, record_open, record_parse,
+    record_size, record_write, stored_key,
+)
+from regatta.storage._scan cimport (
+    SCAN_DAMAGED, SCAN_END, SCAN_PAGE, SCAN_PAUSED, WORK_CANCELLED, WORK_EXHAUSTED, Scan,
+    key_in_range, scan_begin, scan_step, work_count_freed, work_count_pairs, work_count_pair,
+    write_pair,
+)
+
+from regatta.base.errors import Code
+
+cdef enum:
+    STEP_PAGE_BYTES = 4096      # as in lmdb-leaves.patch
+
+cdef int CANCELLED = Code.CANCELLED
+cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int DATA_LOSS = Code.DATA_LOSS
+
+
+cdef int pair_put(MDB_txn *txn, MDB_dbi dbi, Table *table, const Pair *pair,
+                  uint64_t revision, Buffer *previous, uint32_t number, Work *work) noexcept nogil:
+    cdef MDB_cursor *cursor = NULL
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    if code != 0:
+        return code
+    code = pair_put_at(cursor, table, pair, revision, previous, number, work)
+    cursor_close(cursor)
+    return code
+
+
+cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_t revision,
+                     Buffer *previous, uint32_t number, Work *work) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef MDB_val stored, room
+    cdef int code
+    stored_key(key_bytes, table.id, pair.key, &stored)
+    # Insert it as a new pair, which takes a single search if it is one.
+    room.mv_data = NULL
+    room.mv_size = record_size(revision, revision, pair.deadline_ms, pair.value.size)
+    code = cursor_put(cursor, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
+    if code == MDB_KEYEXIST:
+        code = work_count_freed(work, room.mv_size)
+        if code != 0:
+            return code
+        return _replace(cursor, table, &stored, &room, pair, revision, previous, number)
+    if code != 0:
+        return code
+    record_write(&stored, &room, revision, revision, pair.deadline_ms, pair.value)
+    table.key_count += 1
+    table.byte_count += stored.mv_size + room.mv_size
+    return deadline_add(cursor, table.id, pair.deadline_ms, pair.key) if pair.deadline_ms else 0
+
+
+cdef int _replace(MDB_cursor *cursor, Table *table, MDB_val *stored, const MDB_val *old,
+                  const Pair *pair, uint64_t revision, Buffer *previous,
+                  uint32_t number) noexcept nogil:
+    """Replace the pair *old*, which is at the cursor."""
+    cdef MDB_val room
+    cdef Record record
+    cdef uint64_t create_revision = revision, deadline_ms = pair.deadline_ms, old_deadline_ms = 0
+    cdef size_t old_size = old.mv_size
+    cdef int code
+    if previous != NULL:
+        if record_open(stored, old, &record) < 0:
+            return PAIRS_DAMAGED
+        if write_pair(previous, number, stored, &record, False) < 0:
+            return ENOMEM
+    # A damaged pair may be overwritten, which repairs it.
+    if record_parse(old, &record) == 0:
+        create_revision, old_deadline_ms = record.create_revision, record.deadline_ms
+    if pair.keeps_deadline:
+        deadline_ms = old_deadline_ms
+    room.mv_data = NULL
+    room.mv_size = record_size(create_revision, revision, deadline_ms, pair.value.size)
+    code = cursor_put(cursor, stored, &room, MDB_CURRENT | MDB_RESERVE)
+    if code != 0:
+        return code
+    record_write(stored, &room, create_revision, revision, deadline_ms, pair.value)
+    table.byte_count += room.mv_size
+    table.byte_count -= old_size
+    return _move_deadline(cursor, table, pair.key, old_deadline_ms, deadline_ms)
+
+
+cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint64_t before_ms,
+                        uint64_t after_ms) noexcept nogil:
+    cdef int code = 0
+    if before_ms == after_ms:
+        return 0
+    if before_ms:
+        code = deadline_remove(cursor, table.id, before_ms, key)
+    if code == 0 and after_ms:
+        code = deadline_add(cursor, table.id, after_ms, key)
+    return code
+
+
+cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds_ttl, Buffer *room,
+                Touched *touched) noexcept nogil:
+    """Extend the deadline of one key, and count it in *touched*. *room* is used for its value."""
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef MDB_val stored, value
+    cdef Record record
+    cdef uint64_t before_ms, deadline_ms = renewal.deadline_ms
+    cdef int code
+    stored_key(key_bytes, table.id, renewal.key, &stored)
+    code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
+    # A damaged record is left alone: rewriting it would give it a valid checksum.
+    if not (code == 0 and record_open(&stored, &value, &record) == 0 and (adds_ttl or record.deadline_ms)
+            and renewal.create_revision in (0, record.create_revision)):
+        return 0 if code == MDB_NOTFOUND else code
+    before_ms = record.deadline_ms
+    touched.count += 1
+    if before_ms >= deadline_ms:
+        return 0
+    touched.added += before_ms == 0
+    # The value is read from the page that is about to be written.
+    room.size = 0
+    if buffer_append(room, record.value.data, record.value.size) < 0:
+        return ENOMEM
+    record.value.data = room.data
+    stored_key(key_bytes, table.id, renewal.key, &stored)
+    table.byte_count -= value.mv_size
+    value.mv_data = NULL
+    value.mv_size = record_size(record.create_revision, record.mod_revision, deadline_ms,
+                                record.value.size)
+    table.byte_count += value.mv_size
+    code = cursor_put(cursor, &stored, &value, MDB_CURRENT | MDB_RESERVE)
+    if code != 0:
+        return code
+    record_write(&stored, &value, record.create_revision, record.mod_revision, deadline_ms,
+                 record.value)
+    return _move_deadline(cursor, table, renewal.key, before_ms, deadline_ms)
+
+
+cdef int pairs_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query, const Pair *renewal,
+                     bint adds_ttl, Step *step, Touched *touched) noexcept nogil:
+    cdef Buffer room = [NULL, 0, 0]
+    cdef MDB_cursor *cursor = NULL
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    touched[0] = Touched(0, 0)
+    if code != 0:
+        return code
+    if query.range_end.size:
+        code = _touch_range(cursor, table, query, renewal.deadline_ms, adds_ttl, step, &room, touched)
+    else:
+        code = _touch(cursor, table, renewal, adds_ttl, &room, touched)
+    buffer_free(&room)
+    cursor_close(cursor)
+    return code
+
+
+cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint64_t deadline_ms,
+                      bint adds_ttl, Step *step, Buffer *room, Touched *touched) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef MDB_val key, value
+    cdef Record record
+    cdef Pair renewal = Pair(query.key, Slice(NULL, 0), deadline_ms, False, 0)
+    cdef int code
+    stored_key(key_bytes, table.id, query.key, &key)
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    while code == 0 and key_in_range(&key, table.id, query):
+        if step != NULL:
+            if step.left == 0:
+                step.rest_size = key.mv_size - TABLE_ID_SIZE
+                memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
+                return 0
+            step.left -= 1
+        if record_parse(&value, &record) == 0 and (adds_ttl or record.deadline_ms):
+            memcpy(key_bytes, key.mv_data, key.mv_size)
+            renewal.key.data = key_bytes + TABLE_ID_SIZE
+            renewal.key.size = key.mv_size - TABLE_ID_SIZE
+            code = _touch(cursor, table, &renewal, adds_ttl, room, touched)
+            if code != 0:
+                return code
+            # The cursor may be at the deadline.
+            key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE + renewal.key.size
+            code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
+        if code == 0:
+            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int batch_touch(MDB_txn *txn, MDB_dbi dbi, Table *table, Slice command, Touched *touched) noexcept nogil:
+    cdef Buffer room = [NULL, 0, 0]
+    cdef MDB_cursor *cursor = NULL
+    cdef Slice message
+    cdef Pair pair
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    touched[0] = Touched(0, 0)
+    if code != 0:
+        return code
+    while code == 0 and next_message(&command, COMMAND_BATCH_FIELD, &message) > 0:
+        if pair_decode(message, &pair) == 0 and 1 <= pair.key.size <= USER_KEY_MAX:
+            code = _touch(cursor, table, &pair, False, &room, touched)
+    buffer_free(&room)
+    cursor_close(cursor)
+    return code
+
+
+cdef int pair_expire(MDB_cursor *cursor, Table *table, uint64_t deadline_ms, Slice key,
+                     bint *expired) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef MDB_val stored, value
+    cdef Record record
+    cdef size_t pair_bytes
+    cdef int code
+    stored_key(key_bytes, table.id, key, &stored)
+    key.data = key_bytes + TABLE_ID_SIZE
+    expired[0] = False
+    code = deadline_remove(cursor, table.id, deadline_ms, key)
+    if code == 0:
+        code = cursor_get(cursor, &stored, &value, MDB_SET_KEY)
+    if code != 0 or record_parse(&value, &record) < 0 or record.deadline_ms != deadline_ms:
+        return 0 if code == MDB_NOTFOUND else code
+    pair_bytes = stored.mv_size + value.mv_size
+    code = cursor_delete(cursor)
+    if code == 0:
+        expired[0] = True
+        table.key_count -= 1
+        table.byte_count -= pair_bytes
+    return code
+
+
+cdef int pairs_delete(MDB_txn *txn, MDB_dbi dbi, Table *table, const Query *query,
+                      Buffer *previous, uint32_t number, Work *work, Step *step,
+                      uint64_t *deleted) noexcept nogil:
+    cdef Step everything
+    cdef Work reading
+    cdef uint64_t count
+    cdef bint more
+    cdef int code
+    deleted[0] = 0
+    if previous != NULL and step != NULL:
+        memset(&reading, 0xFF, sizeof(reading))
+        reading.pairs_left, reading.cancelled = step.left, NULL
+        code = pairs_read(txn, dbi, table, query, previous, number, &reading, &count, &more)
+        if code == WORK_EXHAUSTED:
+            return PAIRS_TOO_MANY
+        step = NULL
+    elif previous != NULL:
+        code = pairs_read(txn, dbi, table, query, previous, number, work, &count, &more)
+    if previous != NULL:
+        if code != 0:
+            return code
+        if more:
+            return PAIRS_TOO_LARGE
+    cdef MDB_cursor *cursor = NULL
+    code = cursor_open(txn, dbi, &cursor)
+    if code != 0:
+        return code
+    if step == NULL:
+        everything.left, step = <size_t>-1, &everything
+    step.rest_size = 0
+    code = _delete_with(cursor, table, query, work, step, deleted)
+    cursor_close(cursor)
+    return code
+
+
+cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work *work,
+                      Step *step, uint64_t *deleted) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef uint8_t[STORED_KEY_MAX] end_bytes
+    cdef MDB_val key, value, end
+    cdef Record record
+    cdef Slice first
+    cdef uint64_t deadline_ms
+    cdef bint ranged = query.range_end.size > 0
+    cdef bint has_deadlines = False     # whole leaves can't be dropped, as each pair is looked at
+    cdef size_t pair_bytes, dropped
+    cdef int code
+    if ranged:
+        _stored_end(end_bytes, table.id, query.range_end, &end)
+        code = deadline_first(cursor, table.id, &deadline_ms, &first)
+        if code != 0 and code != MDB_NOTFOUND:
+            return code
+        has_deadlines = code == 0
+    stored_key(key_bytes, table.id, query.key, &key)
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if ranged else MDB_SET_KEY)
+    while code == 0 and (not ranged or key_in_range(&key, table.id, query)):
+        if ranged:
+            # A step must end at the same pair on all nodes, although their pages differ.
+            if step.left == 0:
+                step.rest_size = key.mv_size - TABLE_ID_SIZE
+                memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
+                return 0
+            dropped = 0
+            if not has_deadlines:
+                code = leaves_drop(cursor, &end, &dropped, &pair_bytes, &step.left)
+                if code != 0:
+                    return code
+            if dropped:
+                deleted[0] += dropped
+                table.key_count -= dropped
+                table.byte_count -= pair_bytes
+                code = _account(work, dropped, pair_bytes)
+                if code == 0:
+                    stored_key(key_bytes, table.id, query.key, &key)
+                    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+                continue
+        pair_bytes = key.mv_size + value.mv_size
+        deadline_ms = record.deadline_ms if record_parse(&value, &record) == 0 else 0
+        if deadline_ms:
+            memcpy(key_bytes, key.mv_data, key.mv_size)
+            key.mv_data = key_bytes
+        # A single key is not counted: the number of operations is limited.
+        code = work_count_pair(work, 0) if ranged else 0
+        if code == 0:
+            code = work_count_freed(work, pair_bytes)
+        if code == 0:
+            code = cursor_delete(cursor)
+        if code == 0 and deadline_ms:
+            first.data, first.size = key_bytes + TABLE_ID_SIZE, key.mv_size - TABLE_ID_SIZE
+            code = deadline_remove(cursor, table.id, deadline_ms, first)
+        if code != 0:
+            return code
+        deleted[0] += 1
+        table.key_count -= 1
+        table.byte_count -= pair_bytes
+        if not ranged:
+            return 0
+        step.left -= min(step.left, 1 + pair_bytes // STEP_PAGE_BYTES)
+        # The cursor is at the deadline, if there was one.
+        code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if deadline_ms else MDB_NEXT)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef void _stored_end(uint8_t *end_bytes, uint64_t table, Slice range_end,
+                      MDB_val *end) noexcept nogil:
+    """Write the stored key at which a range ends. A too long *range_end* is shortened."""
+    cdef Slice shortened = range_end
+    if range_end.size == 1 and range_end.data[0] == 0:
+        number_write(end_bytes, table + 1)
+        end.mv_data, end.mv_size = end_bytes, TABLE_ID_SIZE
+        return
+    shortened.size = min(range_end.size, <size_t>USER_KEY_MAX)
+    stored_key(end_bytes, table, shortened, end)
+
+
+cdef int _account(Work *work, size_t pairs, size_t freed_bytes) noexcept nogil:
+    cdef int code = 0
+    if work != NULL:
+        code = work_count_pairs(work, pairs)
+        if code == 0:
+            code = work_count_freed(work, freed_bytes)
+    return code
+
+
+cdef int pairs_read(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Query *query,
+                    Buffer *out, uint32_t number, Work *work, uint64_t *count,
+                    bint *more) noexcept nogil:
+    cdef MDB_cursor *cursor = NULL
+    cdef Scan scan
+    cdef int state = SCAN_PAUSED
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    if code != 0:
+        return code
+    scan_begin(&scan, query, table.id, cursor)
+    scan.work = work
+    while state == SCAN_PAUSED:
+        state = scan_step(&scan, out, number, <size_t>-1, <size_t>-1)
+    cursor_close(cursor)
+    count[0] = <uint64_t>scan.count
+    more[0] = scan.more or state == SCAN_PAGE
+    if state == SCAN_PAGE or state == SCAN_END:
+        return 0
+    return PAIRS_DAMAGED if state == SCAN_DAMAGED else scan.error
+
+
+cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_left,
+                       size_t *bytes_left) noexcept nogil:
+    cdef uint8_t[TABLE_ID_SIZE] key_bytes
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    if code != 0:
+        return code
+    number_write(key_bytes, table)
+    key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+    while (code == 0 and pairs_left[0] > 0 and bytes_left[0] > 0
+           and number_read(<const uint8_t *>key.mv_data) == table):
+        pairs_left[0] -= 1
+        bytes_left[0] -= min(bytes_left[0], key.mv_size + value.mv_size)
+        code = cursor_delete(cursor)
+        if code == 0:
+            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int status_from_code(int code, const Work *work, CommandStatus *status) noexcept nogil:
+    if code == PAIRS_TOO_LARGE:
+        status.code = RESOURCE_EXHAUSTED
+        status.text = b"the previous pairs exceed 4 MiB; nothing was changed"
+        return 0
+    if code == PAIRS_TOO_MANY:
+        status.code = RESOURCE_EXHAUSTED
+        status.text = b"there are more than 150,000 previous pairs; nothing was changed"
+        return 0
+    if code == PAIRS_DAMAGED:
+        status.code = DATA_LOSS
+        status.text = b"a stored pair is damaged; nothing was changed"
+        return 0
+    if code == WORK_EXHAUSTED:
+        status.code, status.text = RESOURCE_EXHAUSTED, work.text
+        return 0
+    if code == WORK_CANCELLED:
+        status.code, status.text = CANCELLED, b"the transaction was cancelled"
+        return 0
+    return code

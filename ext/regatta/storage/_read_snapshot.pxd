@@ -1,0 +1,17 @@
+"""Snapshots for long reads, and the exceptions for errors of reads."""
+from regatta.storage._env cimport Environment
+from regatta.storage._lmdb_h cimport MDB_txn
+
+cdef class ReadSnapshot:
+    """A read transaction of its own; see the .pyi."""
+    cdef Environment environment
+    cdef MDB_txn *txn           # NULL once closed
+    cdef bint cancelled         # the result of a read on another thread is no longer needed
+
+    cdef void end(self) noexcept
+    cdef int check_open(self) except -1
+
+# Return whether an LMDB code, as the result of a read, means that a page is damaged.
+cdef bint tells_damage(int code) noexcept nogil
+# Raise the exception for an LMDB code, CATALOGUE_DAMAGED or TABLE_DAMAGED.
+cdef int check(int code) except -1

@@ -1,0 +1,467 @@
+cimport cython
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from posix.mman cimport MADV_WILLNEED, madvise, mincore
+
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from regatta.base.measure._histogram cimport now_ns
+from regatta.base.wire._buffer cimport Buffer, buffer_free
+from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._table_meta cimport CLUSTER_ID_SIZE, ROLE_FOLLOWED, TableMeta
+from regatta.storage._catalogue cimport (
+    CATALOGUE_DAMAGED, FIRST_TABLE_GROUP, INCARNATION_SIZE, NAME_SIZE_MAX, TABLE_DAMAGED, Counters,
+    Group, counters_load, group_load, group_parse, members_key, table_load,
+)
+from regatta.storage._damage cimport damage_covers
+from regatta.storage._env cimport cursor_close, cursor_get, cursor_open, error_text, get
+from regatta.storage._lmdb_h cimport (
+    MDB_BAD_TXN, MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_GET_CURRENT, MDB_INCOMPATIBLE, MDB_INVALID,
+    MDB_LAST, MDB_NEXT, MDB_NOTFOUND, MDB_PAGE_NOTFOUND, MDB_PREV, MDB_READERS_FULL, MDB_SET_RANGE,
+    MDB_cursor, MDB_val,
+)
+from regatta.storage._outcomes cimport DELETED_KEYS, History, history_load, outcomes_between
+from regatta.storage._positions cimport SourcePosition, position_parse, positions_first
+from regatta.storage._record cimport TABLE_ID_SIZE, number_write
+from regatta.storage._restoring cimport RESTORE_ID_SIZE, Restoring, restoring_load
+from regatta.storage._scan cimport (
+    SCAN_DAMAGED, SCAN_END, SCAN_FAILED, SCAN_PAGE, SCAN_PAUSED, Query, Scan, scan_begin,
+    scan_next_page, scan_step,
+)
+
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.base.errors import DataLoss, Internal, ResourceExhausted
+from regatta.storage import table_meta
+
+cdef enum:
+    READ_AHEAD_BYTES = 1 << 20  # at least, in a long read
+    PAGE_BYTES_MAX = 1 << 16    # of the kernel
+
+cdef int64_t FOREVER_NS = 1 << 62
+cdef size_t slice_pairs = limits.slice_pairs_max
+cdef size_t slice_bytes = limits.slice_bytes_max
+
+
+class TableState(NamedTuple):
+    """The state of a table in one snapshot. The catalogue's own group has no name."""
+
+    name: bytes
+    group: int
+    applied_index: int
+    applied_term: int
+    table_id: int
+    key_count: int
+    byte_count: int
+    membership: bytes = b""
+    first_index: int = 1
+    closed_index: int = 0
+    incarnation: bytes = b""
+    meta: table_meta.TableMeta = table_meta.DEFAULT
+
+    @property
+    def local_revision(self):
+        return self.applied_index + self.meta.revision_offset
+
+
+class Position(NamedTuple):
+    """How far the records of a topic's partition are imported into a table."""
+
+    topic: str
+    partition: int
+    next: int
+    applied: int
+    skipped: int
+    topic_id: bytes
+    leader_epoch: int = -1
+    complete_ms: int = 0
+    ttl_ms: int = 0
+
+
+class RestoreState(NamedTuple):
+    """The progress of a table's restore."""
+
+    id: bytes
+    position: int
+    key_count: int
+
+
+class HistoryState(NamedTuple):
+    """Which entries of a table's log tell what they did. See the stub."""
+
+    outcomes_after: int
+    changes_after: int
+
+
+@cython.no_gc                   # see BatchReader
+@cython.final
+cdef class ReadSnapshot:
+    """A separate read transaction, for reads that outlast one iteration of the event loop.
+
+    It ends with `close`, or when the last reference to it is gone. Use it from one thread at a
+    time.
+    """
+
+    def __cinit__(self, Environment environment not None):
+        self.environment = environment
+        check(environment.begin_reading(&self.txn))
+
+    def __dealloc__(self):
+        self.end()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.end()
+
+    def close(self):
+        """End the transaction now, which frees its reader slot and its pages."""
+        self.end()
+
+    cdef void end(self) noexcept:
+        cdef MDB_txn *txn = self.txn
+        self.txn = NULL
+        if txn != NULL:
+            self.environment.end_reading(txn)
+
+    def cancel(self):
+        """Make a long read on another thread end soon, without a usable result."""
+        self.cancelled = True
+
+    cdef int check_open(self) except -1:
+        if self.txn == NULL:
+            raise ResourceExhausted("snapshot expired")
+        return 0
+
+    def find(self, bytes name not None):
+        """Return the TableState of a table, or None if there is none of that name.
+
+        Raises DataLoss if damage was found in its pages.
+        """
+        cdef Slice wanted
+        cdef Group group
+        cdef int code
+        self.check_open()
+        if not 1 <= len(name) <= NAME_SIZE_MAX:
+            return None
+        wanted.data, wanted.size = <const uint8_t *><char *>name, len(name)
+        code = table_load(self.txn, self.environment.meta, wanted, &group)
+        if code == MDB_NOTFOUND:
+            group.table.id = <uint64_t>-1   # as in BatchReader.find
+        if ((code == 0 or code == MDB_NOTFOUND)
+                and damage_covers(self.environment.damage.words, group.table.id)):
+            code = TABLE_DAMAGED
+        if code == MDB_NOTFOUND:
+            return None
+        check(code)
+        return _table_state(&group)
+
+    def table_meta(self, uint64_t group_id):
+        cdef Group group
+        self.check_open()
+        cdef int code = group_load(self.txn, self.environment.meta, group_id, &group)
+        if code == MDB_NOTFOUND:
+            return table_meta.DEFAULT
+        check(code)
+        return _table_meta(&group.meta)
+
+    def was_created(self, uint64_t group):
+        """Return whether a table with that group was ever created, even if it is deleted now."""
+        cdef Counters counters
+        self.check_open()
+        check(counters_load(self.txn, self.environment.meta, &counters))
+        return FIRST_TABLE_GROUP <= group < counters.next_group
+
+    def groups(self, count_max=None):
+        """Return the TableState of every group that has a record, the catalogue's included.
+
+        With *count_max*, return at most so many, those with the lowest ids.
+        """
+        cdef MDB_cursor *cursor = NULL
+        cdef MDB_val key, value
+        cdef Group group
+        cdef int code
+        found = []
+        self.check_open()
+        check(cursor_open(self.txn, self.environment.meta, &cursor))
+        key.mv_data, key.mv_size = <char *>b"g", 1
+        code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+        while code == 0 and (count_max is None or len(found) < count_max):
+            code = group_parse(&key, &value, &group)
+            if code == 0:
+                found.append(_table_state(&group))
+                code = cursor_get(cursor, &key, &value, MDB_NEXT)
+        cursor_close(cursor)
+        if code != MDB_NOTFOUND:
+            check(code)
+        return found
+
+    def positions(self, uint64_t group_id):
+        """Return the Positions of a table's group, sorted by topic and partition.
+
+        Raises DataLoss if one of them is damaged.
+        """
+        cdef MDB_cursor *cursor = NULL
+        cdef MDB_val key, value
+        cdef SourcePosition position
+        cdef int code
+        found = []
+        self.check_open()
+        check(cursor_open(self.txn, self.environment.meta, &cursor))
+        code = positions_first(cursor, group_id, &key, &value)
+        while code == 0:
+            code = position_parse(&key, &value, group_id, &position)
+            if code == 0:
+                found.append(_position(&position))
+                code = cursor_get(cursor, &key, &value, MDB_NEXT)
+        cursor_close(cursor)
+        if code != MDB_NOTFOUND:
+            check(code)
+        return sorted(found)
+
+    def counters(self):
+        cdef Counters counters
+        self.check_open()
+        check(counters_load(self.txn, self.environment.meta, &counters))
+        return counters.next_group, counters.deleted_index
+
+    def members(self):
+        cdef MDB_val key, value
+        self.check_open()
+        members_key(&key)
+        cdef int code = get(self.txn, self.environment.meta, &key, &value)
+        if code == MDB_NOTFOUND:
+            return b""
+        check(code)
+        return PyBytes_FromStringAndSize(<char *>value.mv_data, <Py_ssize_t>value.mv_size)
+
+    def restoring(self, uint64_t group_id):
+        cdef Restoring found
+        self.check_open()
+        cdef int code = restoring_load(self.txn, self.environment.meta, group_id, &found)
+        if code == MDB_NOTFOUND:
+            return None
+        check(code)
+        return RestoreState(found.id[:RESTORE_ID_SIZE], found.position, found.table.key_count)
+
+    def last_restored_key(self, uint64_t group_id):
+        cdef uint8_t[TABLE_ID_SIZE] room
+        cdef MDB_cursor *cursor = NULL
+        cdef MDB_val key, value
+        cdef Restoring found
+        self.check_open()
+        check(restoring_load(self.txn, self.environment.meta, group_id, &found))
+        if found.table.key_count == 0:
+            return b""
+        number_write(room, found.table.id + 1)
+        key.mv_data, key.mv_size = room, TABLE_ID_SIZE
+        check(cursor_open(self.txn, self.environment.data, &cursor))
+        cdef int code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+        if code == 0 or code == MDB_NOTFOUND:
+            code = cursor_get(cursor, &key, &value, MDB_PREV if code == 0 else MDB_LAST)
+        cursor_close(cursor)
+        check(code)
+        return (<char *>key.mv_data)[TABLE_ID_SIZE:key.mv_size]
+
+    def deleted_keys(self, uint64_t group_id, uint64_t first, uint64_t last):
+        self.check_open()
+        return outcomes_between(self.txn, self.environment.meta, DELETED_KEYS, group_id, first, last)
+
+    def history(self, uint64_t group_id):
+        cdef History found
+        self.check_open()
+        check(history_load(self.txn, self.environment.meta, group_id, &found))
+        return HistoryState(found.outcomes_after, found.changes_after)
+
+    def scan(self, uint64_t table_id, query not None, uint32_t number=3):
+        """Return a RangeScan; *query* has the fields of a RangeRequest, checked before.
+
+        *number* is the field number of each KeyValue in the pages.
+        """
+        return RangeScan(self, table_id, query, number)
+
+    def transact(self, uint64_t table_id, bytes message not None):
+        """Run a ReadTxn in one go and return its result."""
+        from regatta.storage._reads import ReadTxn  # imported here, since it imports this module
+        read = ReadTxn(self, table_id, message)
+        read.work(FOREVER_NS)
+        return read.result()
+
+    def hash(self):
+        """Run a HashScan in one go and return its result."""
+        from regatta.storage._reads import HashScan
+        read = HashScan(self)
+        read.work(FOREVER_NS)
+        return read.result()
+
+
+def stored_table(bytes key not None, bytes record not None):
+    """Return the TableState in a group's record. Raises DataLoss if there is none."""
+    cdef MDB_val stored_key, stored
+    cdef Group group
+    stored_key.mv_data, stored_key.mv_size = <char *>key, len(key)
+    stored.mv_data, stored.mv_size = <char *>record, len(record)
+    check(group_parse(&stored_key, &stored, &group))
+    return _table_state(&group)
+
+
+cdef object _table_state(const Group *group):
+    name = PyBytes_FromStringAndSize(<char *>group.name, group.name_size)
+    return TableState(name, group.id, group.applied_index, group.applied_term,
+                      group.table.id, group.table.key_count, group.table.byte_count,
+                      PyBytes_FromStringAndSize(<char *>group.membership, group.membership_size),
+                      group.first_index, group.closed_index, group.incarnation[:INCARNATION_SIZE],
+                      _table_meta(&group.meta))
+
+
+cdef object _table_meta(const TableMeta *meta):
+    if not (meta.role or meta.promotion.revision or meta.revision_offset
+            or meta.options.history_retention_ms or meta.options.quota_bytes):
+        return table_meta.DEFAULT
+    upstream = promotion = None
+    if meta.role == ROLE_FOLLOWED:
+        upstream = table_meta.Upstream(
+            meta.upstream.cluster[:CLUSTER_ID_SIZE] if meta.upstream.revision else b"",
+            meta.upstream.revision, meta.upstream.checksum, <bint>meta.upstream.has_diverged,
+            <bint>meta.upstream.was_own, <bint>meta.upstream.is_held)
+    if meta.promotion.revision:
+        promotion = table_meta.Promotion(meta.promotion.revision, meta.promotion.last_index,
+                                         meta.promotion.floor)
+    options = table_meta.TableOptions(meta.options.history_retention_ms, meta.options.quota_bytes)
+    return table_meta.TableMeta(meta.role, upstream, promotion, meta.revision_offset, options)
+
+
+cdef object _position(const SourcePosition *position):
+    topic = PyBytes_FromStringAndSize(<char *>position.topic, position.topic_size)
+    topic_id = PyBytes_FromStringAndSize(<char *>position.topic_id, position.topic_id_size)
+    return Position(topic.decode("ascii"), position.partition, position.next, position.applied,
+                    position.skipped, topic_id, position.leader_epoch, position.complete_ms,
+                    position.ttl_ms)
+
+
+@cython.final
+cdef class RangeScan:
+    """Reads a range from one snapshot page by page, in time slices."""
+
+    cdef readonly ReadSnapshot snapshot
+    cdef object query_bytes     # which the C query points into
+    cdef Scan scan
+    cdef Buffer page
+    cdef uint32_t number
+    cdef int state
+    cdef size_t reached         # address of the value after the last slice
+    cdef size_t read_ahead_at   # address from which on more is to be read ahead
+
+    def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number):
+        cdef Query asked
+        cdef MDB_cursor *cursor = NULL
+        cdef bytes key = query.key
+        cdef bytes range_end = query.range_end
+        self.snapshot = snapshot
+        self.query_bytes = key, range_end
+        self.number = number
+        asked.key.data, asked.key.size = <const uint8_t *><char *>key, len(key)
+        asked.range_end.data, asked.range_end.size = <const uint8_t *><char *>range_end, len(range_end)
+        asked.limit = query.limit
+        asked.keys_only, asked.count_only = query.keys_only, query.count_only
+        asked.min_mod_revision, asked.max_mod_revision = query.min_mod_revision, query.max_mod_revision
+        asked.min_create_revision = query.min_create_revision
+        asked.max_create_revision = query.max_create_revision
+        snapshot.check_open()
+        check(cursor_open(snapshot.txn, snapshot.environment.data, &cursor))
+        scan_begin(&self.scan, &asked, table_id, cursor)
+
+    def __dealloc__(self):
+        if self.scan.cursor != NULL:
+            cursor_close(self.scan.cursor)
+        buffer_free(&self.page)
+
+    def step(self):
+        """Continue the page for one slice of the event loop. Returns True when it is complete."""
+        self.snapshot.check_open()
+        self.state = scan_step(&self.scan, &self.page, self.number, slice_pairs, slice_bytes)
+        return self._page_complete()
+
+    def finish_page(self):
+        """Complete the page, without the GIL; for other threads."""
+        return self.work(FOREVER_NS)
+
+    def work(self, int64_t slice_ns):
+        """Continue the page for *slice_ns*, without the GIL. Returns True when it is complete.
+
+        It also returns True when the snapshot is cancelled.
+        """
+        cdef int64_t until_ns
+        self.snapshot.check_open()
+        with nogil:
+            until_ns = now_ns() + slice_ns
+            while not self.snapshot.cancelled:
+                self.state = scan_step(&self.scan, &self.page, self.number, slice_pairs, slice_bytes)
+                if self.state != SCAN_PAUSED or now_ns() >= until_ns:
+                    break
+                self._read_ahead()
+        return self._page_complete() or self.snapshot.cancelled
+
+    cdef void _read_ahead(self) noexcept nogil:
+        """Have the kernel load the next pages, while the pairs lie in the file in their order.
+
+        Else each page that isn't cached is a read of its own.
+        """
+        cdef MDB_val key, value
+        cdef size_t before = self.reached
+        if cursor_get(self.scan.cursor, &key, &value, MDB_GET_CURRENT) != 0:
+            return
+        self.reached = <size_t>value.mv_data
+        if before < self.reached <= before + 4 * slice_bytes and (
+                not self.read_ahead_at - READ_AHEAD_BYTES <= self.reached < self.read_ahead_at):
+            load_soon(<uint8_t *>(self.reached & ~<size_t>(PAGE_BYTES_MAX - 1)), 2 * READ_AHEAD_BYTES)
+            self.read_ahead_at = self.reached + READ_AHEAD_BYTES
+
+    def take_page(self):
+        """Return (encoded pairs, number of them, further pairs exist) and begin the next page."""
+        encoded = PyBytes_FromStringAndSize(<char *>self.page.data, self.page.size)
+        count = self.scan.count
+        self.page.size = 0
+        scan_next_page(&self.scan)
+        return encoded, count, self.state == SCAN_PAGE or bool(self.scan.more)
+
+    @property
+    def exhausted(self):
+        """Whether the page taken last was the last one of the range."""
+        return self.state == SCAN_END
+
+    def _page_complete(self):
+        if self.state == SCAN_DAMAGED:
+            check(CATALOGUE_DAMAGED)
+        if self.state == SCAN_FAILED:
+            check(self.scan.error)
+        return self.state != SCAN_PAUSED
+
+
+cdef void load_soon(uint8_t *pages, size_t size) noexcept nogil:
+    """Have the kernel read pages of a mapped file, unless the page cache has their end."""
+    cdef unsigned char state = 0
+    if mincore(pages + size - PAGE_BYTES_MAX, 1, &state) == 0 and not state & 1:
+        madvise(pages, size, MADV_WILLNEED)
+
+
+cdef bint tells_damage(int code) noexcept nogil:
+    # After a damaged page, all further calls in the same transaction fail.
+    return code in (MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_BAD_TXN,
+                    MDB_INCOMPATIBLE, MDB_INVALID)
+
+
+cdef int check(int code) except -1:
+    if code == 0:
+        return 0
+    if code == MDB_READERS_FULL:
+        raise ResourceExhausted("too much is being read at once: try again")
+    if code == CATALOGUE_DAMAGED:
+        raise DataLoss("a stored record is damaged")
+    if tells_damage(code):
+        raise DataLoss("a page of the database is damaged")
+    if code == TABLE_DAMAGED:
+        raise DataLoss("pages of this table are damaged: delete all its pairs, or restore the node "
+                       "from a copy")
+    raise Internal(f"reading failed: {error_text(code).decode()}")

@@ -1,0 +1,362 @@
+from libc.stdint cimport uint8_t, uint32_t
+from libc.string cimport memset
+
+from regatta.base.wire._command cimport (
+    COMMAND_ADD_TTL, COMMAND_BATCH_FIELD, COMMAND_DELETE, COMMAND_DELETE_BATCH, COMMAND_EXPIRE,
+    COMMAND_INCREMENT, COMMAND_INCREMENT_WITH_TTL, COMMAND_PUT, COMMAND_PUT_BATCH,
+    COMMAND_REPLICATED, COMMAND_SEQUENCE, COMMAND_SEQUENCE_FIELD, COMMAND_TOUCH,
+    COMMAND_TOUCH_BATCH, COMMAND_TXN, DEADLINE_FIELD, OP_DELETE, OP_PUT, TXN_FAILURE_FIELD,
+    TXN_SUCCESS_FIELD, Command, Operation, Pair, Replicated, command_decode, is_known, next_message,
+    operation_decode, pair_decode, pair_of, replicated_decode,
+)
+from regatta.base.wire._reader cimport KIND_BYTES, KIND_VARINT, Field, field_next
+from regatta.storage._deletions cimport (
+    DeletionReader, deleted_key_next, deletion_next, deletions_read,
+)
+from regatta.storage._env cimport cursor_close, cursor_open, cursor_put
+from regatta.storage._expiry_index cimport deadline_add
+from regatta.storage._increments cimport DEADLINE_SIZE
+from regatta.storage._lmdb_h cimport MDB_RESERVE, MDB_cursor, MDB_val
+from regatta.storage._outcomes cimport (
+    MARK_NOTHING, MARK_OTHERWISE, MARK_PART, MARK_REFUSED, mark_next,
+)
+from regatta.storage._pairs cimport Touched, pair_put, pairs_delete, pairs_touch
+from regatta.storage._record cimport (
+    STORED_KEY_MAX, USER_KEY_MAX, number_read, record_size, record_write, stored_key,
+)
+from regatta.storage._scan cimport Query, compare_bytes
+
+cdef enum:
+    DEPTH_MAX = 8               # of commands in others; more than the state machine executes
+
+cdef struct Run:                # of one entry
+    MDB_txn *txn
+    MDB_dbi data
+    Part *part
+    uint64_t revision
+    Slice marks                 # of the commands that are left
+    DeletionReader deletions    # the same
+    int depth
+
+
+cdef int replay(MDB_txn *txn, MDB_dbi data, Part *part, Slice message, uint64_t revision,
+                Slice marks, Slice deletions) noexcept nogil:
+    cdef Run run
+    run.txn, run.data, run.part, run.depth = txn, data, part, 0
+    return _run_entry(&run, message, revision, marks, deletions)
+
+
+cdef int replay_replicated(MDB_txn *txn, MDB_dbi data, Part *part, Slice message) noexcept nogil:
+    cdef Run run
+    memset(&run, 0, sizeof(run))
+    run.txn, run.data, run.part = txn, data, part
+    return _run_replicated(&run, message)
+
+
+cdef int tell_entry(Sink *sink, bint is_followed, uint64_t revision, int kind, Slice command,
+                    Slice marks, Slice deletions) noexcept nogil:
+    cdef Part part
+    cdef int code = 0
+    if kind == 0 and command.size > 0:
+        memset(&part, 0, sizeof(part))
+        part.sink = sink
+        part.low = part.high = Slice(<const uint8_t *>b"\0", 1)     # all keys
+        code = replay(NULL, 0, &part, command, revision, marks, deletions)
+    if code == 0 and not is_followed:
+        sink.before = revision
+    return code
+
+
+cdef int _run_entry(Run *run, Slice message, uint64_t revision, Slice marks,
+                    Slice deletions) noexcept nogil:
+    run.revision, run.marks = revision, marks
+    if deletions_read(&run.deletions, deletions) < 0:
+        return MARKS_DAMAGED
+    return _run(run, message)
+
+
+cdef int _run(Run *run, Slice message) noexcept nogil:
+    cdef Command command
+    cdef Slice rest = Slice(NULL, 0)
+    cdef int mark = mark_next(&run.marks, &rest)
+    if mark < 0:
+        return MARKS_DAMAGED
+    if mark == MARK_NOTHING or command_decode(message, &command) < 0 or command.has_restore:
+        return 0                # a restore doesn't change the table until its end
+    return _execute(run, message, &command, mark, rest)
+
+
+cdef int _execute(Run *run, Slice message, const Command *command, int mark,
+                  Slice rest) noexcept nogil:
+    cdef Pair pair
+    if mark == MARK_REFUSED:
+        return 0
+    if command.type == COMMAND_DELETE:
+        return _drop(run, command.kv.key, rest if mark == MARK_PART else command.range_end)
+    if command.type == COMMAND_TXN:
+        return _transact(run, command.txn,
+                         TXN_FAILURE_FIELD if mark == MARK_OTHERWISE else TXN_SUCCESS_FIELD,
+                         command.time_ms)
+    if command.type == COMMAND_PUT:
+        return _put(run, &command.kv)
+    if command.type == COMMAND_PUT_BATCH or command.type == COMMAND_DELETE_BATCH:
+        return _run_batch(run, message, command.type)
+    if command.type == COMMAND_SEQUENCE:
+        return _run_sequence(run, message)
+    if command.type == COMMAND_REPLICATED:
+        return _run_replicated(run, message)
+    if command.type == COMMAND_INCREMENT:
+        pair = Pair(command.kv.key, rest, 0, True, 0)
+        return _put(run, &pair)
+    if command.type == COMMAND_INCREMENT_WITH_TTL:
+        if rest.size <= DEADLINE_SIZE:
+            return MARKS_DAMAGED
+        pair = Pair(command.kv.key, Slice(rest.data + DEADLINE_SIZE, rest.size - DEADLINE_SIZE),
+                    number_read(rest.data), False, 0)
+        return _put(run, &pair)
+    if command.type == COMMAND_EXPIRE:
+        return _expire(run)
+    if command.type == COMMAND_TOUCH_BATCH:
+        return _touch_batch(run, message)
+    if command.type == COMMAND_TOUCH or command.type == COMMAND_ADD_TTL:
+        return _touch(run, &command.kv, rest if mark == MARK_PART else command.range_end,
+                      command.type == COMMAND_ADD_TTL and mark != MARK_OTHERWISE)
+    return 0 if is_known(command.type) else COMMAND_UNKNOWN
+
+
+cdef int _run_sequence(Run *run, Slice rest) noexcept nogil:
+    cdef Slice message
+    cdef int code = 0 if run.depth < DEPTH_MAX else MARKS_DAMAGED
+    run.depth += 1
+    while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        code = _run(run, message)
+    run.depth -= 1
+    return code
+
+
+cdef int _run_replicated(const Run *outer, Slice rest) noexcept nogil:
+    """Run the entries of another cluster, each with its own revision and outcome."""
+    cdef Run run = outer[0]
+    cdef Sink *sink = run.part.sink
+    cdef Replicated entry
+    cdef Slice message
+    cdef int code = 0 if run.depth == 0 else MARKS_DAMAGED
+    run.depth += 1
+    while code == 0 and next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
+        if replicated_decode(message, &entry) < 0:
+            return MARKS_DAMAGED
+        if sink == NULL or entry.revision > sink.before:
+            code = _run_entry(&run, message, entry.revision, entry.marks, entry.deletions)
+            if code == 0 and sink != NULL:
+                sink.before = entry.revision
+    return code
+
+
+cdef int _run_batch(Run *run, Slice rest, int type) noexcept nogil:
+    cdef Slice message
+    cdef Pair pair
+    cdef Slice alone
+    cdef int code = 0
+    alone.data, alone.size = NULL, 0
+    while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
+        if pair_decode(message, &pair) < 0 or not 1 <= pair.key.size <= USER_KEY_MAX:
+            continue
+        code = _put(run, &pair) if type == COMMAND_PUT_BATCH else _drop(run, pair.key, alone)
+    return code
+
+
+cdef int _transact(Run *run, Slice rest, uint32_t branch, uint64_t time_ms) noexcept nogil:
+    cdef Slice message
+    cdef Operation operation
+    cdef Pair pair
+    cdef int code = 0
+    while code == 0 and next_message(&rest, branch, &message) > 0:
+        if (operation_decode(message, &operation) < 0
+                or not 1 <= operation.key.size <= USER_KEY_MAX):
+            continue
+        if operation.type == OP_PUT:
+            pair = pair_of(&operation, time_ms)
+            code = _put(run, &pair)
+        elif operation.type == OP_DELETE:
+            code = _drop(run, operation.key, operation.range_end)
+    return code
+
+
+# Changes of pairs. Pairs outside of the part are ignored.
+
+cdef int _put(Run *run, const Pair *pair) noexcept nogil:
+    if not has_key(run.part, pair.key):
+        return 0
+    if run.part.sink != NULL:
+        return run.part.sink.put(run.part.sink, pair, run.revision)
+    return pair_put(run.txn, run.data, &run.part.table, pair, run.revision, NULL, 0, NULL)
+
+
+cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
+    """Delete a key, or with a *range_end* all keys from *key* up to it."""
+    cdef Query query
+    cdef uint64_t deleted
+    if not 1 <= key.size <= USER_KEY_MAX:
+        return 0                # the state machine has refused it
+    if run.part.sink != NULL:
+        return _tell_deleted(run, key, range_end)
+    if not _clip(run.part, key, range_end, &query):
+        return 0
+    return pairs_delete(run.txn, run.data, &run.part.table, &query, NULL, 0, NULL, NULL, &deleted)
+
+
+cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noexcept nogil:
+    """Select what the part has of a key or a range. Returns False if that is nothing."""
+    memset(query, 0, sizeof(query[0]))
+    query.key, query.range_end = key, range_end
+    if range_end.size == 0:
+        return has_key(part, key)
+    if is_less(query.key, part.low):
+        query.key = part.low
+    if is_end(range_end) or not is_end(part.high) and is_less(part.high, range_end):
+        query.range_end = part.high
+    return is_end(query.range_end) or is_less(query.key, query.range_end)
+
+
+cdef int _expire(Run *run) noexcept nogil:
+    """Delete the keys whose deadlines had passed, which are always noted."""
+    cdef Slice none = Slice(NULL, 0)
+    cdef Sink *sink = run.part.sink
+    cdef Slice keys, key
+    cdef uint64_t count
+    cdef int code = 0
+    if deletion_next(&run.deletions, &keys, &count) <= 0:
+        return MARKS_DAMAGED
+    if sink != NULL:
+        sink.expires = True
+    for _ in range(count):
+        deleted_key_next(&keys, &key)
+        if code == 0 and has_key(run.part, key):
+            code = (sink.delete(sink, key, none, run.revision) if sink != NULL
+                    else _drop(run, key, none))
+    if sink != NULL:
+        sink.expires = False
+    return code
+
+
+cdef int _touch_batch(Run *run, Slice rest) noexcept nogil:
+    cdef Slice message, alone = Slice(NULL, 0)
+    cdef Pair pair
+    cdef int code = 0
+    while code == 0 and next_message(&rest, COMMAND_BATCH_FIELD, &message) > 0:
+        if pair_decode(message, &pair) == 0:
+            code = _touch(run, &pair, alone, False)
+    return code
+
+
+cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil:
+    """Renew a pair, or with a *range_end* all from its key up to there."""
+    cdef Sink *sink = run.part.sink
+    cdef Query query
+    cdef Touched touched
+    if not 1 <= pair.key.size <= USER_KEY_MAX:
+        return 0                # refused before it was proposed
+    if sink != NULL:
+        if sink.touch == NULL or range_end.size == 0 and not has_key(run.part, pair.key):
+            return 0
+        return sink.touch(sink, pair, range_end, adds_ttl)
+    if not _clip(run.part, pair.key, range_end, &query):
+        return 0
+    return pairs_touch(run.txn, run.data, &run.part.table, &query, pair, adds_ttl, NULL, &touched)
+
+
+cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
+    """Pass on each key that a delete has deleted, or its range if they are not noted."""
+    cdef Sink *sink = run.part.sink
+    cdef Slice keys, alone
+    cdef uint64_t count
+    cdef int code = 0
+    cdef int is_noted = deletion_next(&run.deletions, &keys, &count)
+    if is_noted < 0:
+        return MARKS_DAMAGED
+    if not is_noted:
+        if range_end.size == 0 and not has_key(run.part, key):
+            return 0
+        return sink.delete(sink, key, range_end, run.revision)
+    alone.data, alone.size = NULL, 0
+    for _ in range(count):
+        deleted_key_next(&keys, &key)
+        if code == 0 and has_key(run.part, key):
+            code = sink.delete(sink, key, alone, run.revision)
+    return code
+
+
+# Copied pairs.
+
+cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uint32_t field,
+                    Slice *last) noexcept nogil:
+    cdef Slice encoded
+    cdef Pair pair
+    cdef uint64_t create_revision, mod_revision
+    cdef int code = 0
+    cdef int found = next_message(&message, field, &encoded)
+    while code == 0 and found > 0:
+        if not _parse_pair(encoded, &pair, &create_revision, &mod_revision):
+            return MARKS_DAMAGED
+        code = _load_pair(txn, data, table, &pair, create_revision, mod_revision)
+        last[0] = pair.key
+        found = next_message(&message, field, &encoded)
+    return MARKS_DAMAGED if found < 0 else code
+
+
+cdef bint _parse_pair(Slice message, Pair *pair, uint64_t *create_revision,
+                      uint64_t *mod_revision) noexcept nogil:
+    """Parse a KeyValue with its revisions. Returns False if it is malformed."""
+    cdef Field field
+    cdef int found = field_next(&message, &field)
+    memset(pair, 0, sizeof(pair[0]))
+    create_revision[0] = mod_revision[0] = 0
+    while found > 0:
+        if field.kind == KIND_BYTES and field.number == 1:
+            pair.key = field.bytes
+        elif field.kind == KIND_BYTES and field.number == 4:
+            pair.value = field.bytes
+        elif field.kind == KIND_VARINT and field.number == 2:
+            create_revision[0] = field.value
+        elif field.kind == KIND_VARINT and field.number == 3:
+            mod_revision[0] = field.value
+        elif field.kind == KIND_VARINT and field.number == DEADLINE_FIELD:
+            pair.deadline_ms = field.value
+        found = field_next(&message, &field)
+    return found == 0 and 1 <= pair.key.size <= USER_KEY_MAX
+
+
+cdef int _load_pair(MDB_txn *txn, MDB_dbi data, Table *table, const Pair *pair, uint64_t create_revision,
+                    uint64_t mod_revision) noexcept nogil:
+    cdef uint8_t[STORED_KEY_MAX] room
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, stored
+    cdef int code = cursor_open(txn, data, &cursor)
+    if code != 0:
+        return code
+    stored_key(room, table.id, pair.key, &key)
+    stored.mv_data = NULL
+    stored.mv_size = record_size(create_revision, mod_revision, pair.deadline_ms, pair.value.size)
+    code = cursor_put(cursor, &key, &stored, MDB_RESERVE)
+    if code == 0:
+        record_write(&key, &stored, create_revision, mod_revision, pair.deadline_ms, pair.value)
+        table.key_count += 1
+        table.byte_count += key.mv_size + stored.mv_size
+        if pair.deadline_ms:
+            code = deadline_add(cursor, table.id, pair.deadline_ms, pair.key)
+    cursor_close(cursor)
+    return code
+
+
+cdef bint has_key(const Part *part, Slice key) noexcept nogil:
+    return (1 <= key.size <= USER_KEY_MAX and not is_less(key, part.low)
+            and (is_end(part.high) or is_less(key, part.high)))
+
+
+cdef inline bint is_less(Slice a, Slice b) noexcept nogil:
+    return compare_bytes(a.data, a.size, b.data, b.size) < 0
+
+
+cdef inline bint is_end(Slice key) noexcept nogil:
+    """Return whether a bound stands for no bound."""
+    return key.size == 1 and key.data[0] == 0

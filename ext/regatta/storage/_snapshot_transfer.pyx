@@ -1,0 +1,236 @@
+from libc.string cimport memcmp, memcpy, memset
+
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from regatta.storage._catalogue cimport CATALOGUE_DAMAGED, NAME_SIZE_MAX
+from regatta.storage._env cimport (
+    Environment, cursor_close, cursor_get, cursor_open, delete, error_text, get, put, txn_abort,
+    txn_begin,
+)
+from regatta.storage._lmdb_h cimport (
+    MDB_NEXT, MDB_NOTFOUND, MDB_RDONLY, MDB_SET_RANGE, MDB_cursor, MDB_val,
+)
+from regatta.storage._record cimport number_read, number_write, stored_checksum, checksum_matches
+from regatta.storage._replay cimport COMMAND_UNKNOWN, MARKS_DAMAGED, Part, load_pairs, replay
+
+from typing import NamedTuple
+
+from regatta.base.errors import DataLoss
+
+cdef enum:
+    KEY_SIZE = 9
+    RECORD_SIZE_MAX = 2048      # with the longest key
+
+cdef struct CopyRecord:         # little-endian; the last key follows
+    uint32_t checksum           # of the key and of everything after this field
+    uint32_t state
+    uint64_t index
+    uint64_t term
+    uint64_t closed_index
+    Table table
+    uint8_t[INCARNATION_SIZE] incarnation
+
+
+class CopyState(NamedTuple):
+    """The progress of a copy. See the stub."""
+
+    group: int
+    applied_index: int
+    applied_term: int
+    is_installed: bool
+    incarnation: bytes
+    byte_count: int
+    last: bytes
+
+
+cdef inline void _key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
+    room[0] = c'c'
+    number_write(room + 1, group)
+    key.mv_data, key.mv_size = room, KEY_SIZE
+
+
+cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexcept nogil:
+    cdef uint8_t[KEY_SIZE] room
+    cdef MDB_val key, value
+    _key(room, group, &key)
+    cdef int code = get(txn, meta, &key, &value)
+    return _parse(&key, &value, copy) if code == 0 else code
+
+
+cdef int _parse(const MDB_val *key, const MDB_val *value, Copy *copy) noexcept nogil:
+    cdef CopyRecord record
+    if (not sizeof(record) <= value.mv_size <= sizeof(record) + USER_KEY_MAX
+            or not checksum_matches(key, value)):
+        return CATALOGUE_DAMAGED
+    memcpy(&record, value.mv_data, sizeof(record))
+    copy.index, copy.term, copy.closed_index = record.index, record.term, record.closed_index
+    copy.table, copy.state = record.table, record.state
+    memcpy(copy.incarnation, record.incarnation, INCARNATION_SIZE)
+    copy.last_size = <uint32_t>(value.mv_size - sizeof(record))
+    memcpy(copy.last, <const uint8_t *>value.mv_data + sizeof(record), copy.last_size)
+    return 0
+
+
+cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy) noexcept nogil:
+    cdef uint8_t[KEY_SIZE] room
+    cdef uint8_t[RECORD_SIZE_MAX] content
+    cdef CopyRecord record
+    cdef MDB_val key, value
+    _key(room, group, &key)
+    record.checksum, record.state = 0, copy.state
+    record.index, record.term, record.closed_index = copy.index, copy.term, copy.closed_index
+    record.table = copy.table
+    memcpy(record.incarnation, copy.incarnation, INCARNATION_SIZE)
+    memcpy(content, &record, sizeof(record))
+    memcpy(content + sizeof(record), copy.last, copy.last_size)
+    value.mv_data, value.mv_size = content, sizeof(record) + copy.last_size
+    record.checksum = stored_checksum(&key, &value)
+    memcpy(content, &record.checksum, sizeof(record.checksum))
+    return put(txn, meta, &key, &value, 0)
+
+
+cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
+    cdef uint8_t[KEY_SIZE] room
+    cdef MDB_val key
+    _key(room, group, &key)
+    return delete(txn, meta, &key)
+
+
+cdef bint piece_is_first(Slice piece) noexcept nogil:
+    cdef PieceHead head
+    if piece.size < sizeof(head):
+        return False
+    memcpy(&head, piece.data, sizeof(head))
+    return head.after_index == 0
+
+
+cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice piece) noexcept nogil:
+    cdef PieceHead head
+    cdef Slice entries, pairs
+    cdef int code
+    if piece.size < sizeof(head):
+        return PIECE_MALFORMED
+    memcpy(&head, piece.data, sizeof(head))
+    if head.entries_size > piece.size - sizeof(head) or head.index < head.after_index:
+        return PIECE_MALFORMED
+    entries.data, entries.size = piece.data + sizeof(head), head.entries_size
+    pairs.data, pairs.size = entries.data + entries.size, piece.size - sizeof(head) - entries.size
+    if copy.index != head.after_index or copy.state == COPY_INSTALLED or (
+            copy.index and memcmp(copy.incarnation, head.incarnation, INCARNATION_SIZE) != 0):
+        return PIECE_UNEXPECTED
+    code = _replay_all(txn, data, copy, entries)
+    if code == 0:
+        code = _load_all(txn, data, copy, pairs)
+    if code != 0:
+        return code
+    copy.index, copy.term, copy.closed_index = head.index, head.term, head.closed_index
+    memcpy(copy.incarnation, head.incarnation, INCARNATION_SIZE)
+    copy.state = COPY_BEGUN
+    if head.flags & PIECE_LAST:
+        copy.state = COPY_COMPLETE
+        if copy.table.key_count != head.key_count or copy.table.byte_count != head.byte_count:
+            return PIECE_SHORT
+    return 0
+
+
+cdef int _replay_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice entries) noexcept nogil:
+    """Apply the entries of a piece to the pairs copied so far."""
+    cdef uint8_t[USER_KEY_MAX + 1] high
+    cdef Part part
+    cdef int code
+    if copy.last_size == 0:
+        return 0
+    memset(&part, 0, sizeof(part))
+    part.table = copy.table
+    memcpy(high, copy.last, copy.last_size)
+    high[copy.last_size] = 0
+    part.low.data, part.low.size = <const uint8_t *>b"\0", 1
+    part.high.data, part.high.size = high, copy.last_size + 1
+    code = replay_piece(txn, data, &part, entries)
+    copy.table = part.table
+    return code
+
+
+cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil:
+    cdef EntryHead head
+    cdef Slice command, marks, none
+    cdef int code = 0
+    none.data, none.size = NULL, 0
+    while code == 0 and entries.size > 0:
+        if entries.size < sizeof(head):
+            return PIECE_MALFORMED
+        memcpy(&head, entries.data, sizeof(head))
+        if <uint64_t>head.command_size + head.marks_size > entries.size - sizeof(head):
+            return PIECE_MALFORMED
+        command.data, command.size = entries.data + sizeof(head), head.command_size
+        marks.data, marks.size = command.data + command.size, head.marks_size
+        entries.data = marks.data + marks.size
+        entries.size -= sizeof(head) + command.size + marks.size
+        code = replay(txn, data, part, command, head.revision, marks, none)
+    return PIECE_MALFORMED if code == MARKS_DAMAGED or code == COMMAND_UNKNOWN else code
+
+
+cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:
+    """Add the pairs of a piece."""
+    cdef Slice last = Slice(NULL, 0)
+    cdef int code = load_pairs(txn, data, &copy.table, pairs, PAIR_FIELD, &last)
+    if last.size:
+        copy.last_size = <uint32_t>last.size
+        memcpy(copy.last, last.data, last.size)
+    return PIECE_MALFORMED if code == MARKS_DAMAGED else code
+
+
+cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil:
+    if size[0] < sizeof(TableHead):
+        return False
+    memcpy(head, at[0], sizeof(TableHead))
+    if (head.name_size > size[0] - sizeof(TableHead) or not 1 <= head.name_size <= NAME_SIZE_MAX
+            or head.first_index == 0):
+        return False
+    name.data, name.size = at[0] + sizeof(TableHead), head.name_size
+    at[0] = name.data + name.size
+    size[0] -= sizeof(TableHead) + name.size
+    return True
+
+
+cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept nogil:
+    cdef TableHead head
+    cdef Slice name
+    while table_next_in(&at, &size, &head, &name):
+        if head.group >= group:
+            return head.group == group
+    return False
+
+
+def copies(Environment environment not None):
+    """Return a CopyState for each table that is being copied to this node. Raises DataLoss."""
+    cdef MDB_txn *txn = NULL
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef Copy copy
+    cdef int code = txn_begin(environment.env, NULL, MDB_RDONLY, &txn)
+    found = []
+    if code == 0:
+        code = cursor_open(txn, environment.meta, &cursor)
+    if code == 0:
+        key.mv_data, key.mv_size = <char *>b"c", 1
+        code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
+        while code == 0 and (<uint8_t *>key.mv_data)[0] == c'c':
+            if key.mv_size == KEY_SIZE:
+                code = _parse(&key, &value, &copy)
+                if code != 0:
+                    break
+                found.append(CopyState(
+                    number_read(<uint8_t *>key.mv_data + 1), copy.index, copy.term,
+                    copy.state == COPY_INSTALLED,
+                    PyBytes_FromStringAndSize(<char *>copy.incarnation, INCARNATION_SIZE),
+                    copy.table.byte_count,
+                    PyBytes_FromStringAndSize(<char *>copy.last, copy.last_size)))
+            code = cursor_get(cursor, &key, &value, MDB_NEXT)
+        cursor_close(cursor)
+    if txn != NULL:
+        txn_abort(txn)
+    if code != 0 and code != MDB_NOTFOUND:
+        what = "a stored record is damaged" if code == CATALOGUE_DAMAGED else error_text(code).decode()
+        raise DataLoss(f"the copies in {environment.path} can't be read: {what}")
+    return found

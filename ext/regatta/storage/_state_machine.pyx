@@ -1,0 +1,607 @@
+"""The state machine of all groups of a node, which applies committed entries."""
+cimport cython
+from libc.errno cimport EINVAL, ENOMEM, ETIMEDOUT
+from libc.stddef cimport size_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.string cimport memcpy, memset, strlen
+
+from cpython.bytes cimport PyBytes_FromStringAndSize
+
+from regatta.base.measure._histogram cimport now_ns
+from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffer_reserve
+from regatta.base.wire._command cimport (
+    COMMAND_PUT, COMMAND_TXN, RESULT_REVISION_FIELD, Command, command_decode, copied_meta_decode,
+)
+from regatta.base.wire._format6 cimport incarnation_upgrade
+from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._table_meta cimport TableMeta
+from regatta.base.wire._writer cimport write_varint
+from regatta.raft._message cimport Entry
+from regatta.storage._catalogue cimport (
+    INCARNATION_SIZE, MEMBERSHIP_SIZE_MAX, META_GROUP, counters_store, garbage_add, garbage_first,
+    garbage_remove, table_add,
+)
+from regatta.storage._catalogue_commands cimport (
+    OUTCOMES_OF, Tables, catalogue_replace, counters_need, pairs_detach,
+)
+from regatta.storage._commands cimport Execution, command_run
+from regatta.storage._comparisons cimport Comparisons, comparison_asks
+from regatta.storage._damage cimport damage_covers
+from regatta.storage._deletions cimport deletions_free, deletions_reset
+from regatta.storage._durable cimport DurableCount
+from regatta.storage._env cimport Environment, error_text, txn_abort, txn_begin
+from regatta.storage._expiry_index cimport DEADLINES_OF
+from regatta.storage._groups cimport (
+    CachedGroup, group_changed, group_find, groups_committed, groups_clear, groups_free,
+    groups_store,
+)
+from regatta.storage._lanes cimport Item, item_data
+from regatta.storage._lmdb_h cimport (
+    MDB_CORRUPTED, MDB_CURSOR_FULL, MDB_NOTFOUND, MDB_PAGE_FULL, MDB_PAGE_NOTFOUND, MDB_RDONLY,
+    MDB_TXN_FULL, MDB_txn,
+)
+from regatta.storage._meta_commands cimport role_update
+from regatta.storage._outcomes cimport (
+    DELETED_KEYS, MARKS, MARK_NOTHING, Marks, history_begin, history_remove, marks_add, marks_free,
+    marks_reset, marks_set, outcome_store, outcomes_drop,
+)
+from regatta.storage._pairs cimport CommandStatus, pairs_discard
+from regatta.storage._positions cimport positions_replace
+from regatta.storage._pthread_h cimport (
+    pthread_mutex_destroy, pthread_mutex_init, pthread_mutex_lock, pthread_mutex_t,
+    pthread_mutex_unlock,
+)
+from regatta.storage._record cimport number_write
+from regatta.storage._replay cimport COMMAND_UNKNOWN
+from regatta.storage._restoring cimport restoring_drop
+from regatta.storage._snapshot_transfer cimport (
+    COPY_COMPLETE, COPY_INSTALLED, PIECE_MALFORMED, PIECE_SHORT, PIECE_UNEXPECTED, Copy, copy_add,
+    copy_load, copy_remove, copy_store, piece_is_first,
+)
+from regatta.storage._writer_thread cimport ITEM_UNDONE, BatchWriter
+
+from regatta.base import limits
+from regatta.base.errors import Code
+
+cdef enum:
+    ITEM_APPLY = 1
+    ITEM_MEMBERSHIP = 2
+    ITEM_DROP_OUTCOMES = 3
+    ITEM_PIECE = 4
+    ITEM_INSTALL = 5
+    ITEM_COPY_END = 6
+    DISCARD_PAIRS_MAX = 10_000  # of replaced tables, deleted in one batch
+    DISCARD_TABLE_PAIRS = 10    # added to these for each table
+    LIGHT_BYTES_MAX = 16 << 10  # of a command that can't take long if it has no range
+    LOG_PATIENCE_NS = 200_000_000   # for the log, before the batch is aborted
+
+cdef uint64_t COPY_OF = <uint64_t>1 << 62       # | a group's id: results of its copy
+copy_of = COPY_OF
+cdef uint64_t STOPPED = <uint64_t>1 << 63       # | a group's id: results after an unknown command
+stopped = STOPPED
+
+cdef int ABORTED = Code.ABORTED
+cdef int INTERNAL = Code.INTERNAL
+cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef int DATA_LOSS = Code.DATA_LOSS
+cdef uint32_t UNIMPLEMENTED = Code.UNIMPLEMENTED
+cdef size_t batch_bytes_max = limits.commit_batch_bytes_max
+
+cdef struct ResultHead:         # *size* bytes follow: a CommandResult, or the text of an error
+    uint32_t code
+    uint32_t failure_branch
+    uint64_t group
+    uint64_t size
+
+cdef struct Stop:               # a group applies nothing from this entry on
+    uint64_t group
+    uint64_t index
+
+cdef struct Refusal:            # of an entry, recorded before its batch is repeated
+    uint64_t group
+    uint64_t index              # 0 for none
+    bint by_damage              # because of a damaged page
+    CommandStatus status
+
+
+@cython.final
+cdef class StateMachine(BatchWriter):
+    """Applies entries in batches, and stores a group's applied index together with its data.
+
+    Each item has one result; those of a group keep their order. The groups take turns, so that a
+    busy one doesn't delay the others.
+    """
+
+    cdef DurableCount log       # None if all entries are durable when they are queued
+    cdef int64_t waited_ns      # for the log, in the current batch
+    cdef Tables tables
+    cdef bint leaves_garbage    # some garbage is on damaged pages, and stays
+    cdef Refusal refusal        # of an entry of the current batch
+    cdef Buffer stops           # a Stop for each group that has met an unknown command
+    cdef Execution execution    # of the batch that is being written
+    cdef readonly Comparisons comparisons
+    cdef Slice comparison       # of the entry that ends the current batch; NULL data for none
+    cdef uint64_t compared_group, compared_index
+    cdef Buffer results         # of committed batches, until Python takes them
+    cdef pthread_mutex_t results_lock   # guards results
+
+    def __cinit__(self, Environment environment not None, int wake_descriptor):
+        cdef MDB_txn *txn = NULL
+        cdef uint64_t table
+        pthread_mutex_init(&self.results_lock, NULL)
+        self.tables.meta = environment.meta
+        self.execution.env, self.execution.data = environment.env, environment.data
+        self.execution.tables = &self.tables
+        self.comparisons = Comparisons(environment)
+        if txn_begin(environment.env, NULL, MDB_RDONLY, &txn) == 0:
+            self.tables.has_garbage = garbage_first(txn, environment.meta, &table) == 0
+            txn_abort(txn)
+
+    def __dealloc__(self):
+        groups_free(&self.tables.groups)
+        marks_free(&self.execution.marks)
+        deletions_free(&self.execution.deletions)
+        buffer_free(&self.execution.results)
+        buffer_free(&self.results)
+        buffer_free(&self.stops)
+        pthread_mutex_destroy(&self.results_lock)
+
+    def follow(self, DurableCount log not None):
+        """Accept entries that are not durable in *log* yet. To be called before the thread runs."""
+        self.log = log
+
+    def apply(self, uint64_t group, list entries not None, uint64_t after=0):
+        """Queue committed entries, oldest first. Each produces one result.
+
+        Entries that are empty or of Raft's own kinds only advance the applied index. Entries may be
+        queued before they are committed, if they will be once *after* items of the log are durable:
+        their effects are not visible before that.
+        """
+        cdef Entry entry
+        if after > self.filling_after:
+            pthread_mutex_lock(&self.lock)
+            self.filling_after = after
+            pthread_mutex_unlock(&self.lock)
+        for entry in entries:
+            self.enqueue(ITEM_APPLY, <uint32_t>entry.kind, group, entry.index, entry.term,
+                         <const uint8_t *><char *>entry.data, <size_t>len(entry.data))
+
+    def set_membership(self, uint64_t group, bytes membership not None, uint64_t index=0,
+                       uint64_t term=0):
+        """Queue a committed change of the membership. It has a result.
+
+        *membership* is the new encoded ConfState. Index 0 stands for the initial membership, which
+        is ignored if the group has one.
+        """
+        if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
+            raise ValueError(f"a membership of {len(membership)} bytes")
+        self.enqueue(ITEM_MEMBERSHIP, 0, group, index, term,
+                     <const uint8_t *><char *>membership, <size_t>len(membership))
+
+    def drop_outcomes(self, uint64_t group, uint64_t last):
+        """Queue the deletion of the outcomes of compacted entries, up to *last*. No result."""
+        self.enqueue(ITEM_DROP_OUTCOMES, 0, group, last, 0, NULL, 0)
+
+    def add_piece(self, uint64_t group, bytes piece not None):
+        """Queue a piece of a copy. Its result is reported for the group COPY_OF | *group*."""
+        self.enqueue(ITEM_PIECE, 0, COPY_OF | group, 0, 0, <const uint8_t *><char *>piece,
+                     <size_t>len(piece))
+
+    def install(self, uint64_t group, uint64_t index, uint64_t term, bytes membership not None,
+                bytes sources=b""):
+        """Queue the replacement of a group's table by its copy, which is complete as of *index*.
+
+        *membership* is an encoded ConfState, and *sources* an encoded Command with the table's
+        metadata and Kafka positions. It has a result.
+        """
+        if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
+            raise ValueError(f"a membership of {len(membership)} bytes")
+        content = membership + sources
+        self.enqueue(ITEM_INSTALL, <uint32_t>len(membership), group, index, term,
+                     <const uint8_t *><char *>content, <size_t>len(content))
+
+    def end_copy(self, uint64_t group):
+        """Queue the end of a copy, which is installed or no longer needed. No result."""
+        self.enqueue(ITEM_COPY_END, 0, group, 0, 0, NULL, 0)
+
+    def take_results(self):
+        """Return (gRPC code, failure branch, CommandResult or error text) each, oldest first."""
+        return [result for _, results in self.take_group_results() for result in results]
+
+    def take_group_results(self):
+        """Return (group, its results) for each run of results of one group, oldest first."""
+        cdef Buffer taken
+        cdef ResultHead head
+        cdef size_t offset = 0
+        cdef uint64_t group = 0
+        cdef list found = []
+        cdef list results = None
+        pthread_mutex_lock(&self.results_lock)
+        taken = self.results
+        memset(&self.results, 0, sizeof(Buffer))
+        pthread_mutex_unlock(&self.results_lock)
+        try:
+            while offset < taken.size:
+                memcpy(&head, taken.data + offset, sizeof(head))
+                offset += sizeof(head)
+                if results is None or head.group != group:
+                    group, results = head.group, []
+                    found.append((group, results))
+                results.append((head.code, <bint>head.failure_branch, PyBytes_FromStringAndSize(
+                    <char *>taken.data + offset, <Py_ssize_t>head.size)))
+                offset += <size_t>head.size
+        finally:
+            buffer_free(&taken)
+        return found
+
+    # The batch.
+
+    cdef int write_item(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        cdef ResultHead head
+        cdef CommandStatus status
+        cdef size_t start = self.execution.results.size
+        cdef size_t all_of_them = <size_t>-1
+        cdef int code
+        if item.kind == ITEM_DROP_OUTCOMES:
+            return outcomes_drop(txn, self.environment.meta, item.group, item.index, &all_of_them)
+        if item.kind == ITEM_COPY_END:
+            return self._end_copy(txn, item.group)
+        memset(&status, 0, sizeof(status))
+        memset(&head, 0, sizeof(head))
+        if self.stops.size and self._is_stopped(item):
+            head.group, head.code = STOPPED | item.group, UNIMPLEMENTED
+            return ENOMEM if buffer_append(&self.execution.results, &head, sizeof(head)) < 0 else 0
+        if buffer_append(&self.execution.results, &head, sizeof(head)) < 0:
+            return ENOMEM
+        if item.kind == ITEM_PIECE:
+            code = self._add_piece(txn, item, &status)
+        elif item.kind == ITEM_INSTALL:
+            code = self._install(txn, item, &status)
+        else:
+            code = self._apply(txn, item, &status)
+        if code == COMMAND_UNKNOWN:
+            return self._stop_at(item)
+        if code == ITEM_UNDONE:
+            self.refusal.group, self.refusal.index = item.group, item.index
+            self.refusal.by_damage, self.refusal.status = False, status
+        elif (code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND) and (
+                self._avoid_pages() or self.refuse_item(item, code)):
+            # Refuse the entry, so that other tables go on.
+            code = ITEM_UNDONE
+        if code != 0:
+            return code
+        if status.code != 0:
+            self.execution.results.size = start + sizeof(head)
+            if buffer_append(&self.execution.results, status.text, strlen(status.text)) < 0:
+                return ENOMEM
+        head.group = item.group
+        head.code, head.failure_branch = <uint32_t>status.code, status.failure_branch
+        head.size = self.execution.results.size - start - sizeof(head)
+        memcpy(self.execution.results.data + start, &head, sizeof(head))
+        return 0
+
+    cdef int _stop_at(self, const Item *item) noexcept nogil:
+        """Repeat the batch without an entry and the rest of its log: skipping it would lose data."""
+        cdef Stop stop = Stop(item.group, item.index)
+        return ENOMEM if buffer_append(&self.stops, &stop, sizeof(stop)) < 0 else ITEM_UNDONE
+
+    cdef bint _is_stopped(self, const Item *item) noexcept nogil:
+        cdef const Stop *stops = <const Stop *>self.stops.data
+        cdef size_t i
+        for i in range(self.stops.size // sizeof(Stop)):
+            if stops[i].group == item.group and stops[i].index <= item.index:
+                return True
+        return False
+
+    cdef int _apply(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
+        cdef Slice message
+        cdef uint64_t revision
+        cdef CachedGroup *slot = NULL
+        cdef int code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
+        if code == MDB_NOTFOUND:
+            status.code, status.text = INTERNAL, b"the log names a group that does not exist"
+            return 0
+        if code != 0:
+            return code
+        if item.index == 0 and slot.group.membership_size == 0:
+            self._take_membership(slot, item)
+        if item.index <= slot.group.applied_index:
+            return 0            # replayed: it is applied already
+        if item.index != slot.group.applied_index + 1:
+            return EINVAL       # there is a gap in the log
+        slot.group.applied_index, slot.group.applied_term = item.index, item.term
+        group_changed(&self.tables.groups, slot)
+        if item.kind == ITEM_MEMBERSHIP:
+            self._take_membership(slot, item)
+            return 0
+        if item.entry_kind != 0 or item.size == 0:
+            return 0            # Raft's own: a new leader's first entry is empty
+        marks_reset(&self.execution.marks)
+        deletions_reset(&self.execution.deletions)
+        if item.index == self.refusal.index and item.group == self.refusal.group:
+            status[0] = self.refusal.status
+            if self.refusal.by_damage:
+                self._keep_readers_off(slot.group.table.id)
+            if marks_add(&self.execution.marks) < 0:
+                return ENOMEM
+            marks_set(&self.execution.marks, MARK_NOTHING)
+        else:
+            message.data, message.size = item_data(item), <size_t>item.size
+            self.execution.depth = 0
+            self.execution.in_source = False
+            self.execution.comparison.data = NULL
+            revision = item.index + slot.group.meta.revision_offset
+            if revision != item.index and write_varint(
+                    &self.execution.results, RESULT_REVISION_FIELD, revision) < 0:
+                return ENOMEM
+            code = command_run(&self.execution, txn, &slot.group, message, revision, status)
+            if self.execution.comparison.data != NULL and self.comparisons.is_open:
+                self._take_comparison(item)
+        return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code
+
+    cdef int _store_outcome(self, MDB_txn *txn, const Item *item) noexcept nogil:
+        """Store what an entry did, as far as its command doesn't tell."""
+        cdef const Marks *marks = &self.execution.marks
+        cdef const Buffer *notes = &self.execution.deletions.notes
+        cdef int code = 0
+        if marks.stored_size:
+            code = outcome_store(txn, self.environment.meta, MARKS, item.group, item.index,
+                                 marks.bytes.data, marks.stored_size)
+        if code == 0 and notes.size:
+            code = outcome_store(txn, self.environment.meta, DELETED_KEYS, item.group, item.index,
+                                 notes.data, notes.size)
+        return code
+
+    cdef void _take_comparison(self, const Item *item) noexcept nogil:
+        """Queue an entry's comparison. A request ends the batch, for a snapshot as of the entry."""
+        if comparison_asks(self.execution.comparison):
+            self.comparison = self.execution.comparison
+            self.compared_group, self.compared_index = item.group, item.index
+            self.batch_size = batch_bytes_max
+        else:
+            self.comparisons.add(item.group, item.index, self.execution.comparison)
+
+    cdef void _keep_readers_off(self, uint64_t table) noexcept nogil:
+        """Make reads of a table fail, since an entry was not applied because of a damaged page."""
+        if not damage_covers(self.environment.damage.words, table):
+            with gil:
+                self.environment.damage.add(table, table)
+
+    cdef bint _avoid_pages(self) noexcept nogil:
+        """Repeat the batch without noting deleted keys, which a damaged page can prevent.
+
+        Returns False if that is done already.
+        """
+        if self.execution.deletions.avoids_pages:
+            return False
+        self.execution.deletions.avoids_pages = True
+        return True
+
+    cdef bint refuse_item(self, const Item *item, int code) noexcept nogil:
+        # Raft's own entries can't be refused, and no entry can be refused twice.
+        if (item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0
+                or (item.index == self.refusal.index and item.group == self.refusal.group)):
+            return False
+        self.refusal.group, self.refusal.index = item.group, item.index
+        memset(&self.refusal.status, 0, sizeof(CommandStatus))
+        self.refusal.by_damage = code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND
+        if code == MDB_TXN_FULL or code == MDB_CURSOR_FULL or code == MDB_PAGE_FULL:
+            self.refusal.status.code = RESOURCE_EXHAUSTED
+            self.refusal.status.text = (b"the command changes more than one transaction of the "
+                                        b"store can hold; nothing was changed")
+        elif self.refusal.by_damage:
+            self.refusal.status.code = DATA_LOSS
+            self.refusal.status.text = b"a page of the database is damaged; nothing was changed"
+        else:
+            self.refusal.status.code = INTERNAL
+            self.refusal.status.text = error_text(code)
+        return True
+
+    cdef bint is_heavy(self, const Item *item) noexcept nogil:
+        cdef Command command
+        cdef Slice message
+        if item.kind == ITEM_PIECE:
+            return True
+        if item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0:
+            return False
+        message.data, message.size = item_data(item), <size_t>item.size
+        return (command_decode(message, &command) == 0
+                and (command.range_end.size > 0 or command.type == COMMAND_TXN
+                     or (item.size > LIGHT_BYTES_MAX and command.type != COMMAND_PUT)))
+
+    cdef void _take_membership(self, CachedGroup *slot, const Item *item) noexcept nogil:
+        slot.group.membership_size = <uint32_t>item.size
+        memcpy(slot.group.membership, item_data(item), item.size)
+        group_changed(&self.tables.groups, slot)
+
+    cdef int before_commit(self, MDB_txn *txn, size_t tried) noexcept nogil:
+        cdef int code = 0
+        if self.tables.has_garbage and not self.leaves_garbage:
+            code = self._discard_garbage(txn)
+        if code == 0:
+            code = groups_store(&self.tables.groups, txn, self.environment.meta)
+        if code == 0 and self.tables.counters_dirty:
+            code = counters_store(txn, self.environment.meta, &self.tables.counters)
+        return self._make_room_for_results() if code == 0 else code
+
+    cdef int before_visible(self) noexcept nogil:
+        """Wait until the entries of the batch are durable in the log."""
+        cdef int64_t begun_ns = now_ns()
+        if self.log is None or self.log.wait(self.taken_after, LOG_PATIENCE_NS):
+            self.waited_ns += now_ns() - begun_ns
+            return 0
+        return ETIMEDOUT if self.closed else ITEM_UNDONE
+
+    cdef int _make_room_for_results(self) noexcept nogil:
+        """Allocate memory for the results now, since a committed batch can't be repeated."""
+        cdef int code = 0
+        pthread_mutex_lock(&self.results_lock)
+        if self.results.size > 0 and buffer_reserve(&self.results, self.execution.results.size) < 0:
+            code = ENOMEM
+        pthread_mutex_unlock(&self.results_lock)
+        return code
+
+    cdef int after_commit(self) noexcept nogil:
+        if self.comparison.data != NULL:
+            self.comparisons.add(self.compared_group, self.compared_index, self.comparison)
+            self.comparison.data = NULL
+        groups_committed(&self.tables.groups)
+        self.tables.counters_dirty = False
+        self.refusal.index = 0
+        self.execution.deletions.avoids_pages = False
+        pthread_mutex_lock(&self.results_lock)
+        if self.results.size > 0:
+            buffer_append(&self.results, self.execution.results.data, self.execution.results.size)
+        else:       # all earlier results were taken
+            self.results, self.execution.results = self.execution.results, self.results
+        pthread_mutex_unlock(&self.results_lock)
+        self.execution.results.size = 0
+        return 0
+
+    cdef void after_abort(self) noexcept nogil:
+        # The cached records may be ahead of the environment now: drop them.
+        groups_clear(&self.tables.groups)
+        self.tables.counters_loaded = self.tables.counters_dirty = False
+        self.execution.results.size = 0
+        self.comparison.data = NULL
+        self.tables.has_garbage = True
+        if self.log is not None:    # not in a transaction, which could keep the log from disk space
+            while not self.log.wait(self.taken_after, LOG_PATIENCE_NS) and not self.closed:
+                pass
+
+    cdef void after_batch(self, int64_t took_ns) noexcept nogil:
+        BatchWriter.after_batch(self, max(took_ns - self.waited_ns, <int64_t>0))
+        self.waited_ns = 0
+
+    cdef bint has_idle_work(self) noexcept nogil:
+        return self.tables.has_garbage and not self.leaves_garbage
+
+    # Copies.
+
+    cdef int _add_piece(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
+        """Add a piece to a copy. The result is the copy's progress: index, bytes and last key."""
+        cdef uint64_t group = item.group & ~COPY_OF
+        cdef Slice piece
+        cdef Copy copy
+        cdef uint8_t[16] progress
+        cdef int code = copy_load(txn, self.environment.meta, group, &copy)
+        piece.data, piece.size = item_data(item), <size_t>item.size
+        if code == 0 and piece_is_first(piece):
+            code = self._end_copy(txn, group)
+            code = MDB_NOTFOUND if code == 0 else code
+        if code == MDB_NOTFOUND:
+            memset(&copy, 0, sizeof(copy))
+            code = counters_need(&self.tables, txn)
+            copy.table.id = self.tables.counters.next_table
+            self.tables.counters.next_table += 1
+            self.tables.counters_dirty = True
+        if code == 0:
+            code = copy_add(txn, self.environment.data, self.environment.meta, &copy, piece)
+        if code == PIECE_MALFORMED or code == PIECE_UNEXPECTED or code == PIECE_SHORT:
+            # Delete the whole copy, which the piece may have changed.
+            status.code = ABORTED
+            status.text = (b"pairs are missing" if code == PIECE_SHORT else
+                           b"it does not follow on what is there" if code == PIECE_UNEXPECTED else
+                           b"it is malformed")
+            code = copy_store(txn, self.environment.meta, group, &copy)
+            return self._end_copy(txn, group) if code == 0 else code
+        if code == 0:
+            code = copy_store(txn, self.environment.meta, group, &copy)
+        if code != 0:
+            return code
+        number_write(progress, copy.index)
+        number_write(progress + 8, copy.table.byte_count)
+        if (buffer_append(&self.execution.results, progress, sizeof(progress)) < 0
+                or buffer_append(&self.execution.results, copy.last, copy.last_size) < 0):
+            return ENOMEM
+        return 0
+
+    cdef int _install(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
+        """Replace a group's table by its complete copy."""
+        cdef CachedGroup *slot = NULL
+        cdef size_t all_of_them = <size_t>-1
+        cdef Copy copy
+        cdef TableMeta meta
+        cdef Slice sources
+        cdef int code
+        if item.group == META_GROUP:
+            return catalogue_replace(&self.tables, txn, item, status)
+        sources.data = item_data(item) + item.entry_kind
+        sources.size = <size_t>item.size - item.entry_kind
+        code = copy_load(txn, self.environment.meta, item.group, &copy)
+        if code == 0:
+            code = group_find(&self.tables.groups, txn, self.environment.meta, item.group, &slot)
+        if code == MDB_NOTFOUND or code == 0 and (
+                copy.state != COPY_COMPLETE or copy.index != item.index
+                or copied_meta_decode(sources, &meta) < 0):
+            status.code, status.text = INTERNAL, b"there is no copy to put in the place of the table"
+            return 0
+        if code == 0:
+            code = pairs_detach(&self.tables, txn, &slot.group)
+        if code == 0:
+            code = table_add(txn, self.environment.meta, copy.table.id, item.group)
+        if code == 0:
+            code = outcomes_drop(txn, self.environment.meta, item.group, item.index, &all_of_them)
+        if code == 0:
+            code = history_begin(txn, self.environment.meta, item.group, item.index, False)
+        if code == 0:
+            code = positions_replace(txn, self.environment.meta, item.group, sources)
+        if code == 0:
+            code = restoring_drop(txn, self.environment.meta, item.group)
+        if code != 0:
+            return code
+        # The copy's table id is not a new one. This counter tells readers to reload their cached
+        # tables.
+        self.tables.counters.installed += 1
+        slot.group.table = copy.table
+        slot.group.applied_index, slot.group.applied_term = item.index, item.term
+        slot.group.closed_index = copy.closed_index
+        memcpy(slot.group.incarnation, copy.incarnation, INCARNATION_SIZE)
+        slot.group.meta = meta
+        incarnation_upgrade(slot.group.incarnation, &slot.group.meta)
+        slot.group.membership_size = item.entry_kind
+        memcpy(slot.group.membership, item_data(item), item.entry_kind)
+        group_changed(&self.tables.groups, slot)
+        copy.state = COPY_INSTALLED
+        code = role_update(txn, self.environment.meta, &slot.group)
+        return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
+
+    cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
+        """Delete the record of a copy, and its pairs unless it is installed."""
+        cdef Copy copy
+        cdef int code = copy_load(txn, self.environment.meta, group, &copy)
+        if code == 0 and copy.state != COPY_INSTALLED:
+            code = garbage_add(txn, self.environment.meta, copy.table.id)
+            self.tables.has_garbage = True
+        if code == 0:
+            code = copy_remove(txn, self.environment.meta, group)
+        return 0 if code == MDB_NOTFOUND else code
+
+    cdef int _discard_garbage(self, MDB_txn *txn) noexcept nogil:
+        """Delete pairs of replaced tables, as many as fit into a batch."""
+        cdef uint64_t table
+        cdef size_t pairs_left = DISCARD_PAIRS_MAX, bytes_left = batch_bytes_max
+        cdef int code = 0
+        while code == 0 and pairs_left > 0 and bytes_left > 0:
+            code = garbage_first(txn, self.environment.meta, &table)
+            if code == MDB_NOTFOUND:
+                self.tables.has_garbage = False
+                return 0
+            if code == 0 and table & OUTCOMES_OF:
+                code = outcomes_drop(txn, self.environment.meta, table & ~OUTCOMES_OF, <uint64_t>-1,
+                                     &pairs_left)
+                if code == 0:
+                    code = history_remove(txn, self.environment.meta, table & ~OUTCOMES_OF)
+            elif code == 0:
+                code = pairs_discard(txn, self.environment.data, table, &pairs_left, &bytes_left)
+                if code == 0 and pairs_left > 0 and bytes_left > 0:
+                    code = pairs_discard(txn, self.environment.data, DEADLINES_OF | table, &pairs_left,
+                                         &bytes_left)
+            if code == 0 and pairs_left > 0 and bytes_left > 0:
+                code = garbage_remove(txn, self.environment.meta, table)
+                pairs_left -= min(pairs_left, <size_t>DISCARD_TABLE_PAIRS)
+        if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
+            # These pairs are not used any more: leave them.
+            self.leaves_garbage = True
+            return ITEM_UNDONE
+        return code

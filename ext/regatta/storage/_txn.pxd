@@ -1,0 +1,26 @@
+"""Transactions of the API (mvcc.v1.Txn): comparisons, then one of two lists of operations."""
+from libc.stdint cimport uint64_t
+
+from regatta.base.wire._buffer cimport Buffer
+from regatta.base.wire._command cimport Command, Comparison
+from regatta.storage._deletions cimport Deletions
+from regatta.storage._lmdb_h cimport MDB_dbi, MDB_env, MDB_txn
+from regatta.storage._pairs cimport CommandStatus, Table
+from regatta.storage._scan cimport Work
+
+# Run the transaction of a command inside *txn*. Appends one ResponseOp for each operation to
+# *result*, sets *status* for the caller, and returns 0 or an LMDB code. If *status* is an error,
+# *result* is unchanged. Returns ITEM_UNDONE if the transaction is refused after it has changed
+# something: then *txn* must not be committed. With *nested*, a nested LMDB transaction undoes the
+# changes instead. The deletes are added to *deletions*, also if the transaction is refused.
+cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
+                  const Command *command, uint64_t revision, bint nested, Buffer *result,
+                  Deletions *deletions, CommandStatus *status) noexcept nogil
+# Evaluate one comparison. Returns 0, PAIRS_DAMAGED, WORK_* or an LMDB code.
+cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table,
+                          const Comparison *comparison, Work *work, bint *holds) noexcept nogil
+# Set the limits of a read-only transaction, which ends early when *cancelled* becomes True.
+cdef void reading_begin(Work *work, const bint *cancelled) noexcept nogil
+# Set the limits of a command that writes: if it visits more than *pairs* pairs, it is refused with
+# *text*.
+cdef void writing_begin(Work *work, uint64_t pairs, const char *text) noexcept nogil

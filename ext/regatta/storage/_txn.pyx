@@ -1,0 +1,267 @@
+from libc.errno cimport ENOMEM
+from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.string cimport memset
+
+from regatta.base.wire._command cimport (
+    COMPARE_EQUAL, COMPARE_GREATER, COMPARE_LESS, OP_DELETE, OP_NONE, OP_PUT, OP_RANGE,
+    TARGET_CREATE_REVISION, TARGET_MOD_REVISION, TARGET_VALUE, TXN_COMPARE_FIELD, TXN_FAILURE_FIELD,
+    TXN_SUCCESS_FIELD, Comparison, Operation, Pair, comparison_decode, next_message,
+    operation_decode, pair_of,
+)
+from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._writer cimport message_begin, message_end, write_varint
+from regatta.storage._deletions cimport deletions_add, deletions_look
+from regatta.storage._env cimport (
+    cursor_close, cursor_get, cursor_open, txn_abort, txn_begin, txn_commit,
+)
+from regatta.storage._lmdb_h cimport (
+    MDB_NEXT, MDB_NOTFOUND, MDB_SET_KEY, MDB_SET_RANGE, MDB_cursor, MDB_val,
+)
+from regatta.storage._pairs cimport (
+    PAIRS_DAMAGED, pair_put, pairs_delete, pairs_read, status_from_code,
+)
+from regatta.storage._record cimport STORED_KEY_MAX, USER_KEY_MAX, Record, record_open, stored_key
+from regatta.storage._scan cimport (
+    Query, Work, compare_bytes, key_in_range, work_count_pairs, work_count_pair,
+)
+from regatta.storage._writer_thread cimport ITEM_UNDONE
+
+from regatta.base import limits
+from regatta.base.errors import Code
+
+cdef int INTERNAL = Code.INTERNAL
+cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
+cdef size_t answer_bytes_max = limits.txn_answer_bytes_max
+cdef uint64_t pairs_max = limits.txn_pairs_max
+cdef uint64_t read_bytes_max = limits.txn_read_bytes_max
+cdef uint64_t compare_pairs_max = limits.txn_compare_pairs_max
+cdef uint64_t write_pairs_max = limits.txn_write_pairs_max
+cdef uint64_t operation_pairs = limits.txn_operation_pairs
+cdef uint64_t write_read_bytes_max = limits.txn_write_read_bytes_max
+cdef uint64_t freed_bytes_max = limits.write_freed_bytes_max
+
+cdef const char *READS_TOO_MUCH = (
+    b"the transaction looks at more than 1,000,000 pairs or 256 MiB; nothing was changed")
+cdef const char *COMPARES_TOO_MUCH = (
+    b"the comparisons of the transaction look at more than 10,000 pairs or 64 MiB; "
+    b"nothing was changed")
+cdef const char *ANSWER_TOO_LONG = (
+    b"the transaction's answer exceeds 16 MiB; nothing was changed")
+cdef const char *ANSWER_TOO_LONG_FOR_CLIENTS = (
+    b"the transaction's answer exceeds 4 MiB, which is all that many clients take; "
+    b"nothing was changed")
+cdef const char *WRITES_TOO_MUCH = (
+    b"the transaction looks at more than 100,000 pairs, each operation counting as 5, reads more "
+    b"than 64 MiB, or deletes or replaces more than 1 GiB; nothing was changed")
+
+
+cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
+                  const Command *command, uint64_t revision, bint nested, Buffer *result,
+                  Deletions *deletions, CommandStatus *status) noexcept nogil:
+    cdef MDB_txn *inner = txn
+    cdef Table table_before = table[0]
+    cdef size_t result_before = result.size
+    cdef bint changed = False
+    cdef Work compares, work
+    cdef int code
+    writing_begin(&compares, compare_pairs_max, COMPARES_TOO_MUCH)
+    writing_begin(&work, write_pairs_max, WRITES_TOO_MUCH)
+    # Only if necessary: it takes megabytes of memory, and can't write pages to the disk early.
+    if nested:
+        code = txn_begin(env, txn, 0, &inner)
+        if code != 0:
+            return code
+    code = _run(inner, dbi, table, command, revision, &compares, &work, &changed, result,
+                deletions, status)
+    if nested:
+        if code == 0 and status.code == 0:
+            return txn_commit(inner)
+        txn_abort(inner)
+        changed = False
+    if status.code != 0:
+        table[0] = table_before
+        result.size = result_before
+        if changed and code == 0:
+            return ITEM_UNDONE
+    return code
+
+
+cdef void reading_begin(Work *work, const bint *cancelled) noexcept nogil:
+    memset(work, 0, sizeof(Work))
+    work.pairs_left, work.bytes_left = pairs_max, read_bytes_max
+    work.text, work.cancelled = READS_TOO_MUCH, cancelled
+
+
+cdef void writing_begin(Work *work, uint64_t pairs, const char *text) noexcept nogil:
+    """Set the limits of a command that writes; all other writes wait for it."""
+    memset(work, 0, sizeof(Work))
+    work.pairs_left, work.bytes_left, work.freed_left = pairs, write_read_bytes_max, freed_bytes_max
+    work.text = text
+
+
+cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, const Command *command,
+              uint64_t revision, Work *compares, Work *work, bint *changed, Buffer *result,
+              Deletions *deletions, CommandStatus *status) noexcept nogil:
+    """Run the transaction; *changed* becomes True before anything is changed."""
+    cdef Slice rest = command.txn, part
+    cdef Operation operation
+    cdef size_t result_before = result.size
+    cdef size_t bytes_max = command.answer_bytes_max or answer_bytes_max
+    cdef bint holds
+    cdef uint32_t branch
+    cdef int more
+    cdef int code = _comparisons_hold(txn, dbi, table, rest, compares, &holds)
+    if code != 0:
+        return status_from_code(code, compares, status)
+    status.failure_branch = not holds
+    branch = TXN_SUCCESS_FIELD if holds else TXN_FAILURE_FIELD
+    while True:
+        more = next_message(&rest, branch, &part)
+        if more == 0:
+            return 0
+        if more < 0 or operation_decode(part, &operation) < 0:
+            status.code, status.text = INTERNAL, b"malformed transaction in the log"
+            return 0
+        if operation.type == OP_NONE:
+            continue
+        # An operation takes about as long as visiting so many pairs.
+        code = work_count_pairs(work, operation_pairs)
+        if code == 0:
+            changed[0] = changed[0] or operation.type != OP_RANGE
+            code = _operate(txn, dbi, table, &operation, command.time_ms, revision, work, result,
+                            deletions)
+        if code != 0:
+            return status_from_code(code, work, status)
+        if result.size - result_before > bytes_max:
+            status.code, status.text = RESOURCE_EXHAUSTED, ANSWER_TOO_LONG
+            if command.answer_bytes_max:
+                status.text = ANSWER_TOO_LONG_FOR_CLIENTS
+            return 0
+
+
+cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, const Operation *operation,
+                  uint64_t time_ms, uint64_t revision, Work *work, Buffer *result,
+                  Deletions *deletions) noexcept nogil:
+    """Run one operation and append its ResponseOp."""
+    cdef size_t response, body
+    cdef uint64_t deleted
+    cdef int code
+    cdef Query query
+    cdef Pair pair
+    if not 1 <= operation.key.size <= USER_KEY_MAX:
+        return 0                # refused before it was proposed
+    memset(&query, 0, sizeof(query))
+    query.key, query.range_end = operation.key, operation.range_end
+    # A ResponseOp's fields have the numbers of the RequestOp's.
+    if (message_begin(result, 1, &response) < 0
+            or message_begin(result, <uint32_t>operation.type, &body) < 0):
+        return ENOMEM
+    if operation.type == OP_PUT:
+        pair = pair_of(operation, time_ms)
+        code = pair_put(txn, dbi, table, &pair, revision, result if operation.prev_kv else NULL, 1,
+                        work)
+    elif operation.type == OP_DELETE:
+        code = deletions_look(deletions, txn, dbi, table.id, &query)
+        if code == 0:
+            code = pairs_delete(txn, dbi, table, &query,
+                                result if operation.prev_kv else NULL, 2, work, NULL, &deleted)
+        if code == 0 and deletions_add(deletions, &query, deleted) < 0:
+            return ENOMEM
+        if code == 0 and (operation.count or operation.prev_kv):
+            write_varint(result, 1, deleted)
+    else:
+        query.limit = operation.limit
+        query.keys_only, query.count_only = operation.keys_only, operation.count_only
+        code = _read(txn, dbi, table, &query, work, result)
+    if code == 0 and (message_end(result, body) < 0 or message_end(result, response) < 0):
+        return ENOMEM
+    return code
+
+
+cdef int _read(MDB_txn *txn, MDB_dbi dbi, const Table *table, const Query *query,
+               Work *work, Buffer *result) noexcept nogil:
+    cdef uint64_t count
+    cdef bint more
+    cdef int code = pairs_read(txn, dbi, table, query, result, 1, work, &count, &more)
+    if code == 0 and (write_varint(result, 2, more) < 0 or write_varint(result, 3, count) < 0):
+        return ENOMEM
+    return code
+
+
+cdef int _comparisons_hold(MDB_txn *txn, MDB_dbi dbi, const Table *table, Slice message,
+                           Work *work, bint *holds) noexcept nogil:
+    cdef Slice part
+    cdef Comparison comparison
+    cdef int code
+    holds[0] = True
+    while holds[0] and next_message(&message, TXN_COMPARE_FIELD, &part) > 0:
+        if comparison_decode(part, &comparison) < 0 or not 1 <= comparison.key.size <= USER_KEY_MAX:
+            holds[0] = False
+            return 0
+        code = comparison_holds(txn, dbi, table, &comparison, work, holds)
+        if code != 0:
+            return code
+    return 0
+
+
+cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table,
+                          const Comparison *comparison, Work *work,
+                          bint *holds) noexcept nogil:
+    """A missing key, or an empty range, has the revisions 0 and no value."""
+    cdef uint8_t[STORED_KEY_MAX] key_bytes
+    cdef MDB_cursor *cursor = NULL
+    cdef MDB_val key, value
+    cdef Query query
+    cdef bint ranged = comparison.range_end.size > 0
+    cdef bint is_exact = comparison.has_value or comparison.target != TARGET_VALUE
+    cdef int code = cursor_open(txn, dbi, &cursor)
+    if code != 0:
+        return code
+    holds[0] = comparison.target != TARGET_VALUE and _revision_holds(0, comparison)
+    query.range_end = comparison.range_end
+    stored_key(key_bytes, table.id, comparison.key, &key)
+    code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if ranged else MDB_SET_KEY)
+    while code == 0 and (not ranged or key_in_range(&key, table.id, &query)):
+        code = work_count_pair(work, value.mv_size if comparison.has_value else 0)
+        if code == 0:
+            code = _pair_compares(&key, &value, comparison, holds)
+        if code != 0 or not holds[0] or not ranged or not is_exact:
+            break
+        code = cursor_get(cursor, &key, &value, MDB_NEXT)
+    cursor_close(cursor)
+    return 0 if code == MDB_NOTFOUND else code
+
+
+cdef int _pair_compares(const MDB_val *key, const MDB_val *value, const Comparison *comparison,
+                        bint *holds) noexcept nogil:
+    cdef Record record
+    if comparison.target == TARGET_VALUE and not comparison.has_value:
+        holds[0] = True
+        return 0
+    if record_open(key, value, &record) < 0:
+        return PAIRS_DAMAGED
+    if comparison.target == TARGET_CREATE_REVISION:
+        holds[0] = _revision_holds(record.create_revision, comparison)
+    elif comparison.target == TARGET_MOD_REVISION:
+        holds[0] = _revision_holds(record.mod_revision, comparison)
+    else:
+        holds[0] = _order_holds(compare_bytes(record.value.data, record.value.size,
+                                              comparison.value.data, comparison.value.size),
+                                comparison)
+    return 0
+
+
+cdef bint _revision_holds(uint64_t revision, const Comparison *comparison) noexcept nogil:
+    cdef int64_t found = <int64_t>revision
+    return _order_holds((found > comparison.revision) - (found < comparison.revision), comparison)
+
+
+cdef bint _order_holds(int order, const Comparison *comparison) noexcept nogil:
+    """Return whether a comparison holds for what is less (below 0), equal or greater."""
+    if comparison.result == COMPARE_EQUAL:
+        return order == 0
+    if comparison.result == COMPARE_GREATER:
+        return order > 0
+    if comparison.result == COMPARE_LESS:
+        return order < 0
+    return order != 0

@@ -1,0 +1,37 @@
+"""Encodes what log entries changed, as a WatchResponse has it."""
+from libc.stddef cimport size_t
+from libc.stdint cimport uint8_t, uint64_t
+
+from regatta.base.wire._buffer cimport Buffer
+from regatta.base.wire._command cimport Pair
+from regatta.base.wire._reader cimport Slice
+from regatta.storage._record cimport Record
+
+cdef enum:                      # fields of WatchResponse
+    REVISION_FIELD = 1
+    CHANGES_FIELD = 2
+    MORE_FIELD = 3
+    TOKEN_FIELD = 9
+    ENDING_BYTES_MAX = 96       # of what ending_write writes
+    # A response is ended before it is larger, unless it has a single change.
+    RESPONSE_BYTES_MAX = 1 << 20
+
+cdef struct Selection:          # of keys, and of what is told about them
+    Slice key
+    Slice range_end             # empty: exactly key; one zero byte: no end
+    bint keys_only
+
+cdef bint selects(const Selection *selection, Slice key) noexcept nogil
+# Reduce a deleted range to its selected part. Returns whether there is one; a single key has no end.
+cdef bint select_range(const Selection *selection, Slice *key, Slice *range_end) noexcept nogil
+# Append a change to a WatchResponse. Both return -1 if there is no memory.
+# *now* is the pair that has this key by now, or zeroes.
+cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record *now,
+                    uint64_t revision) noexcept nogil
+cdef int delete_append(Buffer *out, Slice key, Slice range_end, uint64_t revision,
+                       bint expired) noexcept nogil
+# Write the last fields of a WatchResponse, and return the address behind them. If *revision* continues
+# in the next response, *sent_count* is the number of its changes so far; else it is 0. The resume
+# token, see `regatta.tables.watch.resume_tokens`, is omitted if *incarnation* is NULL.
+cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t revision,
+                           uint64_t sent_count) noexcept nogil

@@ -1,0 +1,563 @@
+"""The native handler for reads, which uses no Python objects for most calls."""
+cimport cython
+from cpython.bytes cimport PyBytes_AS_STRING
+from libc.stdint cimport int64_t, uint8_t, uint64_t
+from libc.stdlib cimport free, malloc
+from libc.string cimport memcmp, memcpy, memset
+
+from regatta.base.clock cimport boot_ns, clock_ns
+from regatta.base.http2._grpc cimport NO_TIMEOUT
+from regatta.base.http2._handler cimport (
+    ANSWERED, BATCHED, FALLBACK, PENDING, NativeHandler, Reply, reply_lend, reply_reserve,
+    reply_shrink, reply_take_back,
+)
+from regatta.base.http2._stream cimport PREFIX_BYTES, Stream
+from regatta.base.http2._streams cimport Streams
+from regatta.base.measure._native_counters cimport NATIVE_CALLS_NUMBERS, NativeCalls
+from regatta.base.wire._buffer cimport Buffer
+from regatta.base.wire._reader cimport Slice
+from regatta.base.wire._sized cimport head_write, message_field_size, number_size, number_write
+from regatta.base.wire._varint cimport varint_size, varint_write
+from regatta.cluster.replica._leaders cimport Leader, Leaders
+from regatta.storage._batch_reader cimport BatchReader
+from regatta.storage._catalogue cimport META_GROUP
+from regatta.storage._env cimport get
+from regatta.storage._lmdb_h cimport MDB_NOTFOUND, MDB_cursor, MDB_val
+from regatta.storage._lookup cimport (
+    LOOKUP_STEPS, Lookup, lookup_advance, lookup_begin, lookup_finish,
+)
+from regatta.storage._names cimport Named
+from regatta.storage._record cimport STORED_KEY_MAX, TABLE_ID_SIZE, Record, record_open, stored_key
+from regatta.storage._scan cimport SCAN_END, Query, Scan, Work, passes, scan_begin, scan_step
+from regatta.tables.kv._header cimport HEADER_SIZE_MAX, header_write
+from regatta.tables.kv._permissions cimport READ, Access
+from regatta.tables.kv._request cimport (
+    KeysRequest, Request, keys_decode, keys_next, request_decode, request_is_sound,
+)
+
+from regatta.base import limits
+from regatta.base.errors import TABLE_NOT_FOUND, Code
+
+cdef enum:
+    RANGE_PATH_SIZE = 20
+    ITERATE_PATH_SIZE = 27
+    TXN_PATH_SIZE = 18
+    FIXED_SIZE = 32             # of a response beside its header, keys and records
+    # One in so many batches is timed, since reading the clock twice takes 3 % of the time of a
+    # batch with one call. A power of two.
+    TIMED_EVERY = 4
+    BATCHED_MAX = 128         # calls of a batch whose keys are looked up together
+    BATCHED_KEY_MAX = 120     # size of a stored key; calls with longer ones are answered at once
+    RENEWED_MAX = 1024          # groups in renewed_ns
+    KVS = 3                     # fields of RangeResponse
+    MORE = 4
+    COUNT = 5
+    SUCCEEDED = 2               # of TxnResponse
+    RESPONSES = 3
+    OP_RANGE = 1                # of ResponseOp, and of its Range
+    OP_KVS = 1
+    OP_COUNT = 3
+
+cdef const char *RANGE_PATH = "/regatta.v1.KV/Range"
+cdef const char *ITERATE_PATH = "/regatta.v1.KV/IterateRange"
+cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
+PATHS = RANGE_PATH.decode(), ITERATE_PATH.decode(), TXN_PATH.decode()
+cdef int OK = Code.OK
+cdef int NOT_FOUND = Code.NOT_FOUND
+cdef int INTERNAL = Code.INTERNAL
+cdef int DATA_LOSS = Code.DATA_LOSS
+cdef int DEADLINE_EXCEEDED = Code.DEADLINE_EXCEEDED
+cdef const char *DAMAGED = "a stored record is damaged"
+cdef const char *NO_LEADER = "nobody could confirm in time that this node has all that was written"
+cdef int64_t timeout_ns_default = int(limits.read_timeout_s * 1e9)
+
+# One pair more than a slice, to find out whether there are more than the limit.
+cdef size_t call_pairs_max = limits.slice_pairs_max + 1
+cdef bytes no_table = TABLE_NOT_FOUND.encode()
+cdef const char *NO_TABLE = PyBytes_AS_STRING(no_table)
+cdef size_t request_bytes_max = limits.slice_bytes_max
+cdef size_t call_bytes_max = limits.native_call_bytes_max
+cdef size_t batch_pairs_max = limits.native_batch_pairs_max
+cdef size_t batch_bytes_max = limits.native_batch_bytes_max
+
+
+cdef struct KeyCall:            # a read of one key that waits for the end of its batch
+    Lookup lookup
+    Query query                 # its key is *key* below
+    const Named *table          # valid for the present snapshot
+    bint iterates
+    uint8_t[BATCHED_KEY_MAX] key      # the stored key
+
+
+@cython.final
+cdef class SessionRead:
+    """A linearizable read of one key that waits for the leader's confirmation; a PendingRead.
+
+    It has no stream if the confirmation is only meant for later reads, see ReadHandler.renew.
+    """
+
+    cdef ReadHandler handler
+    cdef uint64_t group
+    cdef int64_t asked_ns       # when the leader was asked, by boot_ns(), or 0
+    cdef Streams streams
+    cdef Stream *stream         # NULL once it is answered or closed
+    cdef readonly bytes message
+    cdef int64_t deadline_ns
+
+    def __dealloc__(self):
+        if self.stream != NULL:
+            self.stream.slot = NULL
+
+    def begin(self):
+        """Read the key from a new snapshot, and send the response."""
+        if self.asked_ns != 0:
+            self.handler.leaders.note_current(self.group, self.asked_ns)
+        if self.stream != NULL:
+            self.handler.answer_confirmed(self)
+
+    def fail(self, error):
+        """Send an error."""
+        cdef bytes text = str(error).encode()
+        self.end(NULL, 0, error.code, PyBytes_AS_STRING(text))
+
+    @property
+    def is_wanted(self):
+        """Whether the client still waits; after its deadline this sends an error."""
+        if self.stream != NULL and clock_ns() > self.deadline_ns:
+            self.end(NULL, 0, DEADLINE_EXCEEDED, NO_LEADER)
+        return self.stream != NULL
+
+    cdef void end(self, const uint8_t *answer, size_t size, int code, const char *text) noexcept:
+        if self.stream != NULL:
+            if code != 0:       # successful reads are already counted
+                self.handler.take(False, code)
+            self.streams.answer_pending(self.stream, answer, size, code, text)
+        self.streams = None
+
+
+@cython.final
+cdef class ReadHandler(NativeHandler):
+    """Answers Range, IterateRange, and a Txn of up to *txn_keys_max* reads of single keys.
+
+    Each batch of calls has a new snapshot.
+
+    Invalid requests, and those that read more than a call or a batch may here, go to the router.
+    *replica* and the group's leader in *leaders* are for response headers. If *leaders* limits the
+    age of data, reads of data that may be too old go to the router as well.
+
+    A linearizable read is answered at once if this node is the only voter, since no other node can
+    have acknowledged a write. Otherwise *confirm* is called with the group and the read, if it is
+    for one key.
+    """
+
+    cdef BatchReader view
+    cdef object confirm
+    cdef Access access                  # None without an access-control file
+    cdef Leaders leaders
+    cdef uint64_t age_ns_max            # limit for the age of data, 0 for none
+    cdef int64_t current_since_ns         # the batch's data must be from this time or later
+    cdef uint64_t changes_seen          # version of *leaders* before the snapshot was opened
+    cdef dict renewed_ns                # last renew() of each group, by boot_ns()
+    cdef uint64_t replica
+    cdef Work budget                    # what ranges may still read in this batch
+    cdef uint64_t batches
+    cdef int64_t batch_begun_ns         # 0 when the batch is not timed
+    cdef KeyCall *batched             # array of BATCHED_MAX calls
+    cdef size_t batched_count
+    cdef NativeCalls ranges
+    cdef NativeCalls iterations
+    cdef NativeCalls txns
+    cdef size_t txn_keys_max
+
+    def __cinit__(self, BatchReader view not None, uint64_t replica, Leaders leaders not None,
+                  uint64_t[::1] counts=None, confirm=None, Access access=None,
+                  size_t txn_keys_max=0):
+        self.view, self.confirm, self.access = view, confirm, access
+        self.replica, self.leaders, self.age_ns_max = replica, leaders, leaders.age_ns_max
+        self.renewed_ns, self.txn_keys_max = {}, txn_keys_max
+        if counts is None:
+            self.ranges, self.iterations, self.txns = NativeCalls(), NativeCalls(), NativeCalls()
+        else:
+            self.ranges = NativeCalls(counts[:NATIVE_CALLS_NUMBERS])
+            self.iterations = NativeCalls(counts[NATIVE_CALLS_NUMBERS:2 * NATIVE_CALLS_NUMBERS])
+            self.txns = NativeCalls(counts[2 * NATIVE_CALLS_NUMBERS:])
+        self.batched = <KeyCall *>malloc(BATCHED_MAX * sizeof(KeyCall))
+        if self.batched == NULL:
+            raise MemoryError
+        self.renew_budget()
+
+    def __dealloc__(self):
+        free(self.batched)
+
+    @property
+    def calls(self):
+        return dict(zip(PATHS, (self.ranges, self.iterations, self.txns)))
+
+    cdef void renew_budget(self) noexcept nogil:
+        self.budget.pairs_left, self.budget.bytes_left = batch_pairs_max, batch_bytes_max
+
+    cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
+        if path_size == RANGE_PATH_SIZE:
+            return memcmp(path, RANGE_PATH, RANGE_PATH_SIZE) == 0
+        if path_size == TXN_PATH_SIZE:
+            return self.txn_keys_max > 0 and memcmp(path, TXN_PATH, TXN_PATH_SIZE) == 0
+        return path_size == ITERATE_PATH_SIZE and memcmp(path, ITERATE_PATH, ITERATE_PATH_SIZE) == 0
+
+    cdef int on_batch_end(self) except -1 nogil:
+        cdef int64_t batch_ns
+        self.view.release()
+        self.batched_count = 0
+        self.renew_budget()
+        self.batches += 1
+        if self.batch_begun_ns != 0:
+            batch_ns = clock_ns() - self.batch_begun_ns
+            self.batch_begun_ns = 0
+            self.ranges.end_batch(batch_ns)
+            self.iterations.end_batch(batch_ns)
+        else:
+            # Added to the histogram at once, since another process may read it.
+            self.ranges.end_batch(self.ranges.batch_ns)
+            self.iterations.end_batch(self.iterations.batch_ns)
+        return 0
+
+    cdef int on_call(self, const char *path, size_t path_size,
+                     const uint8_t *message, size_t message_size, Reply *reply) except -1 nogil:
+        cdef bint iterates = path_size == ITERATE_PATH_SIZE
+        cdef Request request
+        cdef Slice encoded
+        cdef const Named *table = NULL
+        cdef int code
+        cdef uint8_t[STORED_KEY_MAX] key_bytes
+        cdef MDB_val key
+        encoded.data, encoded.size = message, message_size
+        if message_size > request_bytes_max:
+            return FALLBACK
+        if path_size == TXN_PATH_SIZE:
+            return self.on_txn(encoded, reply)
+        if request_decode(encoded, &request) < 0 or not request_is_sound(&request):
+            return FALLBACK     # the router returns the error
+        if self.access is not None and not self.access.allow(
+                reply, READ, request.table, request.query.key, request.query.range_end):
+            return FALLBACK     # the router returns the error
+        if self.open_snapshot() != 0:
+            return FALLBACK     # the router will get the same error, and return it
+        code = self.view.find(request.table.data, request.table.size, &table)
+        if code == MDB_NOTFOUND:
+            if self.may_lag(META_GROUP):
+                return FALLBACK     # another node may have created it meanwhile
+            return self.refuse(reply, iterates, NOT_FOUND, NO_TABLE)
+        if code != 0:
+            return FALLBACK
+        if request.linearizable and self.may_lag(table.id):
+            if self.confirm is None or iterates or request.query.range_end.size or reply.timeout_ns == 0:
+                return FALLBACK
+            with gil:
+                return self.answer_when_confirmed(table.id, message[:message_size], reply)
+        if self.age_ns_max != 0 and self.may_be_old(table.id, encoded):
+            return FALLBACK     # the router asks the leader first
+        if request.query.range_end.size == 0:
+            if self.add_to_batch(table, &request.query, iterates, reply):
+                return BATCHED
+            stored_key(key_bytes, table.table_id, request.query.key, &key)
+            return self.answer_key(table, &request.query, &key, iterates, reply)
+        return self.answer_range(table, &request.query, iterates, reply)
+
+    cdef inline int open_snapshot(self) noexcept nogil:
+        """Have the snapshot of this batch. Returns LMDB's code."""
+        if not self.view.live:
+            if self.batches % TIMED_EVERY == 0:
+                self.batch_begun_ns = clock_ns()
+            if self.age_ns_max != 0:
+                self.current_since_ns = boot_ns() - <int64_t>self.age_ns_max
+                self.changes_seen = self.leaders.changes()
+        return self.view.renew()
+
+    cdef int on_txn(self, Slice message, Reply *reply) except -1 nogil:
+        """Answer a Txn that reads keys, unless it fails or must wait for the leader."""
+        cdef KeysRequest request
+        cdef const Named *table = NULL
+        cdef int64_t begun_ns
+        if (not keys_decode(message, &request)
+                or request.count > min(self.txn_keys_max, call_pairs_max, self.budget.pairs_left)
+                or self.access is not None
+                and not self.access.allow_txn(reply, request.table, message)):
+            return FALLBACK
+        begun_ns = clock_ns()
+        if (self.open_snapshot() != 0
+                or self.view.find(request.table.data, request.table.size, &table) != 0
+                or request.linearizable and self.may_lag(table.id)
+                or self.age_ns_max != 0 and not self.is_current(table.id)):
+            return FALLBACK
+        self.budget.pairs_left -= request.count
+        if self.write_reads(table, message, reply) < 0:
+            reply_shrink(reply)
+            return FALLBACK
+        self.txns.begin_pending()
+        self.txns.end_pending(OK, clock_ns() - begun_ns)
+        return ANSWERED
+
+    cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
+        """Write the TxnResponse. Returns -1 if it is too large, or a record can't be read."""
+        cdef uint8_t[STORED_KEY_MAX] key_bytes
+        cdef MDB_val key, value
+        cdef Query query
+        cdef Record record
+        cdef uint8_t *at
+        cdef size_t size
+        cdef int code
+        if reply_reserve(reply, HEADER_SIZE_MAX + FIXED_SIZE) < 0:
+            return -1
+        at = reply.data + self.write_header(reply.data, table.id)
+        reply.size = number_write(at, SUCCEEDED, 1) - reply.data
+        while keys_next(&rest, &query):
+            stored_key(key_bytes, table.table_id, query.key, &key)
+            code = get(self.view.txn, self.view.environment.data, &key, &value)
+            if code != MDB_NOTFOUND and (code != 0 or not self.charge(value.mv_size, reply)
+                                         or record_open(&key, &value, &record) < 0):
+                return -1
+            if code == 0 and query.keys_only:
+                record.tail.size = record.revisions_size
+            size = 0 if code != 0 else found_size(&query, &record)
+            if reply_reserve(reply, reply.size + FIXED_SIZE + size) < 0:
+                return -1
+            at = head_write(reply.data + reply.size, RESPONSES, message_field_size(size))
+            at = head_write(at, OP_RANGE, size)
+            if code == 0:
+                at = write_key(at, &query, &record, OP_KVS, OP_COUNT)
+            reply.size = at - reply.data
+        return 0
+
+    cdef bint charge(self, size_t size, const Reply *reply) noexcept nogil:
+        """Take the bytes of a record from the batch's budget. False if the call may not read it."""
+        if size > self.budget.bytes_left or reply.size + size > call_bytes_max:
+            return False
+        self.budget.bytes_left -= size
+        return True
+
+    cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
+        """Answer the call once the leader has confirmed that this node has the newest data."""
+        cdef SessionRead read = self.session_read(group, message)
+        read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
+                                         else reply.timeout_ns)
+        self.confirm(group, read)
+        read.streams, read.stream = <Streams>reply.streams, reply.stream
+        reply.slot = &read.stream
+        return PENDING
+
+    cdef SessionRead session_read(self, uint64_t group, bytes message):
+        cdef SessionRead read = SessionRead.__new__(SessionRead)
+        read.handler, read.group, read.message = self, group, message
+        if self.age_ns_max != 0:
+            read.asked_ns = boot_ns()
+        return read
+
+    cdef int renew(self, uint64_t group, bytes message) except -1:
+        """Ask the leader of a group before reads must wait for that; repeat it if it fails."""
+        cdef int64_t time_ns = boot_ns()
+        if time_ns > self.renewed_ns.get(group, 0) + <int64_t>(self.age_ns_max / 8):
+            if len(self.renewed_ns) == RENEWED_MAX:
+                self.renewed_ns.clear()
+            self.renewed_ns[group] = time_ns
+            self.confirm(group, self.session_read(group, message))
+        return 0
+
+    cdef int answer_confirmed(self, SessionRead read) except -1:
+        """Answer a confirmed read from a new snapshot."""
+        cdef Request request
+        cdef Reply reply
+        cdef Slice encoded
+        cdef const Named *table = NULL
+        cdef uint8_t[STORED_KEY_MAX] key_bytes
+        cdef MDB_val key
+        cdef int code, state = FALLBACK
+        encoded.data, encoded.size = <uint8_t *>PyBytes_AS_STRING(read.message), len(read.message)
+        memset(&reply, 0, sizeof(reply))
+        request_decode(encoded, &request)
+        if self.view.renew() == 0:
+            code = self.view.find(request.table.data, request.table.size, &table)
+            if code == MDB_NOTFOUND:
+                reply.status, reply.message, state = NOT_FOUND, NO_TABLE, ANSWERED
+            elif code == 0:
+                stored_key(key_bytes, table.table_id, request.query.key, &key)
+                state = self.answer_key(table, &request.query, &key, False, &reply)
+            self.view.release()
+        if state != ANSWERED:
+            reply.status, reply.message = DATA_LOSS, DAMAGED
+        read.end(reply.data, reply.size, reply.status, reply.message)
+        if reply.data != NULL:
+            free(reply.data - PREFIX_BYTES)
+        return 0
+
+    cdef bint may_lag(self, uint64_t group) noexcept nogil:
+        cdef Leader known = self.leaders.find(group)
+        return known.group == 0 or known.current_ns != 0
+
+    cdef bint is_current(self, uint64_t group) noexcept nogil:
+        """Return whether the snapshot has all writes that were acknowledged before age_ns_max.
+
+        If *leaders* has changed since the snapshot was opened, the change may only hold for newer
+        snapshots, since another process writes it.
+        """
+        return (self.leaders.was_current(group, self.current_since_ns)
+                and self.leaders.changes() == self.changes_seen)
+
+    cdef int may_be_old(self, uint64_t group, Slice message) except -1 nogil:
+        """Return the opposite; after half of the time, ask the leader again."""
+        if not self.is_current(group):
+            return True
+        if self.confirm is not None and not self.leaders.was_current(
+                group, self.current_since_ns + <int64_t>(self.age_ns_max / 2)):
+            with gil:
+                self.renew(group, message.data[:message.size])
+        return False
+
+    cdef int refuse(self, Reply *reply, bint iterates, int code, const char *text) noexcept nogil:
+        reply.status, reply.message = code, text
+        return self.take(iterates, code)
+
+    cdef int take(self, bint iterates, int code) noexcept nogil:
+        if iterates:
+            self.iterations.count(code)
+        else:
+            self.ranges.count(code)
+        return ANSWERED
+
+    cdef int reserve(self, Reply *reply, bint iterates, size_t size) except -1 nogil:
+        if reply_reserve(reply, size) < 0:
+            self.take(iterates, INTERNAL)
+            with gil:
+                raise MemoryError
+        return 0
+
+    cdef bint add_to_batch(self, const Named *table, const Query *query, bint iterates,
+                           Reply *reply) noexcept nogil:
+        """Begin the lookup of a key, and advance earlier ones. False if the batch is full."""
+        cdef KeyCall *call = &self.batched[self.batched_count]
+        cdef MDB_val key
+        if (self.batched_count == BATCHED_MAX
+                or TABLE_ID_SIZE + query.key.size > BATCHED_KEY_MAX):
+            return False
+        stored_key(call.key, table.table_id, query.key, &key)
+        call.query, call.table, call.iterates = query[0], table, iterates
+        call.query.key.data = call.key + TABLE_ID_SIZE
+        lookup_begin(&call.lookup, call.key, key.mv_size)
+        reply.batch_index = self.batches * BATCHED_MAX + self.batched_count
+        self.batched_count += 1
+        self.advance(self.batched_count)
+        return True
+
+    cdef void advance(self, size_t end) noexcept nogil:
+        """Advance the last lookups before *end* by a step."""
+        cdef size_t i
+        for i in range(max(end, <size_t>LOOKUP_STEPS) - LOOKUP_STEPS, end):
+            lookup_advance(&self.batched[i].lookup, &self.view.pages)
+
+    cdef int on_batched(self, size_t batch_index, Reply *reply) except -1 nogil:
+        cdef size_t i = batch_index - self.batches * BATCHED_MAX
+        cdef KeyCall *call
+        cdef MDB_val key
+        if i >= self.batched_count:
+            return FALLBACK     # its batch has ended, and the snapshot is closed
+        call = &self.batched[i]
+        # The last lookups of the batch are not finished.
+        self.advance(min(i + LOOKUP_STEPS, self.batched_count))
+        key.mv_data, key.mv_size = call.key, call.lookup.key_size
+        if lookup_finish(&call.lookup, &self.view.pages):
+            return self.answer_found(call.table, &call.query, &key, &call.lookup.value,
+                                     call.iterates, reply)
+        return self.answer_key(call.table, &call.query, &key, call.iterates, reply)
+
+    cdef int answer_key(self, const Named *table, const Query *query, MDB_val *key, bint iterates,
+                        Reply *reply) except -1 nogil:
+        cdef MDB_val value
+        cdef int code = get(self.view.txn, self.view.environment.data, key, &value)
+        if code != 0 and code != MDB_NOTFOUND:
+            return FALLBACK
+        return self.answer_found(table, query, key, NULL if code == MDB_NOTFOUND else &value,
+                                 iterates, reply)
+
+    cdef int answer_found(self, const Named *table, const Query *query, const MDB_val *key,
+                          const MDB_val *value, bint iterates, Reply *reply) except -1 nogil:
+        """Answer a read of one key, given its stored *value*, or NULL if there is none."""
+        cdef Record record
+        cdef bint found = value != NULL
+        record.tail.data, record.tail.size = NULL, 0
+        if found and record_open(key, value, &record) < 0:
+            return FALLBACK     # the router will find the damage, too, and log it
+        if found and not passes(query, &record):
+            found, record.tail.size = False, 0
+        if query.keys_only and found:
+            record.tail.size = record.revisions_size
+        self.reserve(reply, iterates,
+                     HEADER_SIZE_MAX + FIXED_SIZE + query.key.size + record.tail.size)
+        reply.size = self.write_header(reply.data, table.id)
+        if found:
+            reply.size = write_key(reply.data + reply.size, query, &record, KVS, COUNT) - reply.data
+        return self.take(iterates, OK)
+
+    cdef int answer_range(self, const Named *table, const Query *query, bint iterates,
+                          Reply *reply) except -1 nogil:
+        cdef MDB_cursor *cursor = NULL
+        cdef Scan scan
+        cdef uint8_t *at
+        if (self.budget.pairs_left == 0 or self.budget.bytes_left == 0
+                or self.view.pairs(&cursor) != 0):
+            return FALLBACK
+        scan_begin(&scan, query, table.table_id, cursor)
+        self.reserve(reply, iterates, HEADER_SIZE_MAX + FIXED_SIZE)
+        reply.size = self.write_header(reply.data, table.id)
+        if self.scan_whole(&scan, reply) < 0:
+            reply_shrink(reply)
+            return FALLBACK
+        self.reserve(reply, iterates, reply.size + FIXED_SIZE)
+        at = reply.data + reply.size
+        # The last page of a stream never has *more*, even if the limit was reached.
+        at = number_write(at, MORE, scan.more and not iterates)
+        at = number_write(at, COUNT, scan.count)
+        reply.size = at - reply.data
+        return self.take(iterates, OK)
+
+    cdef int scan_whole(self, Scan *scan, Reply *reply) noexcept nogil:
+        """Append all pairs of a range. Returns -1 if the limits are too low for it."""
+        cdef Buffer out
+        cdef Work work
+        cdef uint64_t pairs = min(self.budget.pairs_left, call_pairs_max)
+        cdef uint64_t size = min(self.budget.bytes_left, call_bytes_max)
+        cdef size_t before = reply.size
+        cdef int state
+        work.pairs_left, work.bytes_left, work.cancelled = pairs, size, NULL
+        scan.work = &work
+        reply_lend(reply, &out)
+        # The larger one of the bytes read and written counts, since keys alone can be long.
+        state = scan_step(scan, &out, KVS, pairs + 1, size + 1)
+        reply_take_back(reply, &out)
+        scan.work = NULL
+        self.budget.pairs_left -= pairs - work.pairs_left
+        self.budget.bytes_left -= min(size, max(size - work.bytes_left, reply.size - before))
+        return 0 if state == SCAN_END else -1
+
+    cdef size_t write_header(self, uint8_t *start, uint64_t group) noexcept nogil:
+        """Write the response's header. Returns its size."""
+        return header_write(start, group, self.replica, 0, self.leaders.find(group)) - start
+
+
+cdef inline size_t pair_size(const Query *query, const Record *record) noexcept nogil:
+    return 1 + varint_size(query.key.size) + query.key.size + record.tail.size
+
+
+cdef inline size_t found_size(const Query *query, const Record *record) noexcept nogil:
+    """Return how many bytes write_key writes."""
+    return number_size(1) + (0 if query.count_only else message_field_size(pair_size(query, record)))
+
+
+cdef inline uint8_t *write_key(uint8_t *at, const Query *query, const Record *record,
+                               int kvs_field, int count_field) noexcept nogil:
+    """Write kvs, unless only the count is requested, and count. Returns the address behind them."""
+    if not query.count_only:
+        at = head_write(at, kvs_field, pair_size(query, record))
+        at[0] = 0x0A
+        at = varint_write(at + 1, query.key.size)
+        memcpy(at, query.key.data, query.key.size)
+        memcpy(at + query.key.size, record.tail.data, record.tail.size)
+        at += query.key.size + record.tail.size
+    return number_write(at, count_field, 1)

@@ -1,0 +1,1 @@
+"""Building blocks that know nothing of tables or clusters: errors, limits, time, encodings."""

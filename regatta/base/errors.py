@@ -1,0 +1,208 @@
+"""Every error that clients can get, with its gRPC code and HTTP status.
+
+Modules raise a RegattaError; `regatta.server.api` turns it into a response.
+"""
+
+from enum import IntEnum
+
+from regatta.base import limits
+
+# Error texts used by more than one module. Clients compare some of them.
+TABLE_NOT_FOUND = "table not found"
+NO_DEADLINES = (
+    "some nodes of the cluster never ran or have an older version, without times to live, "
+    "increments and conditions on revisions: start or upgrade them first"
+)
+NO_FOLLOWING = "a node of the cluster has a version that knows no followers, or has never run"
+NO_TABLE_META = (
+    "some members run a version that lacks this command, or have never run: start or upgrade all "
+    "nodes, then retry"
+)
+TABLE_READ_ONLY = "table is read-only"
+TOO_BUSY = "system is too busy try again later"
+DEADLINE_PASSED = "context deadline exceeded"
+DEADLINE_PASSED_IN_WRITE = f"{DEADLINE_PASSED}: the write may still take effect"
+
+
+class Code(IntEnum):
+    """gRPC status codes."""
+
+    OK = 0
+    CANCELLED = 1
+    UNKNOWN = 2
+    INVALID_ARGUMENT = 3
+    DEADLINE_EXCEEDED = 4
+    NOT_FOUND = 5
+    ALREADY_EXISTS = 6
+    PERMISSION_DENIED = 7
+    RESOURCE_EXHAUSTED = 8
+    FAILED_PRECONDITION = 9
+    ABORTED = 10
+    OUT_OF_RANGE = 11
+    UNIMPLEMENTED = 12
+    INTERNAL = 13
+    UNAVAILABLE = 14
+    DATA_LOSS = 15
+    UNAUTHENTICATED = 16
+
+
+HTTP_STATUS = {
+    Code.OK: 200,
+    Code.CANCELLED: 408,
+    Code.UNKNOWN: 500,
+    Code.INVALID_ARGUMENT: 400,
+    Code.DEADLINE_EXCEEDED: 504,
+    Code.NOT_FOUND: 404,
+    Code.ALREADY_EXISTS: 409,
+    Code.PERMISSION_DENIED: 403,
+    Code.RESOURCE_EXHAUSTED: 429,
+    Code.FAILED_PRECONDITION: 400,
+    Code.ABORTED: 409,
+    Code.OUT_OF_RANGE: 400,
+    Code.UNIMPLEMENTED: 501,
+    Code.INTERNAL: 500,
+    Code.UNAVAILABLE: 503,
+    Code.DATA_LOSS: 500,
+    Code.UNAUTHENTICATED: 401,
+}
+
+
+# Errors of plain HTTP requests that are refused before they are routed, by HTTP status.
+HTTP_FAULTS = {
+    400: (Code.INVALID_ARGUMENT, "this is no valid HTTP request, or one of its lines is too long"),
+    408: (Code.DEADLINE_EXCEEDED, "the request came too slowly"),
+    413: (
+        Code.RESOURCE_EXHAUSTED,
+        f"the request body has more than {limits.rest_body_bytes_max // limits.MIB} MiB",
+    ),
+    417: (Code.INVALID_ARGUMENT, "the header Expect may only ask for 100-continue"),
+    431: (
+        Code.RESOURCE_EXHAUSTED,
+        f"the request headers have more than {limits.header_list_bytes_max // limits.KIB} KiB",
+    ),
+    500: (Code.INTERNAL, "internal error"),
+}
+
+
+def as_json(code: Code, text: str) -> bytes:
+    """Return the JSON body of an error response over REST."""
+    import json  # commands start sooner without it
+
+    body = {"error": text, "code": int(code), "message": text}
+    return json.dumps(body, separators=(",", ":")).encode()
+
+
+class RegattaError(Exception):
+    """Base of all errors that are sent to clients; str() is the text of the response."""
+
+    code = Code.UNKNOWN
+
+    @property
+    def http_status(self) -> int:
+        """Return the HTTP status that corresponds to the gRPC code."""
+        return HTTP_STATUS[self.code]
+
+
+class InvalidArgument(RegattaError):
+    """The request is invalid, whatever the state of the database."""
+
+    code = Code.INVALID_ARGUMENT
+
+
+class DeadlineExceeded(RegattaError):
+    """The call's time ran out; a write may still take effect, and the text says so."""
+
+    code = Code.DEADLINE_EXCEEDED
+
+
+class NotFound(RegattaError):
+    """The table or key that the request names does not exist."""
+
+    code = Code.NOT_FOUND
+
+
+class ResourceExhausted(RegattaError):
+    """A limit was exceeded, or there is no room for more."""
+
+    code = Code.RESOURCE_EXHAUSTED
+
+
+class Unauthenticated(RegattaError):
+    """The call has no credentials, or wrong ones."""
+
+    code = Code.UNAUTHENTICATED
+
+
+class PermissionDenied(RegattaError):
+    """The caller is authenticated, but not authorized to make this call."""
+
+    code = Code.PERMISSION_DENIED
+
+
+class FailedPrecondition(RegattaError):
+    """The request can't be done in the database's present state."""
+
+    code = Code.FAILED_PRECONDITION
+
+
+class Aborted(RegattaError):
+    """Another write came first: read the data again before repeating the call."""
+
+    code = Code.ABORTED
+
+
+class OutOfRange(RegattaError):
+    """The changes that the request asks for are no longer known."""
+
+    code = Code.OUT_OF_RANGE
+
+
+class Unimplemented(RegattaError):
+    """No such service, method or encoding."""
+
+    code = Code.UNIMPLEMENTED
+
+
+class Internal(RegattaError):
+    """A bug or fault in the node, not in the request."""
+
+    code = Code.INTERNAL
+
+
+class Unavailable(RegattaError):
+    """The node can't do this now; the text says whether a write may still take effect."""
+
+    code = Code.UNAVAILABLE
+
+
+class DataLoss(RegattaError):
+    """Stored bytes are damaged."""
+
+    code = Code.DATA_LOSS
+
+
+class StartError(Exception):
+    """The node can't start. str() is one line; *remedy* says what to do, and may be empty."""
+
+    def __init__(self, problem: str, remedy: str = "", *, usage: bool = False) -> None:
+        super().__init__(problem)
+        self.remedy = remedy
+        # True if the command line was wrong: the exit code is then 2, not 1.
+        self.usage = usage
+
+
+def too_long(field: str, size: int) -> FailedPrecondition:
+    """Return the error for a key, range_end or value of *size* bytes, which is above the limit."""
+    kind = "value" if field == "value" else "key"
+    bytes_max = limits.value_bytes_max if kind == "value" else limits.key_bytes_max
+    return FailedPrecondition(
+        f"{kind} length exceeded max allowed value: {field} has {size} bytes, at most {bytes_max}"
+    )
+
+
+def error_of(code: int, text: str) -> RegattaError:
+    """Return an error with the gRPC code *code*, or an Internal if no class has that code."""
+    for kind in RegattaError.__subclasses__():
+        if kind.code == code:
+            return kind(text)
+    return Internal(text)

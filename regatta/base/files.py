@@ -1,0 +1,275 @@
+"""Checks that only the node's user, root or a trusted group can change the node's files.
+
+Another user who can replace a file that the node opens could read the data that the node writes, or
+make it overwrite some other file. So the node refuses files and directories that such a user could
+have created or replaced, and only warns if an administrator must have set them up that way.
+"""
+
+import errno
+import logging
+import os
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+from regatta.base.errors import StartError
+
+Stamp = tuple[int, int, int, int, int]
+
+file_mode = 0o600
+# File system types in /proc/self/mountinfo. 9p is left out: sandboxes use it for local disks.
+network_types = {
+    *("nfs", "nfs4", "cifs", "smb3", "smbfs", "afs", "ceph", "lustre", "glusterfs", "beegfs"),
+    *("fuse.sshfs", "fuse.glusterfs", "fuse.ceph", "fuse.s3fs", "fuse.rclone"),
+}
+links_max = 40  # links to follow on one path; with more there is probably a cycle
+
+log = logging.getLogger("regatta.files")
+
+
+def check_directory(directory: Path) -> None:
+    """Refuse a directory of the node that another user created or linked, or that all can write to.
+
+    Only log a warning if it belongs to another user, or another group can write to it: only an
+    administrator can have set that up. Raises StartError, or OSError if it can't be read.
+    """
+    status, parent = directory.lstat(), directory.parent.stat()
+    check_creator(directory, status, parent)
+    if stat.S_ISLNK(status.st_mode):
+        target = directory.resolve(strict=True)
+        check_parents(target)
+        check_directory(target)
+        return
+    if not stat.S_ISDIR(status.st_mode):
+        raise StartError(f"{directory} is no directory", "Name another one.")
+    if is_foreign(status):
+        log.warning(
+            "%s belongs to user %d, who can replace what is in it", directory, status.st_uid
+        )
+    if not is_open_to_others(status):
+        return
+    if status.st_mode & stat.S_IWOTH and status.st_dev == parent.st_dev:
+        raise StartError(
+            f"{directory} can be written by other users (mode {stat.S_IMODE(status.st_mode):o})",
+            f"Look whether its files are as they should be, then: chmod go-w {directory}",
+        )
+    log.warning("other users can replace what is in %s", directory)
+
+
+def check_parents(directory: Path) -> None:
+    """Refuse a path to *directory* on which another user could have put a different directory.
+
+    Only log a warning where an administrator must have set it up. Raises StartError, or OSError.
+    """
+    for part, status, parent in path_parts(directory):
+        check_creator(part, status, parent)
+        if is_foreign(status):
+            log.warning("%s belongs to user %d, who can replace what is in it", part, status.st_uid)
+        if stat.S_ISLNK(status.st_mode) or status.st_mode & stat.S_ISVTX:
+            continue  # in a sticky directory users can only replace their own files
+        if not is_open_to_others(status):
+            continue
+        # Container volumes are often writable by all, since the container's user is not known.
+        is_volume = parent is None or parent.st_dev != status.st_dev
+        if status.st_mode & stat.S_IWOTH and not is_volume:
+            raise StartError(
+                f"{part} can be written by everybody (mode {stat.S_IMODE(status.st_mode):o}), "
+                f"who could put another directory in place of {directory}",
+                f"chmod o-w {part}, or give a directory elsewhere.",
+            )
+        log.warning("other users can replace what is in %s", part)
+
+
+def check_creators(path: Path) -> None:
+    """Refuse a path on which another user created a part, in a directory that all can write to.
+
+    Raises StartError, or OSError.
+    """
+    for part, status, parent in path_parts(path):
+        check_creator(part, status, parent)
+
+
+def check_creator(part: Path, status: os.stat_result, parent: os.stat_result | None) -> None:
+    """Refuse another user's link, or another user's file if all can write to its *parent*."""
+    anybody_made_it = parent is not None and bool(parent.st_mode & stat.S_IWOTH)
+    if is_foreign(status) and (anybody_made_it or stat.S_ISLNK(status.st_mode)):
+        raise foreign_file_error(part, status)
+
+
+def path_parts(
+    directory: Path,
+) -> Iterator[tuple[Path, os.stat_result, os.stat_result | None]]:
+    """Yield each directory and link above *directory*, with its status and that of its parent.
+
+    Directories that don't exist yet are left out.
+    """
+    waiting, seen = [directory.absolute().parent], set[Path]()
+    link_count = 0
+    while waiting:
+        path = waiting.pop()
+        parent: os.stat_result | None = None
+        for part in (*reversed(path.parents), path):
+            try:
+                status = part.lstat()
+            except FileNotFoundError:
+                break  # it does not exist yet
+            if part not in seen:
+                seen.add(part)
+                yield part, status, parent
+                if stat.S_ISLNK(status.st_mode) and (link_count := link_count + 1) <= links_max:
+                    waiting.append(Path(os.path.normpath(part.parent / part.readlink())))
+            parent = part.stat()
+
+
+def check_file(path: Path) -> None:
+    """Refuse a path that is no regular file, or that other users own or can write to.
+
+    A missing file is accepted. If all users can read a file of the node's own user, this takes
+    their rights away. Raises StartError, or OSError.
+    """
+    try:
+        status = path.lstat()
+    except FileNotFoundError:
+        return
+    check_status(path, status)
+    if status.st_uid == os.geteuid() and status.st_mode & 0o007:
+        log.warning("%s could be read by all users: it can't be any more", path)
+        path.chmod(stat.S_IMODE(status.st_mode) & ~0o007)
+
+
+def check_status(path: Path, status: os.stat_result) -> None:
+    """Raise StartError unless *path*, whose status is *status*, is safe from other users.
+
+    The owner of its directory and a group may also be able to change it.
+    """
+    if stat.S_ISLNK(status.st_mode):
+        raise StartError(
+            f"{path} is a link", "Look who made it and why; then put the file itself there."
+        )
+    if not stat.S_ISREG(status.st_mode):
+        raise StartError(f"{path} is no file", "Look who made it and why; then move it away.")
+    # The owner of the directory could replace the file anyway; check_directory warns of that.
+    if is_foreign(status) and status.st_uid != path.parent.stat().st_uid:
+        raise foreign_file_error(path, status)
+    if status.st_mode & stat.S_IWOTH:
+        raise StartError(
+            f"{path} can be written by other users (mode {stat.S_IMODE(status.st_mode):o})",
+            f"Look whether it is as it should be, then: chmod go-w {path}",
+        )
+
+
+def check_files(directory: Path, prefixes: tuple[str, ...]) -> None:
+    """Call check_file for each file of *directory* whose name has one of *prefixes*."""
+    for name in os.listdir(directory):
+        if name.startswith(prefixes):
+            check_file(directory / name)
+
+
+def open_own(path: str | Path, flags: int) -> int:
+    """Open or create a file that only we can change, and return its descriptor.
+
+    open() accepts this function as its opener. Raises OSError, also if another user could have put
+    the file there.
+    """
+    # Opening a named pipe must not block until another process opens its other end.
+    flags |= os.O_NOFOLLOW | os.O_CLOEXEC | os.O_NONBLOCK
+    descriptor = os.open(path, flags & ~os.O_TRUNC, file_mode)
+    try:
+        check_status(Path(path), os.fstat(descriptor))
+        if flags & os.O_TRUNC:
+            os.ftruncate(descriptor, 0)
+    except StartError as error:
+        os.close(descriptor)
+        raise PermissionError(errno.EPERM, str(error), str(path)) from None
+    except BaseException:
+        os.close(descriptor)
+        raise
+    return descriptor
+
+
+def warn_if_network_disk(directory: Path, mounts: Path = Path("/proc/self/mountinfo")) -> None:
+    """Log a warning if *directory* is on a network disk; *mounts* lists all mounts."""
+    kind = file_system_type(directory, mounts)
+    if kind in network_types:
+        log.warning(
+            "%s is on a network disk (%s), where locks and mapped files may fail: data can be "
+            "damaged. Choose a local disk, or a volume that only this machine mounts",
+            *(directory, kind),
+        )
+
+
+def file_system_type(directory: Path, mounts: Path) -> str:
+    """Return the type of the file system that has *directory*, "" if it is unknown."""
+    device = directory.stat().st_dev
+    wanted = f"{os.major(device)}:{os.minor(device)}"
+    try:
+        lines = mounts.read_text(errors="replace").splitlines()
+    except OSError:
+        return ""
+    for line in lines:
+        mount, _, source = line.partition(" - ")
+        if mount.split()[2:3] == [wanted]:
+            return source.partition(" ")[0]
+    return ""
+
+
+def warn_if_exposed(path: Path, what: str) -> None:
+    """Log a warning if other users can read or replace the file of a secret; *what* names it."""
+    try:
+        status = path.stat()
+    except OSError:
+        return  # the code that reads the secret reports this
+    if status.st_mode & stat.S_IROTH:
+        log.warning("%s can be read by all users of this machine: %s", what, path)
+    elif is_foreign(status) or is_open_to_others(status):
+        log.warning("%s can be replaced by another user: %s", what, path)
+
+
+def is_foreign(status: os.stat_result) -> bool:
+    """Return whether a file belongs to neither this process's user nor root."""
+    return status.st_uid not in (os.geteuid(), 0)
+
+
+def is_open_to_others(status: os.stat_result) -> bool:
+    """Return whether all users can write to a file, or a group that is not trusted.
+
+    Root's group and those of the process are trusted: Kubernetes volumes use one (fsGroup).
+    """
+    if status.st_mode & stat.S_IWOTH:
+        return True
+    trusted_gids = {0, os.getegid(), *os.getgroups()}
+    return bool(status.st_mode & stat.S_IWGRP) and status.st_gid not in trusted_gids
+
+
+def foreign_file_error(path: Path, status: os.stat_result) -> StartError:
+    """Return the error for a file that belongs to another user."""
+    return StartError(
+        f"{path} belongs to user {status.st_uid}, and this is user {os.geteuid()}",
+        f"Name another directory, start as its owner, or, if it is yours: chown -R {os.geteuid()} "
+        f"{path}",
+    )
+
+
+def sync_directory(path: Path) -> None:
+    """Sync a directory, so that files created in it survive a power cut."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def hint_on_missing(path: str | Path) -> str:
+    """Return a hint for the error that *path* is missing, or "" if there is none."""
+    return (
+        f", but there is {path}.txt, as Notepad names it" if os.path.exists(f"{path}.txt") else ""
+    )
+
+
+def stamp(path: Path) -> Stamp | None:
+    """Return the version of the file at *path*, following links; None if it can't be read."""
+    try:
+        found = os.stat(path)
+    except OSError:
+        return None
+    return found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns

@@ -1,0 +1,75 @@
+"""A command line that a hint offers, written so that it is safe to paste."""
+
+import re
+import shlex
+from argparse import _SubParsersAction
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from regatta.base.errors import StartError
+from regatta.base.printable import UNSAFE
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.registry import module_of
+
+length_max = 300
+RUN_COMMANDS = ("lock", "watch")  # for these, a command follows --
+# A backtick would end the hint, and fish reads these backslashes as escapes even in quotes.
+UNQUOTABLE = re.compile(r"`|\\(?:[\\']|$)")
+
+
+class HintLine(NamedTuple):
+    """A command with its arguments."""
+
+    command: str
+    operands: Sequence[str]  # an action is the first
+    flags: Sequence[str] = ()  # each with its value, as --name=value
+    run: Sequence[str] = ()  # -- and the command after it
+
+    def text(self) -> str:
+        """Return the line for a shell; empty if it is invalid, or can't be shown faithfully."""
+        root = module_of(self.command).parser()
+        parser = parser_for(root, self.operands)
+        start = 0 if parser is root else 1
+        action, operands = self.operands[:start], self.operands[start:]
+        flags = [word for flag in self.flags for word in words_of(flag)]
+        words = [*action, *operands, *flags]
+        if any(word == "--" or parser.is_flag(word) for word in operands):
+            if self.command in RUN_COMMANDS:
+                return ""
+            words = [*action, *flags, "--", *operands]
+        if not is_valid(root, words):
+            return ""
+        words = ["regatta", self.command, *words, *self.run]
+        if any(UNSAFE.search(word) or UNQUOTABLE.search(word) for word in words):
+            return ""
+        line = " ".join(map(quoted, words))
+        return line if len(line) <= length_max else ""
+
+
+def parser_for(root: Parser, words: Sequence[str]) -> Parser:
+    """Return the parser of the action that *words* begin with, or else *root*."""
+    for action in root._actions:
+        if isinstance(action, _SubParsersAction) and words and words[0] in action.choices:
+            found: Parser = action.choices[words[0]]
+            return found
+    return root
+
+
+def is_valid(parser: Parser, words: Sequence[str]) -> bool:
+    """Return whether *parser* accepts *words*, which must not ask for help."""
+    try:
+        parser.parse_args(words)
+    except StartError:
+        return False
+    return True
+
+
+def words_of(flag: str) -> list[str]:
+    """Return a flag as it is usually written: a short one has its value as the next word."""
+    return [flag] if flag.startswith("--") else flag.split("=", 1)
+
+
+def quoted(word: str) -> str:
+    """Return a word quoted for a shell, also for zsh, which expands a leading equals sign."""
+    found = shlex.quote(word)
+    return f"'{word}'" if found.startswith("=") else found

@@ -1,0 +1,123 @@
+"""Many calls at once, on sessions of the Python client that ask as fast as a node answers."""
+
+import asyncio
+import itertools
+import random
+import ssl
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+from regatta.cli.client._load_session import BusyClient, Tally, Template
+from regatta.cli.client.target import Target
+from regatta.cli.exits import NO_ANSWER, CommandError
+from regatta.config.endpoint import parse_endpoint
+from regatta.server.net.carrier import Carrier
+from regatta_client.address import parse_address
+from regatta_client.dialer import headers_for
+
+NUMBER = b"0" * 12  # in a message, in whose place each call has a random one
+
+
+class Workload(NamedTuple):
+    """What is asked over and over."""
+
+    path: str  # of a method of gRPC
+    message: bytes  # which has NUMBER in its key
+
+
+class Load(NamedTuple):
+    """What a node has to bear."""
+
+    calls: list[tuple[float, Workload]]  # with the share of each
+    key_count: int
+    connections: int
+    streams: int  # calls at a time on each connection
+    duration_s: float
+
+
+class LoadConnection(Carrier):
+    """One connection, on which an answer brings the next call until it is aborted."""
+
+    client: BusyClient
+
+    def __init__(self, client: BusyClient) -> None:
+        super().__init__()
+        self.client = client
+        self.ended = self._loop.create_future()
+
+    def begin(self, streams: int) -> None:
+        """Make the first calls."""
+        self.client.start(streams)
+        self.flush()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Tell who waits for the end."""
+        super().connection_lost(exc)
+        self.ended.set_result(None)
+
+
+async def run(target: Target, load: Load) -> tuple[Tally, float]:
+    """Return what has come of all calls, and how many seconds they took. Raises CommandError."""
+    tally, templates, made = Tally(), templates_for(load), []
+    nodes = [(node, context_for(node)) for node in map(target.at, target.addresses)]
+    for node, context in itertools.islice(itertools.cycle(nodes), load.connections):
+        client = BusyClient(
+            headers_for(parse_address(node.address), node.token),
+            tally,
+            templates,
+            key_count=load.key_count,
+            seed=random.getrandbits(64),
+            clock_ns=time.perf_counter_ns,
+        )
+        try:
+            made.append(await connect(node, context, LoadConnection(client)))
+        except OSError as error:
+            problem = f"no connection to {node.address}: {error}"
+            raise CommandError(problem, exit_code=NO_ANSWER) from None
+    begun_s = time.perf_counter()
+    for connection in made:
+        connection.begin(load.streams)
+    await asyncio.wait([connection.ended for connection in made], timeout=load.duration_s)
+    took_s = time.perf_counter() - begun_s
+    for connection in made:
+        connection.abort()
+    await asyncio.gather(*(connection.ended for connection in made))
+    return tally, took_s
+
+
+def templates_for(load: Load) -> list[Template]:
+    """Return the calls as the client takes them."""
+    found, share_below = [], 0.0
+    for share, call in load.calls:
+        share_below += share
+        found.append(Template(share_below, call.path, call.message, call.message.index(NUMBER)))
+    return found
+
+
+async def connect(
+    target: Target, context: ssl.SSLContext | None, connection: LoadConnection
+) -> LoadConnection:
+    """Connect to a node. Raises OSError."""
+    where, loop = parse_endpoint(target.address).where, asyncio.get_running_loop()
+    if isinstance(where, Path):
+        name = "localhost" if context else None
+        await loop.create_unix_connection(
+            lambda: connection, str(where), ssl=context, server_hostname=name
+        )
+    else:
+        await loop.create_connection(lambda: connection, where.host, where.port, ssl=context)
+    return connection
+
+
+def context_for(target: Target) -> ssl.SSLContext | None:
+    """Return how to speak TLS with a node, if that is how it is spoken to."""
+    if not parse_endpoint(target.address).encrypted:
+        return None
+    context = ssl.create_default_context(cafile=target.ca)
+    context.set_alpn_protocols(["h2"])
+    if target.insecure:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if target.cert:
+        context.load_cert_chain(target.cert, target.key)
+    return context

@@ -1,0 +1,160 @@
+"""What can be found out about a node without asking it: its process, directories and machine."""
+
+import os
+import platform
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from importlib import metadata
+from pathlib import Path
+
+from regatta.cli.installation import version
+from regatta.cli.output.columns import aligned
+from regatta.storage.crash import previous_name, report_name
+
+PROC = Path("/proc")
+# Of the machine, and of the node's process; a kernel may be without some.
+MACHINE = ("meminfo", "loadavg", "uptime", "pressure/cpu", "pressure/io", "pressure/memory")
+PROCESS = ("limits", "status", "cgroup", "oom_score_adj", "io")
+CGROUP = ("memory.max", "memory.current", "memory.events", "cpu.max", "cpu.stat")
+log_bytes_max = 8 << 20
+journal_lines_max = 20_000
+journal_s_max = 20.0
+unit = "regatta.service"
+
+
+class NotAvailable(Exception):
+    """A part of the report can't be had; str() is the reason."""
+
+
+def versions() -> str:
+    """Return those of Regatta, of all packages beside it, and of the system."""
+    lines = [version(), f"Kernel: {platform.release()} ({platform.version()})"]
+    lines.append(f"C library: {' '.join(platform.libc_ver())}")
+    try:
+        lines.append(f"System: {platform.freedesktop_os_release()['PRETTY_NAME']}")
+    except (OSError, KeyError):
+        lines.append("System: it does not say")
+    packages = {(one.name or "?", one.version) for one in metadata.distributions()}
+    return "\n".join([*lines, "", *(" ".join(one) for one in sorted(packages))])
+
+
+def machine() -> str:
+    """Return its processors, its memory and how busy it is."""
+    named = [(f"/proc/{name}", PROC / name) for name in MACHINE]
+    own = Path("/sys/fs/cgroup")
+    named += [(f"/sys/fs/cgroup/{name}", own / name) for name in CGROUP]
+    return f"processors: {os.cpu_count()}\n\n{contents(named)}"
+
+
+def contents(named: list[tuple[str, Path]]) -> str:
+    """Return what the files hold that are there, each under its name."""
+    parts = []
+    for name, path in named:
+        with suppress(OSError):
+            if text := path.read_text(errors="replace").rstrip():
+                parts.append(f"== {name}\n{text}\n")
+    return "\n".join(parts)
+
+
+def process_of(directory: Path) -> int:
+    """Return the id of the process that has a node's log open, 0 if none is seen that has."""
+    wanted = str((directory / "data.mdb").resolve())
+    for link in PROC.glob("[0-9]*/fd/*"):
+        try:
+            if os.readlink(link) == wanted:
+                return int(link.parts[2])
+        except OSError:  # it has ended, or is another user's
+            continue
+    return 0
+
+
+def process(number: int) -> str:
+    """Return the limits of a process, what it takes, and what each of its threads does.
+
+    Raises NotAvailable for 0.
+    """
+    if not number:
+        raise NotAvailable("no node runs on these directories, or none of this user")
+    place = PROC / str(number)
+    known = contents([(name, place / name) for name in PROCESS])
+    opened = len(list((place / "fd").iterdir()))
+    head = f"process {number}, open files: {opened}\n"
+    return "\n".join([head, known, "== threads", *threads(place)])
+
+
+def threads(place: Path) -> list[str]:
+    """Return a row for each thread of a process."""
+    rows = [("THREAD", "NAME", "STATE", "CPU TIME", "WAITS IN")]
+    second = os.sysconf("SC_CLK_TCK")
+    for task in sorted((place / "task").iterdir(), key=lambda task: int(task.name)):
+        try:
+            name, _, rest = (task / "stat").read_text().partition("(")[2].rpartition(")")
+            fields = rest.split()
+            waits = (task / "wchan").read_text()
+        except OSError:  # it has just ended
+            continue
+        spent_s = (int(fields[11]) + int(fields[12])) / second
+        rows.append((task.name, name, fields[0], f"{spent_s:.2f} s", waits))
+    return list(aligned(rows))
+
+
+def directory(path: Path) -> str:
+    """Return how large the files of a directory are, and the file system that has them."""
+    disk = os.statvfs(path)
+    free, total = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize
+    lines = [f"{path}: {free:,} of {total:,} bytes and {disk.f_favail:,} files are free"]
+    lines += [f"mounted: {mount}" for mount in [mount_of(path)] if mount]
+    rows = [("BYTES", "ON DISK", "CHANGED", "NAME"), *files_in(path)]
+    return "\n".join([*lines, "", *aligned(rows)])
+
+
+def files_in(path: Path) -> Iterator[tuple[str, str, str, str]]:
+    """Yield a row for each file, in all directories below as well."""
+    for one in sorted(path.rglob("*")):
+        found = one.lstat()
+        changed = time.strftime("%Y-%m-%dT%H:%M:%S%z", time.localtime(found.st_mtime))
+        size, used = f"{found.st_size:,}", f"{512 * found.st_blocks:,}"
+        yield size, used, changed, str(one.relative_to(path))
+
+
+def mount_of(path: Path) -> str:
+    """Return the kernel's line about the file system that has *path*."""
+    device = path.stat().st_dev
+    wanted = f"{os.major(device)}:{os.minor(device)}"
+    lines = (PROC / "self/mountinfo").read_text(errors="replace").splitlines()
+    return next((line for line in lines if line.split()[2:3] == [wanted]), "")
+
+
+def crashes(path: Path) -> str:
+    """Return the crash reports in a node's directory."""
+    found = contents([(name, path / name) for name in (report_name, previous_name)])
+    return found or "none"
+
+
+def end_of(path: Path) -> str:
+    """Return the newest lines of a file."""
+    with path.open("rb") as file:
+        size = file.seek(0, os.SEEK_END)
+        file.seek(max(size - log_bytes_max, 0))
+        return file.read(log_bytes_max).decode(errors="replace")
+
+
+def log_of(number: int) -> str:
+    """Return the newest log lines of a process, or for 0 of the service.
+
+    Raises NotAvailable if they are stored nowhere, and OSError.
+    """
+    errors = PROC / str(number) / "fd/2"
+    if number and errors.is_file():
+        return end_of(errors)
+    chosen = f"_PID={number}" if number else f"--unit={unit}"
+    command = ["journalctl", chosen, f"--lines={journal_lines_max}", "--no-pager", "--output=cat"]
+    try:
+        done = subprocess.run(command, capture_output=True, timeout=journal_s_max, check=True)
+    except (OSError, subprocess.SubprocessError):
+        done = None
+    if done is None or not done.stdout.strip():
+        raise NotAvailable("the journal has none: name the file that has them with --log")
+    return done.stdout[-log_bytes_max:].decode(errors="replace")

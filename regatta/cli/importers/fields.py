@@ -1,0 +1,233 @@
+"""What the fields of an object mean, whoever has written it."""
+
+from collections import Counter
+from collections.abc import Collection
+
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers.json_text import Json, Written
+from regatta.cli.importers.load_warnings import AS_JSON, Notes
+from regatta.cli.importers.stores import OWN_FIELDS, StoreDetector, from_base64
+from regatta.cli.importers.text_stream import Text
+from regatta.cli.importers.validation import (
+    KEY,
+    TTL,
+    VALUE,
+    Ambiguous,
+    ImportOptions,
+    Pair,
+    Refused,
+    encoded,
+    time_left,
+)
+
+ENDS = ("", "_base64", "_text")  # of the names of both fields
+NAMES = {part: {f"{part}{end}" for end in ENDS} for part in (KEY, VALUE)}
+PARTS = NAMES[KEY] | NAMES[VALUE]
+REVISIONS = {"create_revision", "mod_revision"}  # tables assign their own
+# Fields that describe a pair, in lower case and without underscores.
+METADATA = {
+    *(name.replace("_", "") for names in OWN_FIELDS.values() for name in names),
+    *("ttl", "ttlms", "deadlinems", "revision", "table", "type"),
+}
+AS_OBJECTS = "If each list is a pair, convert it with `jq -c '.[] | {key: .[0], value: .[1]}'`."
+LEASED = "Keys with a lease of etcd, which are stored without an expiry time"
+REPLACED = "Keys with U+FFFD, which Consul exports in place of bytes that are not UTF-8"
+FLAGGED = "Keys with flags of Consul, which are left out"
+
+
+class Fields(dict[str, object]):
+    """An object by the names of its fields; *repeated* is a name that came twice."""
+
+    repeated = ""
+
+
+def as_fields(pairs: list[tuple[str, object]]) -> object:
+    """Return an object as Fields, or for a plain pair its values alone, which is faster.
+
+    These are the texts of the key and the value, and the time left or None.
+    """
+    if len(pairs) == 2 or (len(pairs) == 3 and pairs[2][0] == TTL):
+        (first, key), (second, value), *last = pairs
+        if first == KEY and second == VALUE and type(key) is str and type(value) is str:
+            return key, value, last[0][1] if last else None
+    found = Fields(pairs)
+    if len(found) != len(pairs):
+        found.repeated = Counter(name for name, _ in pairs).most_common(1)[0][0]
+    return found
+
+
+def fields_of(found: object) -> Fields | None:
+    """Return the fields of what as_fields() has returned; None for anything else."""
+    if type(found) is tuple:
+        fields = Fields(zip((KEY, VALUE, TTL), found, strict=True))
+        if fields[TTL] is None:
+            del fields[TTL]
+        return fields
+    return found if isinstance(found, Fields) else None
+
+
+class ObjectConverter:
+    """Turns objects into pairs."""
+
+    def __init__(self, json: Json, wanted: ImportOptions, notes: Notes) -> None:
+        self._json, self._wanted, self._notes = json, wanted, notes
+        self._stores = StoreDetector(notes)
+        self._errors = "surrogateescape" if wanted.form == "redis" else "strict"
+
+    def pair(self, found: object, store: str = "") -> Pair:
+        """Return the pair that an object is, which was read last. Raises ValueError.
+
+        *store* is "etcd" or "consul" if the text around the object shows who wrote it.
+        """
+        fields = fields_of(found)
+        if fields is None:
+            problem = 'each must be an object, such as {"key": "ada", "value": "1"}'
+            raise Refused(problem, AS_OBJECTS if isinstance(found, list) else "")
+        if fields.repeated:
+            raise ValueError(f"the field {quoted(fields.repeated)} is there twice")
+        key_name, value_name = self._name(KEY, fields), self._name(VALUE, fields)
+        if self._wanted.form:
+            store = self._wanted.form if self._wanted.form in OWN_FIELDS else ""
+        elif not store and key_name.lower() in PARTS and value_name.lower() in {*PARTS, ""}:
+            store = self._stores.writer_of(fields, key_name, value_name)
+        if not value_name and store == "etcd" and self._may_omit_value(fields, key_name):
+            fields[VALUE], value_name = "", VALUE
+        if store == "consul" and fields.get(value_name, "") is None:
+            fields[value_name] = ""
+        if not (key_name and value_name):
+            raise self._incomplete(fields, VALUE if key_name else KEY)
+        ttl_name = name_in(fields, TTL)
+        left_ms = 0 if ttl_name in ("", key_name, value_name) else time_left(fields[ttl_name])
+        self._tell_of_others(fields, {key_name, value_name, ttl_name or key_name}, store)
+        if not isinstance(fields[key_name], str):
+            raise no_key(key_name, fields[key_name])
+        key = self._part(fields[key_name], key_name, is_encoded=store == "etcd")
+        if store == "consul" and "\ufffd".encode() in key:
+            self._notes.count(REPLACED, self._json)
+        return key, self._part(fields[value_name], value_name, is_encoded=bool(store)), left_ms
+
+    def entry(self, name: str, found: object) -> Pair:
+        """Return the pair that a field of a map is, whose value was read last.
+
+        The name is a key here, and says nothing about the value. Raises ValueError.
+        """
+        if type(found) is not str:
+            self._accept_as_written(found, name)
+            found = self._json.written
+        return encoded(name, self._errors), encoded(found, self._errors), 0
+
+    def _may_omit_value(self, fields: Fields, key_name: str) -> bool:
+        """Tell whether a missing value is empty, as etcd omits those, and not misnamed."""
+        others = {name.lower() for name in fields if name != key_name}
+        return others <= OWN_FIELDS["etcd"] | {TTL, "deadline_ms"} or bool(others & REVISIONS)
+
+    def _tell_of_others(self, fields: Fields, used: set[str], store: str) -> None:
+        expected = OWN_FIELDS.get(store, REVISIONS)
+        for name, found in fields.items():
+            if name in used:
+                continue
+            if name.lower() not in expected:
+                self._notes.say(f"The field {quoted(name)} is left out.")
+            elif name.lower() in ("lease", "flags") and found != "0":
+                self._notes.count(LEASED if store == "etcd" else FLAGGED, self._json)
+
+    def _name(self, part: str, fields: Fields) -> str:
+        """Return the name of the field that has the key or the value; empty if there is none."""
+        if self._wanted.columns:
+            return name_in(fields, self._wanted.columns[part == VALUE])
+        names = [name for name in fields if name.lower() in NAMES[part]]
+        if len(names) > 1:
+            raise Refused(
+                f'there must be either "{names[0]}" or "{names[1]}"',
+                "Remove one of them, or choose with --columns.",
+            )
+        return names[0] if names else ""
+
+    def _incomplete(self, fields: Fields, part: str) -> ValueError:
+        shown = ", ".join(map(to_json, fields)) or "nothing"
+        if self._wanted.columns:
+            missing = to_json(self._wanted.columns[part == VALUE])
+            return ValueError(f"there is no field {missing} among {shown:.200}")
+        return Refused(
+            f'there must be either "{part}" or "{part}_base64", and there is {shown:.200}',
+            "If other fields have key and value, say which, as with --columns=id,name. With "
+            "--format=map, each field is a pair.",
+        )
+
+    def _part(self, found: object, name: str, *, is_encoded: bool) -> bytes:
+        """Return the bytes of a field; its store may have *encoded* it. Raises ValueError."""
+        is_declared = name.lower() in ("key_base64", "value_base64")
+        is_base64 = is_declared or (is_encoded and name.lower() not in ("key_text", "value_text"))
+        if not is_base64 or found is None:
+            if type(found) is str:
+                if name.lower().endswith("_base64"):
+                    self._notes.say(f"The field {quoted(name)} is stored as written, not decoded.")
+                return encoded(found)
+            self._accept_as_written(found, name)
+            return encoded(found if type(found) is Written else written(self._json.written, name))
+        data = from_base64(found)
+        if data is not None:
+            return data
+        problem = "is no base64" if type(found) is str else "must be base64 in quotes"
+        if is_declared or self._wanted.form:
+            remedy = "" if is_declared else "--format=json stores it as it is."
+            raise Refused(f"{quoted(name)} {problem}", remedy)
+        raise Ambiguous(
+            f"{quoted(name)} {problem}, although this looks like the output of etcd or Consul",
+            "Add --format=json to store all keys and values as written.",
+        )
+
+    def _accept_as_written(self, found: object, name: str) -> None:
+        """Note a value that is not a string. Raises ValueError if it is null."""
+        if found is None:
+            raise ValueError(
+                f'{quoted(name)} is null: write "" for an empty value, or leave the pair out'
+            )
+        self._notes.count(AS_JSON, self._json)
+
+
+def entry_among(names: Collection[str]) -> str:
+    """Return a name beside key and value that may be a key of its own; empty if there is none."""
+    if not {KEY, VALUE} <= {name.lower() for name in names}:
+        return ""
+    known = METADATA | {KEY, VALUE}
+    return next((name for name in names if name.lower().replace("_", "") not in known), "")
+
+
+def no_key(name: str, found: object) -> Refused:
+    """Return the error for a field that can't be the key, such as MongoDB's {"$oid": "5f"}."""
+    remedy = "Choose another field with --columns."
+    if inner := fields_of(found):
+        field, part = f".[{quoted(name)}]", f".[{quoted(next(iter(inner)))}]"
+        remedy = (
+            f"{quoted(name)} is an object: take a part of it, as with `jq -c '{field} |= {part}'`."
+        )
+    return Refused("a key must be text or a number", remedy)
+
+
+def name_in(fields: Fields, wanted: str) -> str:
+    """Return the field with this name, in another case if need be; empty if there is none.
+
+    Raises ValueError if several fit equally well.
+    """
+    if wanted in fields:
+        return wanted
+    names = [name for name in fields if name.lower() == wanted.lower()]
+    if len(names) > 1:
+        raise ValueError(f"there must be either {quoted(names[0])} or {quoted(names[1])}")
+    return names[0] if names else ""
+
+
+def quoted(name: str) -> str:
+    """Return the name of a field for a message."""
+    return f"{to_json(name):.100}"
+
+
+def written(text: str, name: str) -> str:
+    """Return the value of a field as it is written in the text of an object."""
+    json = Json(Text(iter([text])), as_fields)
+    for each in json.names():
+        json.value()
+        if each == name:
+            break
+    return json.written

@@ -1,0 +1,294 @@
+"""Pairs in JSON: of Regatta, Consul, etcd and Redis, and as programs write them."""
+
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers.fields import (
+    NAMES,
+    PARTS,
+    ObjectConverter,
+    as_fields,
+    entry_among,
+    fields_of,
+)
+from regatta.cli.importers.json_text import Json
+from regatta.cli.importers.load_warnings import Notes
+from regatta.cli.importers.stores import (
+    CONSUL_EXPORT,
+    DECODED,
+    consul_export_max,
+    is_response_header,
+)
+from regatta.cli.importers.text_stream import Text
+from regatta.cli.importers.validation import (
+    KEY,
+    VALUE,
+    Ambiguous,
+    ImportOptions,
+    Pair,
+    Refused,
+    check,
+    encoded,
+    time_left,
+)
+from regatta.cli.output.text import counted
+
+OF_ETCD = {"header", "kvs", "count", "more"}
+BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
+BYTES = b"\\x"
+QUOTED = (
+    r"Values with \x, stored as written; if they are bytes that `redis-cli --quoted-json` has "
+    "printed, take --json there, and --format=redis here"
+)
+QUOTED_OF_REDIS = (
+    r"Values with \x, stored as written, which is right for `redis-cli --json` but not for "
+    "--quoted-json"
+)
+AS_RECORDS = (
+    "Name the fields that have the key and the value, as with --columns=id,name. With "
+    "--format=map, each field is a pair."
+)
+head_max = 1 << 20  # characters that may be needed to tell what an object is
+names_max = 1000  # of the first object, with which the later objects are compared
+NO_KEYS = (
+    "this list has values without their keys, as `redis-cli --json mget` prints them: "
+    "`redis-cli --json hgetall` prints both"
+)
+NO_VALUES = "All values are empty: --keys-only of etcdctl and keys_only of REST leave them out."
+LOOKS_ENCODED = (
+    "All values look like base64, and are stored as they are. If another store has encoded them, "
+    "load them again with --format=consul."
+)
+
+
+class JsonPairs:
+    """Yields the pairs of a text. Raises ValueError, which names the line."""
+
+    def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
+        self._text, self._wanted, self._notes = text, wanted, notes
+        self._json = Json(text, as_fields)
+        self._records = ObjectConverter(self._json, wanted, notes)
+        self._is_plain = not wanted.columns and wanted.form in ("", "json")
+        self._is_map = wanted.form in ("map", "redis")
+
+    @property
+    def line(self) -> int:
+        """The line of the pair that came last."""
+        return self._json.line
+
+    def __iter__(self) -> Iterator[Pair]:
+        first = self._json.peek()
+        if first == "{":
+            yield from self._objects()
+        elif first == "[":
+            while self._json.peek():
+                yield from self._list()
+        elif first:
+            self._json.value()
+            raise ValueError(f"line {self.line}: this is a value without a key")
+
+    def _objects(self) -> Iterator[Pair]:
+        """Yield the pairs of one or more objects, all of the kind of the first."""
+        form = self._wanted.form
+        fields = {} if self._is_map else self._look_ahead()
+        kind = "map" if self._is_map else kind_of(fields, form)
+        if kind == "answer" and not self._wanted.columns:
+            while self._json.peek():
+                yield from self._answer()
+        elif self._is_map:
+            while self._json.peek():
+                yield from self._map()
+        elif kind == "map" and not self._wanted.columns:
+            yield from self._guessed_maps()
+        else:
+            if not (form or self._wanted.columns) and (name := entry_among(fields)):
+                yield self._first_of_several(name)
+            yield from self._plain() if self._is_plain else self._lines()
+
+    def _first_of_several(self, name: str) -> Pair:
+        """Return the pair of an object with another field. Raises Ambiguous if it is alone."""
+        pair, line = self._pair(self._json.value()), self.line
+        if not self._json.peek():
+            raise Ambiguous(
+                f"line {line}: the only object has {to_json(name):.100} beside key and value, so "
+                "it may be one pair, or a pair in each field",
+                "Add --format=json if the object is one pair, or --format=map if each field is.",
+            )
+        return pair
+
+    def _look_ahead(self) -> Mapping[str, object]:
+        """Return the fields of the object that comes next, or those that are in its head."""
+        while True:
+            text, found = self._text, dict[str, object]()
+            ahead = Json(Text(iter([text.held[text.at :]])), as_fields)
+            try:
+                for name in ahead.names():
+                    found[name] = None
+                    found[name] = ahead.value()
+                return found
+            except ValueError:
+                pass  # it goes on behind what is held, or is wrong
+            if len(text.held) - text.at > head_max or not text.more():
+                return found
+
+    def _guessed_maps(self) -> Iterator[Pair]:
+        """Yield the pairs of objects that seem to be maps. Raises Ambiguous for records.
+
+        Records have a key and a value, or repeat the names of the first object.
+        """
+        first_names: set[bytes] = set()
+        is_first = True
+        while self._json.peek():
+            parts: set[str] = set()
+            for pair in self._map():
+                name = pair[0].decode()
+                if not is_first and pair[0] in first_names:
+                    raise Ambiguous(
+                        f"line {self.line}: the first object has {to_json(name):.100}, too, so "
+                        "these may be records without the fields key and value",
+                        AS_RECORDS,
+                    )
+                if name.lower() in PARTS:
+                    parts.add(name.lower())
+                    if parts & NAMES[KEY] and parts & NAMES[VALUE]:
+                        raise Ambiguous(
+                            f"line {self.line}: this object has the fields key and value, but the "
+                            "fields before them were read as pairs",
+                            "Add --format=map if each field is a pair, or --format=json if each "
+                            "object is one.",
+                        )
+                if is_first and len(first_names) < names_max:
+                    first_names.add(pair[0])
+                yield pair
+            is_first = False
+
+    def _plain(self) -> Iterator[Pair]:
+        """Yield the pairs of objects that follow one another; those of `regatta dump` are fast."""
+        json, key_max, value_max = self._json, limits.key_bytes_max, limits.value_bytes_max
+        looks_encoded, is_padded = True, False
+        while json.peek():
+            found = json.value()
+            if type(found) is not tuple:
+                yield self._pair(found)
+                continue
+            key, value, left = found
+            if looks_encoded:
+                looks_encoded = bool(BASE64.fullmatch(value))
+                is_padded = is_padded or value.endswith("=")
+            try:
+                pair = key.encode(), value.encode(), time_left(left)
+            except ValueError:
+                pair = self._pair(found)  # says what is wrong
+            if not 0 < len(pair[0]) <= key_max or len(pair[1]) > value_max:
+                pair = self._pair(found)  # says what is wrong
+            yield pair
+        if looks_encoded and is_padded and not self._wanted.form:
+            self._notes.say(LOOKS_ENCODED)
+
+    def _lines(self) -> Iterator[Pair]:
+        while self._json.peek():
+            yield self._pair(self._json.value())
+
+    def _list(self) -> Iterator[Pair]:
+        if self._json.peek() != "[":
+            self._json.value()
+            raise ValueError(f"line {self.line}: a list was expected, as before")
+        store = ""
+        if self._is_plain and not self._wanted.form:
+            store = "consul" if self._json.begins_with(CONSUL_EXPORT, consul_export_max) else ""
+        if store:
+            self._notes.say(DECODED[store])
+        for first in self._json.elements():
+            if self._is_map and first == "{":
+                yield from self._map()
+                continue
+            found = self._json.value()
+            if first in '"n':
+                raise ValueError(f"line {self.line}: {NO_KEYS}")
+            yield self._pair(found, store)
+
+    def _answer(self) -> Iterator[Pair]:
+        """Yield the pairs of an answer of etcd or REST, which may be one line of many GB."""
+        count, has_values = 0, False
+        for name in self._json.names():
+            if name == "kvs":
+                for _ in self._json.elements():
+                    pair = self._pair(self._json.value(), "etcd")
+                    count, has_values = count + 1, has_values or bool(pair[1])
+                    yield pair
+                continue
+            found = self._json.value()
+            if name not in OF_ETCD:
+                raise Ambiguous(
+                    f"line {self.line}: this began as a response of etcd or the REST API, but "
+                    f"those have no field {to_json(name):.100}",
+                    "Load the files one by one. With --format=map, each field is a pair.",
+                )
+            if found is True and name == "more":
+                pairs = counted(count, "pair")
+                self._notes.say(f"The response is cut off: its range has more than {pairs}.")
+        if count and not has_values:
+            self._notes.say(NO_VALUES)
+
+    def _map(self) -> Iterator[Pair]:
+        """Yield the pairs of an object that has values by their keys."""
+        for name in self._json.names():
+            found = self._json.value()
+            try:
+                if not self._wanted.form and has_pairs(found):
+                    raise in_list(name)
+                pair = self._records.entry(name, found)
+                check(pair)
+                if BYTES in pair[1]:
+                    is_redis = self._wanted.form == "redis"
+                    self._notes.count(QUOTED_OF_REDIS if is_redis else QUOTED, self)
+            except ValueError as error:
+                raise located(error, self.line) from None
+            yield pair
+
+    def _pair(self, found: object, store: str = "") -> Pair:
+        if type(found) is tuple and self._is_plain and not store:
+            with suppress(ValueError):  # whose cause is found below
+                pair = encoded(found[0]), encoded(found[1]), time_left(found[2])
+                check(pair)
+                return pair
+        try:
+            pair = self._records.pair(found, store)
+            check(pair)
+        except ValueError as error:
+            raise located(error, self.line) from None
+        return pair
+
+
+def kind_of(fields: Mapping[str, object], form: str) -> str:
+    """Return what an object with these fields is: an "answer" of etcd, a "record" or a "map"."""
+    if fields.keys() <= OF_ETCD and (
+        is_response_header(fields.get("header")) or (form and "kvs" in fields)
+    ):
+        return "answer"
+    return "record" if form or PARTS & {name.lower() for name in fields} else "map"
+
+
+def in_list(name: str) -> Ambiguous:
+    """Return the error for a field of a map whose value is a list of pairs."""
+    shown = f"{to_json(name):.100}"
+    remedy = f"Take it out with `jq '.[{shown}]'`, or store it as a value with --format=map."
+    if name == "kvs":
+        remedy += " --format=etcd decodes its pairs from base64; --format=json does not."
+    return Ambiguous(f"the pairs seem to be in a list that is called {shown}", remedy)
+
+
+def has_pairs(found: object) -> bool:
+    """Tell whether a value is a list of pairs."""
+    fields = fields_of(found[0]) if isinstance(found, list) and found else None
+    names = {name.lower() for name in fields or ()}
+    return KEY in names and (VALUE in names or "mod_revision" in names)
+
+
+def located(error: ValueError, line: int) -> Refused:
+    """Return an error with the number of the line."""
+    kind = type(error) if isinstance(error, Refused) else Refused
+    return kind(f"line {line}: {error}", getattr(error, "remedy", ""))

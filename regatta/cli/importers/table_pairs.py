@@ -1,0 +1,382 @@
+"""Pairs in tables that spreadsheets and databases write: CSV, with whatever separates the cells."""
+
+import csv
+import re
+from collections.abc import Iterator
+
+from regatta.base.saved_text import BYTE_ORDER_MARKS
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.importers.load_warnings import SHORTENED, Notes
+from regatta.cli.importers.table_layout import (
+    ALWAYS_QUOTED,
+    SEPARATORS,
+    Layout,
+    cells_of,
+    divides_json,
+    find_layout,
+    malformed,
+    plain,
+)
+from regatta.cli.importers.table_rows import (
+    Dialect,
+    Line,
+    LineReader,
+    Malformed,
+    Quoted,
+    has_bare_quote,
+    is_empty,
+    split,
+)
+from regatta.cli.importers.text_stream import Text
+from regatta.cli.importers.validation import (
+    KEY,
+    VALUE,
+    Ambiguous,
+    ImportOptions,
+    Pair,
+    Refused,
+    check,
+    encoded,
+    time_left,
+)
+from regatta.cli.output.text import counted
+
+# What a spreadsheet shows of a number or a result that it has in full.
+NOT_WHOLE = re.compile(
+    r"-?\d([.,]\d+)?E[+-]?\d{2,}|#{3,}|#(REF!|N/A|NAME\?|VALUE!|DIV/0!|NULL!|NUM!)"
+)
+ESCAPE = re.compile(r"\\[\\tnrN]")  # as PostgreSQL and MySQL write them between tabs
+RULE = re.compile(r" *:?-+:? *")  # a cell of the line below the header of a Markdown table
+MARK = "\ufeff"
+END_NAMES = {"\n": "LF", "\r\n": "CR LF", "\r": "CR"}
+MIXED_ENDS = "Rows whose LF or CR LF differs from the first line end (--line-end can make it data)"
+EMPTY_CELLS = "Rows with empty cells beyond the last column, which are left out"
+EXTRA_CELLS = "Rows with cells beyond the last column, which are left out"
+JOINED = "Headers of files that were joined, which are left out"
+LIKE_HEADER = "Rows that look like a header, and are stored as pairs"
+LIKE_RULE = "Rows that look like the rule of a Markdown table, and are stored as pairs"
+ESCAPES = r"Rows with backslash escapes such as \n, which are stored as written"
+CTRL_Z = "The last row ends with Ctrl-Z, which is read as data."
+QUOTES = "Add --quotes=csv if quotes enclose cells, or --quotes=none if they are data."
+SPACES = "Add --spaces=trim to remove the spaces around cells, or --spaces=keep to store them."
+DIVIDED = (
+    "Put quotes around that cell and write its own quotes twice, or separate cells with tabs. "
+    "--quotes=none --drop-extra-cells stores only its first part."
+)
+EXTRA = (
+    "Put quotes around a cell that contains the separator, or add --drop-extra-cells to leave "
+    "such cells out."
+)
+
+
+class TablePairs:
+    """Yields the pairs of a text. Raises ValueError, which names the line."""
+
+    def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
+        self._lines = LineReader(text.lines(wanted.line_end or "any"))
+        self._wanted, self._notes = wanted, notes
+        self._body: Body | None = None
+
+    @property
+    def line(self) -> int:
+        """The line of the pair that came last."""
+        return self._body.line if self._body else 0
+
+    def __iter__(self) -> Iterator[Pair]:
+        first_end = next(self._lines.ahead(), ("", ""))[1]
+        if layout := find_layout(self._lines, self._wanted):
+            self._notes.say(described(layout, self._lines.count))
+            end = first_end if self._lines.count else ""
+            self._body = Body(self._lines, layout, end, self._wanted, self._notes)
+            yield from self._body
+
+
+class Body:
+    """Yields the pairs below the header, and checks each row against what was guessed before it."""
+
+    def __init__(
+        self, lines: LineReader, layout: Layout, end: str, wanted: ImportOptions, notes: Notes
+    ) -> None:
+        """*end* is the end of the lines above, or empty if there are none."""
+        self._lines, self._layout, self._wanted, self._notes = lines, layout, wanted, notes
+        self.line = 0  # in which the row that came last begins
+        self._end = end
+        self._needed = max(layout.key, layout.value) + 1
+        header = layout.header
+        names = [header[column] for column in (layout.key, layout.value) if column < len(header)]
+        self._names = [name.strip().lower() for name in names] or [KEY, VALUE]
+        # Spaces around cells are data, unless a flag or spaces in the header call that in doubt.
+        is_padded = any(type(name) is not Quoted and name != name.strip(" ") for name in names)
+        self._spaces = wanted.spaces or ("" if is_padded or layout.pads_quotes else "keep")
+        self._is_spaced = all(type(name) is Quoted or has_one_space(name) for name in header[1:])
+        self._had_space: bool | None = None
+        is_csv = layout.separator in ALWAYS_QUOTED or any(type(one) is Quoted for one in header)
+        self._quotes = wanted.quotes or ("csv" if is_csv else "")  # empty while it is undecided
+        self._are_quotes_guessed = not self._quotes
+        self._is_markdown = False
+        self._same_until = 0  # up to this line, quotes make no difference to the pairs
+        self._dialect = Dialect(layout.separator, self._quotes != "none", self._spaces != "keep")
+        # The csv module is faster, where it doesn't matter which cells were quoted.
+        self._is_standard = (self._quotes, self._spaces, wanted.line_end) == ("csv", "keep", "")
+        self._standard = csv.reader([], delimiter=layout.separator, strict=True).dialect
+
+    def __iter__(self) -> Iterator[Pair]:
+        lines = self._lines
+        below_header = lines.count + 1 if self._layout.header else 0
+        for line in lines:
+            self.line = lines.count
+            row = self._row(line)
+            if is_empty(row):
+                continue
+            if self.line == below_header and self._is_rule(row):
+                self._is_markdown = True
+                self._notes.say(
+                    f"Line {self.line} is the rule of a Markdown table, and is left out."
+                )
+                continue
+            if self._names[0] in line[0].lower():
+                self._check_for_header(row)
+            yield self._pair(row)
+
+    def _is_rule(self, row: list[str]) -> bool:
+        """Tell whether a row is like `|---|:-:|` or `---|---`; `-|-` is a pair."""
+        if self._layout.separator != "|" or any(type(cell) is Quoted for cell in row):
+            return False
+        if not (row[0].strip(" ") or row[-1].strip(" ")):
+            return len(row) > 2 and all(map(RULE.fullmatch, row[1:-1]))
+        return len(row) > 1 and all(RULE.fullmatch(cell) and "---" in cell for cell in row)
+
+    def _check_for_header(self, row: list[str]) -> None:
+        """Handle a row that names the columns in other places. Raises Ambiguous."""
+        layout, cells = self._layout, list(map(plain, row))
+        if not set(self._names) <= set(cells):
+            return
+        if [*cells[layout.key :][:1], *cells[layout.value :][:1]] == self._names:
+            return  # the rows below it are read correctly
+        if layout.header and not self._wanted.header:
+            raise Ambiguous(
+                f"line {self.line}: this may be a pair, or the header of another file whose "
+                "columns are in another order",
+                f"Load the files one by one. If it is a pair, add --header={layout.header_line}.",
+            )
+        self._notes.count(LIKE_HEADER, self)
+
+    def _row(self, line: Line) -> list[str]:
+        """Return the cells of the row that begins with *line*."""
+        if line[0].startswith(MARK):
+            line = self._without_mark(line[0]), line[1]
+        has_quote = '"' in line[0]
+        if has_quote and not self._quotes and self.line > self._same_until:
+            self._lines.put_back(line)
+            self._decide_quotes()
+            next(self._lines)
+        row, end = self._split(line)
+        if has_quote and self._are_quotes_guessed and self._quotes == "csv" and has_bare_quote(row):
+            problem = "this row has a quote in an unquoted cell, but other cells are in quotes"
+            raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
+        if end != self._end:
+            self._check_end(end, row)
+        return row
+
+    def _split(self, line: Line) -> tuple[list[str], str]:
+        """Return the cells of a row, and its line end. Raises Ambiguous."""
+        text, end = line
+        if self._is_standard and end and '"' in text:
+            try:
+                return next(csv.reader([text], self._standard)), end
+            except csv.Error:
+                pass  # the row has more lines, a very long cell or a mistake
+        try:
+            return split(line, self._lines, self._dialect)
+        except Malformed:
+            self._check_json(text.split(self._layout.separator))
+            raise malformed(self.line) from None
+
+    def _check_json(self, row: list[str]) -> None:
+        """Raise Ambiguous if the separator has divided JSON in the key or the value."""
+        columns = (column for column in (self._layout.key, self._layout.value) if column < len(row))
+        if not self._wanted.drops_extra_cells and any(divides_json(row, one) for one in columns):
+            problem = "the separator divides what seems to be JSON in a cell without quotes"
+            raise Ambiguous(f"line {self.line}: {problem}", DIVIDED)
+
+    def _without_mark(self, text: str) -> str:
+        """Return a line that begins with a byte-order mark, as it is to be read."""
+        encoding = self._wanted.encoding
+        if encoding and encoding not in BYTE_ORDER_MARKS.values():
+            return text
+        if cells_of(text[1:], self._layout.separator, self._wanted) == self._layout.header:
+            self._notes.count(JOINED, self)
+            return ""
+        if encoding or not text[1:]:
+            return text[1:]
+        raise Ambiguous(
+            f"line {self.line}: this row begins with a byte-order mark, as if files were joined",
+            "Add --encoding=utf-8-sig to remove such marks, or --encoding=utf-8 to store them; "
+            "for UTF-16, --encoding=utf-16 or --encoding=utf-16-le.",
+        )
+
+    def _decide_quotes(self) -> None:
+        """Decide from the next rows whether quotes enclose cells. Raises Ambiguous."""
+        as_data = self._dialect._replace(has_quotes=False)
+        quoted, is_malformed = self._lines.sample(self._dialect)
+        literal, _ = self._lines.sample(as_data)
+        is_csv = not is_malformed and not any(map(has_bare_quote, quoted))
+        if not all(map(self._fits, literal)):
+            has_quoted = any(type(cell) is Quoted for row in quoted for cell in row)
+            self._quotes = "csv" if has_quoted else "none"
+        elif not is_csv or not all(map(self._fits, quoted)):
+            self._quotes = "none"
+        elif self._parts_of(quoted) == self._parts_of(literal):
+            self._same_until = self.line + len(literal) - 1
+            return
+        else:
+            problem = "from here on, quotes may enclose cells or be part of them"
+            raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
+        if self._quotes == "none":
+            self._dialect = as_data
+            self._notes.say("Quotes are read as data, as with --quotes=none.")
+        else:
+            self._notes.say("Quotes enclose cells, as with --quotes=csv.")
+
+    def _fits(self, row: list[str]) -> bool:
+        """Tell whether a row has an acceptable number of cells."""
+        is_too_long = any(row[self._layout.width :]) and not self._wanted.drops_extra_cells
+        return len(row) >= self._needed and not is_too_long
+
+    def _parts_of(self, rows: list[list[str]]) -> list[tuple[str, str]]:
+        return [(row[self._layout.key], row[self._layout.value]) for row in rows]
+
+    def _check_end(self, end: str, row: list[str]) -> None:
+        """Handle a row that ends differently from the first. Raises Ambiguous for a stray CR."""
+        if not end:
+            if row[-1].endswith("\x1a") and type(row[-1]) is not Quoted:
+                self._notes.say(CTRL_Z)
+        elif self._wanted.line_end or (end != "\r" and is_empty(row)):
+            return
+        elif not self._end:
+            self._end = end
+        elif "\r" in (end, self._end):
+            usual = END_NAMES[self._end if end == "\r" else end].replace(" ", "").lower()
+            raise Ambiguous(
+                f"line {self.line}: this row ends with {END_NAMES[end]}, but the first with "
+                f"{END_NAMES[self._end]}",
+                f"Add --line-end={usual} if a lone CR is data, or --line-end=any if it ends rows.",
+            )
+        else:
+            self._notes.count(MIXED_ENDS, self)
+
+    def _pair(self, row: list[str]) -> Pair:
+        layout = self._layout
+        if len(row) != layout.width:
+            self._check_width(row)
+        key, value = row[layout.key], row[layout.value]
+        if not layout.header and len(row) > 2:  # nothing else tells that the rows are too wide
+            self._check_json(row)
+        if layout.separator == "|":
+            self._check_markdown(key, value)
+        if self._spaces != "keep":
+            key, value = self._trimmed(key, layout.key), self._trimmed(value, layout.value)
+        if NOT_WHOLE.fullmatch(value) or NOT_WHOLE.fullmatch(key):
+            self._notes.count(SHORTENED, self)
+        if key.lower() == self._names[0] and value.lower() == self._names[-1]:
+            self._notes.count(LIKE_HEADER, self)
+        if layout.separator == "\t" and (ESCAPE.search(value) or ESCAPE.search(key)):
+            self._notes.count(ESCAPES, self)
+        left = "" if layout.left is None else "".join(row[layout.left : layout.left + 1]).strip()
+        try:
+            pair = encoded(key), encoded(value), time_left(left)
+            check(pair)
+        except ValueError as error:
+            if not key:  # as a wrong separator or wrong quotes can make it
+                raise self._refusal(str(error), "Complete the row or remove it.") from None
+            raise ValueError(f"line {self.line}: {error}") from None
+        return pair
+
+    def _check_markdown(self, key: str, value: str) -> None:
+        """Note a rule that is stored. Raises Refused for a bar that Markdown has escaped."""
+        if RULE.fullmatch(key) and RULE.fullmatch(value):
+            self._notes.count(LIKE_RULE, self)
+        if self._is_markdown and (key.endswith("\\") or value.endswith("\\")):
+            problem = r"a cell of this Markdown table has \|, and escapes are not read"
+            raise Refused(f"line {self.line}: {problem}", "Write the table as CSV.")
+
+    def _check_width(self, row: list[str]) -> None:
+        """Handle a row with more or fewer cells than the table has columns. Raises Refused."""
+        layout, cells = self._layout, counted(len(row), "cell")
+        extra = row[layout.width :]
+        if self._spaces == "trim":
+            extra = [cell.strip(" ") for cell in extra]
+        if len(row) < self._needed:
+            raise self._refusal(
+                f"this row has {cells}, and the pair needs {self._needed}: {to_json(row[0][:40])}",
+                "Complete the row or remove it.",
+            )
+        if self._wanted.drops_extra_cells:
+            if any(extra):
+                self._notes.count(EXTRA_CELLS, self)
+        elif any(extra):
+            number, cell = next(one for one in enumerate(extra, layout.width + 1) if one[1])
+            limit = "the header" if layout.header else f"the {layout.width} cells of other rows"
+            raise self._refusal(f"cell {number} is beyond {limit}: {to_json(cell[:40])}", EXTRA)
+        elif extra:
+            self._notes.count(EMPTY_CELLS, self)
+        elif not layout.header:
+            problem = f"this row has {cells}, but the rows above have {layout.width}"
+            raise Ambiguous(f"line {self.line}: {problem}", EXTRA)
+
+    def _refusal(self, problem: str, remedy: str) -> Refused:
+        """Return the error for a row that may be wrong, or may show that a guess was."""
+        hints = []
+        if not (self._wanted.separator or self._layout.header):
+            hints.append("--separator names what separates the cells.")
+        if self._are_quotes_guessed and self._quotes:
+            hints.append(QUOTES)
+        kind = Ambiguous if hints else Refused
+        return kind(f"line {self.line}: {problem}", " ".join([remedy, *hints]))
+
+    def _trimmed(self, cell: str, column: int) -> str:
+        """Return a cell without its padding. Raises Ambiguous if spaces may be data.
+
+        Without a flag, the only padding is one space after every separator, as in the header.
+        """
+        if type(cell) is Quoted or not cell:
+            return cell
+        if self._spaces == "trim":
+            return cell.strip(" ")
+        if self._is_spaced and column and not cell.startswith("  "):
+            has_space = cell[0] == " "
+            if self._had_space is None and has_space:
+                self._notes.say("The space after each separator is left out.")
+            if self._had_space in (None, has_space):
+                self._had_space = has_space
+                return cell.removeprefix(" ")
+        elif cell == cell.strip(" "):
+            return cell
+        problem = f"spaces may be padding, as in the header, or data: {to_json(cell[:40])}"
+        raise Ambiguous(f"line {self.line}: {problem}", SPACES)
+
+
+def has_one_space(name: str) -> bool:
+    """Tell whether a name in a header has one space before it, and none after it."""
+    return name == f" {name.strip()}"
+
+
+def described(layout: Layout, lines_above: int) -> str:
+    """Return a note that says how a table is read, and what is left out."""
+    name = SEPARATORS.get(layout.separator)
+    said = [f"A table with {f'{name}s' if name else to_json(layout.separator)} between its cells"]
+    unused = [
+        column
+        for column in range(layout.width)
+        if column not in (layout.key, layout.value, layout.left)
+    ]
+    if layout.header:
+        said.append(f"the header is line {layout.header_line}")
+    else:
+        said.append(f"without a header{', from line 2 on' if lines_above else ''}")
+    names = [cell.strip() for cell in layout.header]
+    names += [""] * (layout.width - len(names))
+    others = [to_json(names[one]) if names[one] else f"column {one + 1}" for one in unused]
+    if others:
+        said.append(f"left out: {', '.join(others):.200}")
+    return "; ".join(said) + "."

@@ -1,0 +1,50 @@
+"""A text of any size, of which only what is being read is in memory."""
+
+import re
+from collections.abc import Iterator
+
+from regatta.base.saved_text import count_line_ends
+
+held_max = 16 << 20  # a value of 2 MiB, with an escape for every byte
+LINE_ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r", "any": "\r\n?|\n"}
+
+
+class Text:
+    """Holds what comes from *at* on, and reads more when it is asked to."""
+
+    def __init__(self, pieces: Iterator[str]) -> None:
+        self._pieces = pieces
+        self._dropped_lines = 0
+        self.held, self.at = "", 0
+
+    def more(self) -> bool:
+        """Read on, and tell whether there was more. Raises ValueError if it is too much at once."""
+        self._dropped_lines += count_line_ends(self.held, self.at)
+        kept = [self.held[self.at :]]
+        size = goal = len(kept[0])
+        if size > held_max:
+            line = self._dropped_lines + 1
+            raise ValueError(f"line {line}: a single value has more than {held_max >> 20} MiB")
+        # As much again, since whoever asks begins anew with what is held.
+        while size <= goal * 2 and (piece := next(self._pieces, None)) is not None:
+            kept.append(piece)
+            size += len(piece)
+        self.held, self.at = "".join(kept), 0
+        return size > goal
+
+    def line_of(self, position: int) -> int:
+        """Return the number of the line in which a position of what is held is."""
+        return self._dropped_lines + count_line_ends(self.held, position) + 1
+
+    def lines(self, line_end: str) -> Iterator[tuple[str, str]]:
+        """Yield the lines from here on, each with its end, which the last one may lack."""
+        search = re.compile(LINE_ENDS[line_end]).search
+        while True:
+            if found := search(self.held, self.at):
+                line = self.held[self.at : found.start()]
+                self.at = found.end()
+                yield line, found[0]
+            elif not self.more():
+                if self.held not in ("", "\x1a"):  # Ctrl-Z marks the end of a file in DOS
+                    yield self.held, ""
+                return

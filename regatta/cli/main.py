@@ -1,0 +1,111 @@
+"""The command `regatta`: chooses the subcommand to run, and turns errors into exit codes."""
+
+import gc
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from io import TextIOWrapper
+from typing import NoReturn
+
+from regatta.base.errors import StartError
+from regatta.base.printable import printable
+from regatta.cli.exits import FAILED, INTERRUPTED, SUCCESS, Misread, exit_code_of
+from regatta.cli.registry import COMMANDS, module_of
+
+
+def entry() -> NoReturn:
+    """Run the command that this process was started for, and end the process."""
+    code = main()
+    if logging := sys.modules.get("logging"):  # most commands save the time to load it
+        logging.shutdown()
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(OSError):
+            stream.flush()
+    # exit() would unload OpenSSL, which can crash a librdkafka thread that is connecting to a
+    # broker, and gRPC, which takes 20 ms.
+    os._exit(code)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Run the command and return its exit code; an error is printed in two lines at most."""
+    open_standard_streams()
+    arguments = sys.argv[1:] if arguments is None else arguments
+    try:
+        return run(arguments)
+    except Misread as error:
+        from regatta.cli.arguments.suggestion import suggested  # slow, and rarely needed
+
+        error.remedy = suggested(arguments) or error.remedy
+        print_error(error)
+        return exit_code_of(error)
+    except StartError as error:
+        print_error(error)
+        return exit_code_of(error)
+    except ModuleNotFoundError as error:
+        from regatta.cli.installation import explained
+
+        print_error(explained(error))
+        return FAILED
+    except KeyboardInterrupt:
+        return SUCCESS  # the signal came before there was a node to stop
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Run the subcommand in *arguments* and return its exit code. Raises StartError."""
+    if len(arguments) == 2 and arguments[0] == "help" and arguments[1] in COMMANDS:
+        arguments = [arguments[1], "--help"]
+    if arguments and arguments[0] in COMMANDS:
+        return command(arguments[0], arguments[1:])
+    from regatta.cli.subcommands import start  # takes longer than most commands
+
+    return start.run(arguments)
+
+
+def command(name: str, arguments: Sequence[str]) -> int:
+    """Import the module of a subcommand and run it."""
+    gc.set_threshold(100_000)  # imports create no garbage, only objects that stay
+    try:
+        code: int = module_of(name).run(arguments)
+        sys.stdout.flush()
+    except KeyboardInterrupt:
+        return INTERRUPTED  # the command did not finish
+    except BrokenPipeError:  # the reader has closed the pipe
+        from regatta.cli.output.text import discard
+
+        discard()
+        return SUCCESS
+    except (ValueError, OverflowError) as error:
+        from regatta.cli.client.connection import refused_argument
+
+        if refusal := refused_argument(error):
+            raise refusal from None
+        raise
+    return code
+
+
+def print_error(error: StartError) -> None:
+    """Print an error and, if it has one, its remedy on standard error."""
+    lines = [f"regatta: {error}", error.remedy]
+    try:
+        text = (printable(line, lines=True) for line in filter(None, lines))
+        print("\n".join(text), file=sys.stderr, flush=True)
+    except OSError:
+        return  # standard error is closed: only the exit code can report the error
+
+
+def open_standard_streams() -> None:
+    """Open whichever of the three standard descriptors was closed by the caller.
+
+    Otherwise a database file or a socket would get its number, and a message meant for standard
+    error would be written into it.
+    """
+    while (descriptor := os.open(os.devnull, os.O_RDWR)) <= 2:
+        os.set_inheritable(descriptor, True)
+    os.close(descriptor)
+    # Python sets a stream to None if its descriptor was closed at the start.
+    sys.stdin = sys.stdin or os.fdopen(0)
+    sys.stdout = sys.stdout or os.fdopen(1, "w")
+    sys.stderr = sys.stderr or os.fdopen(2, "w")
+    if isinstance(sys.stdout, TextIOWrapper):  # a locale may lack characters that help has
+        sys.stdout.reconfigure(errors="backslashreplace")

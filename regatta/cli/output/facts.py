@@ -1,0 +1,28 @@
+"""Rows of named values, such as those about tables, in the form that -o names."""
+
+import argparse
+from collections.abc import Mapping, Sequence
+
+from regatta.base.printable import printable
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output.columns import aligned
+from regatta.cli.output.text import print_text, write
+
+
+def add_format_flag(parser: argparse.ArgumentParser) -> None:
+    """Add the flag that names the form."""
+    parser.add_argument("-o", dest="format", choices=("text", "json", "jsonl", "table"))
+
+
+def print_facts(rows: Sequence[Mapping[str, object]], form: str | None) -> None:
+    """Print rows of named values; in the form `text` only the first value of each."""
+    if form == "json":
+        print_text(to_json(rows))
+    elif form == "jsonl":
+        write(to_json(row).encode() + b"\n" for row in rows)
+    elif form == "table" and rows:
+        head = [name.upper().replace("_", " ") for name in rows[0]]
+        cells = ([printable(str(fact)) for fact in row.values()] for row in rows)
+        write(f"{line}\n".encode() for line in aligned([head, *cells]))
+    else:
+        write(f"{printable(str(next(iter(row.values()))))}\n".encode() for row in rows)

@@ -1,0 +1,109 @@
+"""Pairs on standard output, in the form that -o names.
+
+A pipe gets bytes as they are stored; a terminal gets no control characters.
+"""
+
+import argparse
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING
+
+from regatta.cli.formats.encoding import readable
+from regatta.cli.output.text import is_terminal, write
+
+if TYPE_CHECKING:
+    from regatta_client import Pair
+
+ENDS = {"text": b"\n", "raw": b"", "raw0": b"\0"}
+FORMATS = ("text", "json", "jsonl", "table", "raw", "raw0")
+VALUE, KEYS, PAIRS = "value", "keys", "pairs"  # what is printed
+
+
+PARTS: "dict[str, Callable[[Pair], tuple[bytes, ...]]]" = {
+    VALUE: lambda pair: (pair.value,),
+    KEYS: lambda pair: (pair.key,),
+    PAIRS: lambda pair: (pair.key, pair.value),
+}
+
+
+def add_format_flag(parser: argparse.ArgumentParser) -> None:
+    """Add the flag that names the form."""
+    parser.add_argument(
+        "-o",
+        dest="format",
+        choices=FORMATS,
+        help="raw is the values' bytes alone, raw0 has a zero byte after each",
+    )
+
+
+def print_pairs(pairs: "Iterable[Pair]", form: str | None, what: str) -> None:
+    """Print pairs as they come, or a part of each; without a form, it depends on the output."""
+    if form is None:
+        form = "raw" if what == VALUE and not is_terminal() else "text"
+    if what == PAIRS and form in ("raw", "raw0"):
+        what = VALUE
+    if form == "json" and what != VALUE:
+        write(as_list(as_json(pairs, what)))
+    elif form in ("json", "jsonl"):
+        write(as_json(pairs, what))
+    elif form == "table":
+        write(as_table(pairs, what))
+    elif is_terminal():
+        write(on_terminal(pairs, what))
+    else:
+        write(as_stored(pairs, what, ENDS[form]))
+
+
+def on_terminal(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
+    """Yield a line for each pair. A value that is printed alone may itself have lines."""
+    if what == VALUE:
+        for pair in pairs:
+            yield readable(pair.value, lines=True).removesuffix("\n").encode() + b"\n"
+        return
+    for pair in pairs:
+        yield "\t".join(map(readable, PARTS[what](pair))).encode() + b"\n"
+
+
+def as_stored(pairs: "Iterable[Pair]", what: str, end: bytes) -> Iterator[bytes]:
+    """Yield the bytes that are stored, with *end* behind those of each pair."""
+    for pair in pairs:
+        yield b"\t".join(PARTS[what](pair)) + end
+
+
+def as_json(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
+    """Yield a line for each pair, with an object."""
+    from regatta.cli.formats.json_lines import field, to_json
+
+    for pair in pairs:
+        facts: dict[str, object] = {**field("key", pair.key)}
+        if what != KEYS:
+            facts |= field("value", pair.value)
+        facts |= {"create_revision": pair.create_revision, "mod_revision": pair.mod_revision}
+        if pair.deadline_ms:
+            facts["deadline_ms"] = pair.deadline_ms
+        yield to_json(facts).encode() + b"\n"
+
+
+def as_list(lines: Iterable[bytes]) -> Iterator[bytes]:
+    """Yield what makes one JSON list of lines with an object each."""
+    before = b"[\n"
+    for line in lines:
+        yield before + line[:-1]
+        before = b",\n"
+    yield b"[]\n" if before == b"[\n" else b"\n]\n"
+
+
+def as_table(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
+    """Yield rows with what each pair is and has been; on a terminal, each takes one line."""
+    from regatta.cli.output.columns import aligned, clipped, terminal_width
+
+    width = max((terminal_width() - 24) // 2, 8)  # the revisions take the rest
+
+    def rows() -> Iterator[tuple[str, ...]]:
+        yield ("KEY", *(() if what == KEYS else ("VALUE",)), "CREATED", "WRITTEN")
+        for pair in pairs:
+            texts = (readable(part) for part in PARTS[KEYS if what == KEYS else PAIRS](pair))
+            revisions = str(pair.create_revision), str(pair.mod_revision)
+            yield (*(clipped(text, width) for text in texts), *revisions)
+
+    for line in aligned(rows()):
+        yield f"{line}\n".encode()

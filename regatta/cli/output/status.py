@@ -1,0 +1,36 @@
+"""How a node and its tables are, for people."""
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from regatta.base.printable import printable
+from regatta.cli.output.columns import aligned
+
+if TYPE_CHECKING:
+    from regatta_client import Status
+
+
+def as_text(status: "Status") -> str:
+    """Return a few lines for a person."""
+    head = f"node {status.id}, version {status.version}"
+    lines = [head, *(f"DAMAGED: {printable(error)}" for error in status.errors)]
+    return "\n".join([*lines, *aligned(rows(status))])
+
+
+def rows(status: "Status") -> Iterator[Sequence[str]]:
+    """Yield the head and a row for each table."""
+    yield "TABLE", "LEADER", "DATA", "LOG", "ENTRIES", "TO APPLY"
+    for name, table in sorted(status.tables.items()):
+        late = table.committed_index - table.applied_index
+        leader = "none" if table.leader == "0" else table.leader
+        sizes = size(table.data_bytes), size(table.log_bytes)
+        yield printable(name), leader, *sizes, f"{table.applied_index:,}", f"{late:,}"
+
+
+def size(count: int) -> str:
+    """Return a number of bytes for a person."""
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if count < 10_000:
+            return f"{count:,} {unit}"
+        count >>= 10
+    return f"{count:,} TiB"

@@ -1,0 +1,56 @@
+"""Text and bytes on standard output and standard error."""
+
+import os
+import sys
+from collections.abc import Iterable
+from contextlib import suppress
+
+from regatta.cli.exits import CommandError
+
+
+def is_terminal() -> bool:
+    """Tell whether standard output is a terminal."""
+    return sys.stdout.isatty()
+
+
+def write(pieces: Iterable[bytes]) -> None:
+    """Print bytes as they come. Raises CommandError if they can't be written."""
+    try:
+        for piece in pieces:
+            written = 0
+            while written < len(piece):  # with PYTHONUNBUFFERED a write may take only a part
+                written += sys.stdout.buffer.write(piece[written:]) or 0
+        sys.stdout.buffer.flush()
+    except BrokenPipeError:
+        raise  # the reader has closed the pipe
+    except OSError as error:
+        raise CommandError(f"can't write to standard output: {error.strerror}") from None
+
+
+def print_text(text: str) -> None:
+    """Print lines of text. If the reader has closed the pipe, the command goes on."""
+    try:
+        write([f"{text}\n".encode("utf-8", "backslashreplace")])
+    except BrokenPipeError:
+        discard()
+
+
+def discard() -> None:
+    """Discard all further output: Python would fail to flush it when it exits."""
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+
+def counted(count: int, noun: str) -> str:
+    """Return a number with its noun, such as 1 pair or 2,000 pairs."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def print_notice(text: str, end: str = "\n") -> None:
+    """Print on standard error. If that fails, the command goes on."""
+    with suppress(OSError):
+        print(text, end=end, file=sys.stderr, flush=True)
+
+
+def replace_notice(text: str = "") -> None:
+    """Replace the last line on standard error, a terminal, by *text*."""
+    print_notice(f"\r\x1b[K{text}", end="")

@@ -1,0 +1,1 @@
+"""The subcommands of `regatta`, one in each module."""

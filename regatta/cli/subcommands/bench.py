@@ -1,0 +1,142 @@
+"""`regatta bench`: measures how many calls a node answers, and how fast."""
+
+import argparse
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from regatta.base import limits
+from regatta.base.printable import printable
+from regatta.cli.arguments.parser import Parser, number
+from regatta.cli.arguments.times import seconds
+from regatta.cli.client import target
+from regatta.cli.client.connection import connected, serving
+from regatta.cli.exits import FAILED, SUCCESS
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output.text import print_notice, print_text
+
+if TYPE_CHECKING:
+    from regatta.cli.client._load_session import Tally
+    from regatta.cli.client.load_generator import Load
+    from regatta_client import Client
+
+TABLE = "regatta-bench"
+LOADS = ("read", "write", "mixed", "scan")
+scanned_count = 100  # pairs of a scan
+written_share = 0.1  # of a mixed load
+loaded_count = 1000  # pairs at once
+connections_max = 1_000
+keys_max = 10**12 - 1  # a key has twelve digits
+PERCENTILES = (50, 90, 99, 99.9)
+
+USAGE = "read | write | mixed | scan [--duration 10s] [flags]"
+DESCRIPTION = f"""\
+Ask a node as often as it answers, and print how many calls it has answered in a second, and how
+long they took. That is done with a table `{TABLE}`, which is made before and deleted
+afterwards. What else runs on the machine counts, above all this command itself: better run it on
+another one. With a list of nodes, the connections are spread over those that respond."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    options = parser().parse_args(arguments)
+    # These take longer to load than the help to print.
+    import uvloop
+
+    from regatta.cli.client import load_generator
+    from regatta_client import InvalidArgument
+
+    found = target.find(options)
+    with connected(options, found) as client:
+        try:
+            fill(client, options)
+            load = load_for(options, linearizable=not found.serializable)
+            nodes = serving(found)
+            if found.others:
+                used = ", ".join(nodes.addresses[: options.connections])
+                print_notice(f"regatta: measuring {printable(used)}")
+            tally, took_s = uvloop.run(load_generator.run(nodes, load))
+            print_result(tally, took_s, options)
+        finally:
+            with suppress(InvalidArgument):  # nothing was ever put
+                client.tables.delete(TABLE)
+    return FAILED if tally.failures else SUCCESS
+
+
+def fill(client: "Client", options: argparse.Namespace) -> None:
+    """Put all pairs into the table."""
+    value = os.urandom(options.value_bytes)
+    with client.table(TABLE).batch(max_pending=loaded_count) as batch:
+        for number in range(options.keys):
+            batch.put(key_of(number), value)
+
+
+def load_for(options: argparse.Namespace, *, linearizable: bool) -> "Load":
+    """Return what the node is asked."""
+    from regatta.cli.client.load_generator import Load, Workload
+    from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
+
+    table, key, value = TABLE.encode(), key_of(0), os.urandom(options.value_bytes)
+    asked = RangeRequest(table=table, key=key, linearizable=linearizable)
+    if options.load == "scan":
+        asked.range_end, asked.limit = b"\0", scanned_count
+    put = PutRequest(table=table, key=key, value=value)
+    written = {"write": 1.0, "mixed": written_share}.get(options.load, 0.0)
+    return Load(
+        calls=[
+            (written, Workload("/regatta.v1.KV/Put", put.SerializeToString())),
+            (1 - written, Workload("/regatta.v1.KV/Range", asked.SerializeToString())),
+        ],
+        key_count=options.keys,
+        connections=options.connections,
+        streams=options.streams,
+        duration_s=options.duration,
+    )
+
+
+def key_of(number: int) -> bytes:
+    """Return a key."""
+    return b"key-%012d" % number
+
+
+def print_result(tally: "Tally", took_s: float, options: argparse.Namespace) -> None:
+    """Print calls a second, latencies and failures."""
+    rate = tally.answered / took_s
+    shown = {
+        f"p{share}": tally.latency_s(share / 100) * 1000 for share in PERCENTILES if tally.answered
+    }
+    if options.format == "json":
+        facts = {"load": options.load, "calls": tally.answered, "calls_per_s": round(rate, 1)}
+        latencies = {f"{name}_ms": round(value, 3) for name, value in shown.items()}
+        print_text(to_json(facts | latencies | {"failures": tally.failures}))
+        return
+    print_text(f"{options.load}: {rate:,.0f} calls a second")
+    if shown:
+        print_text("latency: " + ", ".join(f"{name} {ms:.2f} ms" for name, ms in shown.items()))
+    for reason, failed in tally.failures.items():
+        print_text(f"failed: {failed:,} calls: {reason}")
+
+
+def parser() -> Parser:
+    """Return what reads the command line."""
+    found = Parser("regatta bench", USAGE, description=DESCRIPTION)
+    found.add_argument("load", choices=LOADS, metavar=" | ".join(LOADS), help="what is asked")
+    for name, default, most, text in (
+        ("connections", 8, connections_max, "at once"),
+        ("streams", 32, limits.streams_max, "calls at once on each of them"),
+        ("keys", 100_000, keys_max, "in the table"),
+        ("value-bytes", 100, limits.value_bytes_max, "of each value"),
+    ):
+        found.add_argument(
+            f"--{name}",
+            type=partial(number, most=most),
+            default=default,
+            metavar="N",
+            help=f"{text} (default {default:,})",
+        )
+    found.add_argument("--duration", type=seconds, default=10.0, metavar="TIME", help="default 10s")
+    found.add_argument("-o", dest="format", choices=("text", "json"), default="text")
+    target.add_flags(found, reads=True)
+    return found

@@ -1,0 +1,262 @@
+"""`regatta check`: looks at all that a stopped node's directories hold, and changes nothing."""
+
+import sys
+import threading
+from collections.abc import Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+from regatta.base import clock
+from regatta.base.errors import StartError
+from regatta.base.printable import printable, table_name
+from regatta.cli.arguments.node_settings import raft_settings_of
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.output.text import counted, print_notice, print_text, replace_notice
+from regatta.cluster.peer import known, state_file
+from regatta.cluster.replica.opening import log_before
+from regatta.config import FLAGS
+from regatta.raft import DamagedLog, StableLog, decode_conf_state
+from regatta.storage import META_GROUP, TableState, offline
+from regatta.storage._check import PageCheck
+from regatta.storage.offline import Contents, StoredLog
+from regatta.storage.opening import check_format, key_format
+
+SOUND, DAMAGED = 0, 1  # exit codes, beside that of wrong usage
+
+USAGE = "[DIRECTORY... | flags of a node]"
+DESCRIPTION = """\
+Look for damage in the directories of a stopped node, and change nothing: every page, pair and log
+entry, the journal and the checkpoints. The exit code is 0 if all are sound, and 1 if not.
+
+Name the directory of the log, that of the data, or both; or give the flags that the node is started
+with, such as --raft.node-host-dir, --raft.wal-dir and --raft.state-machine-dir."""
+
+poll_s, line_s = 0.2, 10.0  # between two updates on a terminal, and between two lines elsewhere
+faults_shown_max = 3
+files = ("data.mdb", "checkpoint", "journal")  # of which each directory has some
+
+
+class Verdict(NamedTuple):
+    """The result for one part."""
+
+    part: str
+    has: str  # how much there is of it
+    faults: list[str]
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    given, words = FLAGS.read(arguments)
+    if "help" in given:
+        parser().print_help()
+        return SOUND
+    if words and given:
+        raise StartError("name directories, or the flags of a node: not both", usage=True)
+    directories = [Path(word) for word in words]
+    if not words:
+        settings = raft_settings_of(given)
+        directories = [settings.log_dir, settings.data_dir]
+    with ExitStack() as stack:
+        for directory in directories:
+            lock_directory(directory, stack)
+        return print_results([read_pages(directory) for directory in directories])
+
+
+def parser() -> Parser:
+    """Return what prints the help; a node's own flags are read as it reads them."""
+    found = Parser("regatta check", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
+    found.add_argument("directory", nargs="*", metavar="DIRECTORY", help="of a stopped node")
+    return found
+
+
+def lock_directory(directory: Path, stack: ExitStack) -> None:
+    """Keep a node from starting on *directory* until *stack* ends.
+
+    Raises StartError if one runs there, or none has made it.
+    """
+    try:
+        check_is_of_node(directory)
+        stack.enter_context(offline.kept_stopped(directory))
+    except OSError as error:
+        problem = f"can't read {directory}: {error.strerror}"
+        raise StartError(problem, "Run it as the user that the node has.", usage=True) from None
+
+
+def check_is_of_node(directory: Path) -> None:
+    """Raise StartError unless a node has made *directory*."""
+    if not any((directory / name).exists() for name in files):
+        inside = sorted({str(path.parent) for path in directory.glob("*/data.mdb")})
+        remedy = f"Do you mean {' '.join(inside)}?" if inside else "Name those that a node has."
+        raise StartError(f"{directory} holds nothing of a node", remedy, usage=True)
+
+
+def read_pages(directory: Path) -> Contents:
+    """Read all pages of a directory with a progress display. Refuse one of a newer format."""
+    contents = offline.read(directory, lambda check: watch(check, str(directory)))
+    if not contents.faults_in("roots", "records"):
+        check_format(directory, contents.records.get(key_format))
+    return contents
+
+
+def watch(check: PageCheck, name: str) -> None:
+    """Run a check, and show its progress."""
+    is_terminal = sys.stderr.isatty()
+    working = threading.Thread(target=check.run, daemon=True)
+    working.start()
+    printed_s = clock.monotonic()
+    while True:
+        text = f"{name}: {check.seen_count:,} of {check.page_count:,} pages"
+        if is_terminal:
+            replace_notice(text)
+        elif clock.monotonic() >= printed_s + line_s:
+            printed_s = clock.monotonic()
+            print_notice(text)
+        working.join(poll_s)
+        if not working.is_alive():
+            break
+    if is_terminal:
+        replace_notice()
+
+
+# Results.
+
+
+@dataclass
+class LogDirectory:
+    """A directory with a log: its groups, and the verdict on the journal."""
+
+    contents: Contents
+    groups: dict[int, StoredLog]
+    journal: Verdict
+
+
+def print_results(found: list[Contents]) -> int:
+    """Print a verdict on each part, and return the exit code."""
+    logs = {one.node: open_log(one) for one in found if one.is_log}
+    verdicts: list[Verdict] = []
+    for one in found:
+        # One that is damaged may not say whose it is.
+        log = logs.get(one.node) if one.node else None
+        of_this = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
+        print_text(f"{printable(str(one.directory))}:")
+        print_verdicts(of_this)
+        verdicts += of_this
+    if len({one.node for one in found if one.node}) > 1:
+        print_text("these directories belong to different nodes")
+        return DAMAGED
+    damaged_count = sum(bool(verdict.faults) for verdict in verdicts)
+    if damaged_count:
+        print_text(f"DAMAGED: {damaged_count} of {len(verdicts)} parts")
+        return DAMAGED
+    print_text("all sound")
+    return SOUND
+
+
+def open_log(contents: Contents) -> LogDirectory:
+    """Return the log that a start would find."""
+    groups = offline.logs_of(contents)
+    try:
+        count = offline.apply_journal(contents, groups)
+    except StartError as error:
+        problem = str(error).removeprefix(f"{contents.directory}/")
+        return LogDirectory(contents, groups, Verdict("journal", "", [problem]))
+    return LogDirectory(
+        contents, groups, Verdict("journal", f"{count:,} changes since the last checkpoint", [])
+    )
+
+
+def log_verdicts(log: LogDirectory) -> list[Verdict]:
+    """Return the verdicts on a log."""
+    found = log.contents
+    noted = [fault for name in known.FILES for fault in note_faults(found.directory / name)]
+    files = Verdict("files", "", found.faults + noted)
+    if not found.is_known:
+        return [files]
+    entry_count = sum(end - first for one in log.groups.values() for first, end, _ in one.runs)
+    entries = f"{entry_count:,} of {len(log.groups):,} groups"
+    return [
+        files,
+        Verdict("entries", entries, found.faults_in("roots", "records", "pairs")),
+        log.journal,
+        Verdict("free pages", "", found.faults_in("free list")),
+    ]
+
+
+def note_faults(path: Path) -> list[str]:
+    """Return what is wrong with a file of what a node remembers of its cluster, if there is one."""
+    try:
+        with path.open("rb") as file:
+            state_file.lines_in(file.read(state_file.file_bytes_max + 1), known.FILES[path.name])
+    except FileNotFoundError:
+        return []
+    except (OSError, ValueError) as error:
+        return [f"{path.name} is damaged: {error}"]
+    return []
+
+
+def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
+    """Return the verdicts on the data, and whether the *log* continues where it ends."""
+    files = Verdict("files", "", data.faults)
+    if not data.is_known:
+        return [files]
+    tables = offline.tables_of(data)
+    faults = offline.table_faults(data, tables)
+    is_whole = log is not None and log.contents.is_known and not log.journal.faults
+    behind = {one.group: log_faults(one, log.groups) for one in tables if is_whole and log}
+    catalogue = [
+        *data.faults_in("roots", "records"),
+        *offline.name_faults(data, tables),
+        *behind.get(META_GROUP, []),
+    ]
+    named = sorted((table for table in tables if table.name), key=lambda table: table.name)
+    return [
+        files,
+        Verdict("catalogue", f"{len(named):,} tables", catalogue),
+        *(
+            Verdict(
+                f"table {table_name(one.name)}",
+                size_of(one, log),
+                faults[one.group] + behind.get(one.group, []),
+            )
+            for one in named
+        ),
+        Verdict("pairs of no table", "", offline.other_faults(data, named)),
+        Verdict("free pages", "", data.faults_in("free list")),
+    ]
+
+
+def size_of(table: TableState, log: LogDirectory | None) -> str:
+    """Return how much a table has, and how many entries a start will apply besides."""
+    text = f"{counted(table.key_count, 'pair')} as of entry {table.applied_index}"
+    group = log.groups.get(table.group) if log is not None else None
+    count = group.last_index - table.applied_index if group is not None else 0
+    return f"{text}, and {count:,} more entries in the log" if count > 0 else text
+
+
+def log_faults(table: TableState, groups: dict[int, StoredLog]) -> list[str]:
+    """Return why a start would refuse the log of a table."""
+    log = groups.get(table.group) or StoredLog(log_before(table))
+    members = decode_conf_state(table.membership)
+    if not members.voters:  # it is to be copied from another node first
+        log.state = log.state._replace(commit=table.applied_index)
+    try:
+        StableLog(log, members, table.applied_index, table.applied_term)
+    except DamagedLog as error:
+        return [f"its log {error}"]
+    return []
+
+
+def print_verdicts(verdicts: Sequence[Verdict]) -> None:
+    """Print a line for each part, and for each fault that is shown."""
+    width = max(len(verdict.part) for verdict in verdicts)
+    for part, has, faults in verdicts:
+        if not faults:
+            print_text(f"  {part.ljust(width)}  sound    {has}".rstrip())
+        for fault in faults[:faults_shown_max]:
+            print_text(f"  {part.ljust(width)}  DAMAGED  {printable(fault)}")
+        if len(faults) > faults_shown_max:
+            print_text(
+                f"  {part.ljust(width)}  DAMAGED  and {len(faults) - faults_shown_max} more places"
+            )

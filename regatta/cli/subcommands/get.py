@@ -1,0 +1,98 @@
+"""`regatta get`: prints the values of keys."""
+
+import os
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
+from typing import TYPE_CHECKING
+
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.client import target
+from regatta.cli.client.connection import connected
+from regatta.cli.exits import NOT_FOUND, SUCCESS, CommandError
+from regatta.cli.formats import encoding
+from regatta.cli.output.pairs import PAIRS, VALUE, add_format_flag, print_pairs
+
+if TYPE_CHECKING:
+    from regatta_client import Pair, Table
+
+USAGE = "TABLE KEY... | TABLE --keys-from=FILE [flags]"
+DESCRIPTION = """\
+Print the value of a key; in a pipe exactly the bytes that are stored, and nothing else. Of several
+keys, print a line each with key and value. Up to 1,000 are read with one call."""
+asked_max = 1000  # keys of one call
+shown_max = 10  # missing keys
+
+
+class Reader:
+    """Reads keys of a table, many with each call, and notes those that are missing."""
+
+    def __init__(self, table: "Table", max_age_s: float | None) -> None:
+        self._table, self._max_age_s = table, max_age_s
+        self._asked_max = asked_max
+        self.missing: list[str] = []  # the first ones
+        self.missing_count = 0
+
+    def pairs(self, keys: Iterable[bytes]) -> "Iterator[Pair]":
+        """Yield the pairs that are there."""
+        left = iter(keys)
+        while asked := list(islice(left, self._asked_max)):
+            found = self._read(asked)
+            if found is None:
+                self._asked_max = len(asked) // 2
+                yield from self.pairs(asked)
+                continue
+            yield from filter(None, found)
+            missing = [key for key, pair in zip(asked, found, strict=True) if pair is None]
+            self.missing += map(encoding.readable, missing[: shown_max - len(self.missing)])
+            self.missing_count += len(missing)
+
+    def _read(self, keys: list[bytes]) -> "list[Pair | None] | None":
+        """Return the pairs, or None if fewer keys must be asked for at once."""
+        from regatta_client import InvalidArgument, PermissionDenied, ResourceExhausted
+
+        if len(keys) == 1:
+            return [self._table.get(keys[0], max_age_s=self._max_age_s)]
+        try:
+            return self._table.get_many(keys, max_age_s=self._max_age_s)
+        except (InvalidArgument, PermissionDenied, ResourceExhausted):
+            return None  # a transaction has limits, and keys before a forbidden one are printed
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    reads = parser()
+    options = reads.parse_args(arguments)
+    if not options.keys and options.keys_from is None:
+        reads.error("the following arguments are required: KEY")
+    decode = encoding.decoder(options)
+    keys: Iterable[bytes] = [decode(key) for key in options.keys]
+    if options.keys_from is not None:
+        from regatta.cli.formats.input_files import words_in
+
+        keys = chain(keys, map(decode, words_in(options.keys_from)))
+    is_one = len(options.keys) == 1 and options.keys_from is None
+    with connected(options, only_gets=True) as client:
+        reader = Reader(client.table(os.fsencode(options.table)), options.max_age)
+        print_pairs(reader.pairs(keys), options.format, VALUE if is_one else PAIRS)
+    if reader.missing:
+        more = reader.missing_count - len(reader.missing)
+        shown = ", ".join(reader.missing) + (f" and {more} more" if more else "")
+        remedy = "--keys-from=- reads keys from standard input." if shown == "-" else ""
+        problem = f"there is no key {shown} in {options.table}"
+        raise CommandError(problem, remedy, exit_code=NOT_FOUND)
+    return SUCCESS
+
+
+def parser() -> Parser:
+    """Return what reads the command line."""
+    found = Parser("regatta get", USAGE, description=DESCRIPTION)
+    found.add_argument("table", metavar="TABLE", help="its name")
+    found.add_argument("keys", nargs="*", metavar="KEY", help="one or several")
+    found.add_argument(
+        "--keys-from", metavar="FILE", help="has a key on each line; - is standard input"
+    )
+    target.add_max_age(found)
+    add_format_flag(found)
+    encoding.add_flag(found)
+    target.add_flags(found, reads=True)
+    return found

@@ -1,0 +1,225 @@
+"""`regatta lock`: runs a command while it holds a lock."""
+
+import argparse
+import asyncio
+import math
+import os
+import signal
+from collections.abc import Sequence
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from regatta.cli.arguments.command_words import check_there, split
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.arguments.times import time_to_live, waiting_time
+from regatta.cli.client import target
+from regatta.cli.client.connection import async_client_of, checked, errors_explained
+from regatta.cli.client.target import Target
+from regatta.cli.exits import CONDITION_FALSE, INTERRUPTED, WRONG_USAGE, CommandError, Misread
+from regatta.cli.formats import encoding
+from regatta.cli.output.text import print_notice
+from regatta.cli.processes import control
+from regatta.cli.processes.environment import inherited_variables
+from regatta.cli.processes.signals import SignalForwarder, exit_by, handled
+from regatta.cli.processes.supervised import Supervised
+
+if TYPE_CHECKING:
+    from regatta_client import AsyncLock
+
+FORWARDED = (
+    *control.TERMINATING,
+    *(signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH),
+)
+release_s_max = 5.0  # for a release; the lock expires if that fails
+lookup_s_max = 2.0  # for the holder's name, after --wait has passed
+
+USAGE = "NAME [--ttl TIME] [--wait TIME] [flags] -- COMMAND"
+DESCRIPTION = """\
+Wait for a lock, and hold it while a command and its background jobs run. Signals are forwarded to
+the command, and the exit status is the command's.
+
+If the lock can't be renewed, the command and all processes that it has started get SIGTERM, and a
+quarter of --ttl later SIGKILL, before the lock can expire. The exit code is then 1.
+
+REGATTA_LOCK_TOKEN in the command's environment is a number that is higher for each holder. What the
+lock protects should refuse a lower one than it has seen."""
+
+
+class Schedule(NamedTuple):
+    """The times that depend on a lock's TTL.
+
+    A renewal is due when two thirds of the TTL remain. It has 38 % of the TTL to succeed, which is
+    enough to give up on a hanging node and to ask another one.
+    """
+
+    grace_s: float  # from SIGTERM until SIGKILL
+    margin_s: float  # from SIGKILL until the lock can expire
+    start_s_min: float  # that must remain for the command to start
+    poll_s: float  # between two looks at the remaining time
+
+    @classmethod
+    def of(cls, ttl_s: float) -> "Schedule":
+        """Return the schedule for a TTL."""
+        return cls(ttl_s / 4, ttl_s / 30, ttl_s / 2, min(max(ttl_s / 150, 0.01), 1.0))
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    arguments, command = split(arguments)
+    options = parser().parse_args(arguments)
+    if not command or not command[0]:
+        raise Misread("nothing says what to run", "A command stands behind --, as in -- make test")
+    if not options.name:
+        raise CommandError("the name of the lock is empty", exit_code=WRONG_USAGE)
+    check_there(command)
+    found = target.find(options)
+    with errors_explained(found, options.lock_table):
+        code = asyncio.run(run_locked(found, options, command))
+    return exit_by(-code) if code < 0 else code
+
+
+async def run_locked(found: Target, options: argparse.Namespace, command: Sequence[str]) -> int:
+    """Run the command with the lock; return its exit code, or the negative number of a signal."""
+    async with checked(async_client_of, found) as client:
+        name = encoding.decoder(options)(options.name)
+        lock = client.lock(name, table=os.fsencode(options.lock_table), ttl_s=options.ttl)
+        return await Holder(lock, options).run(command)
+
+
+class Holder:
+    """Acquires a lock, runs a command, and releases the lock when the command's tree has exited."""
+
+    def __init__(self, lock: "AsyncLock", options: argparse.Namespace) -> None:
+        self._lock, self._name, self._wait_s = lock, options.name, options.wait
+        self._schedule = Schedule.of(options.ttl)
+        self._acquiring: asyncio.Task[None] | None = None
+        self._forwarder: SignalForwarder | None = None  # from the start of the command on
+        self._interruption = 0  # the signal that came before that
+
+    async def run(self, command: Sequence[str]) -> int:
+        """Return the command's exit code, or the negative number of a signal.
+
+        Raises CommandError if the lock is not acquired, or is lost.
+        """
+        with handled(FORWARDED, self._receive):
+            self._acquiring = asyncio.create_task(self._acquire())
+            try:
+                with suppress(asyncio.CancelledError):
+                    await self._acquiring
+                if self._interruption == signal.SIGINT:
+                    return INTERRUPTED
+                return -self._interruption or await self._supervise(command)
+            finally:
+                await self._release()
+
+    def _receive(self, number: int) -> None:
+        if self._forwarder is not None:
+            self._forwarder.receive(number)
+        elif self._acquiring is not None and number != signal.SIGWINCH and not self._interruption:
+            self._interruption = number
+            self._acquiring.cancel()
+
+    async def _acquire(self) -> None:
+        """Wait until the lock is held, with enough time left to start the command."""
+        lock = self._lock
+        if not await lock.acquire(self._wait_s):
+            who = await self._describe_holder()
+            raise CommandError(f"{who} the lock {self._name}", exit_code=CONDITION_FALSE)
+        while (remaining_s := lock.remaining_s) < self._schedule.start_s_min:
+            if not remaining_s:
+                raise self._not_renewed("the command was not started")
+            await asyncio.sleep(self._schedule.poll_s)
+
+    async def _describe_holder(self) -> str:
+        from regatta_client import RegattaError
+
+        with suppress(RegattaError, TimeoutError):
+            async with asyncio.timeout(lookup_s_max):
+                holder = await self._lock.holder()
+            return f"{encoding.readable(holder.value)} holds" if holder else "somebody else held"
+        return "no node says who holds"
+
+    async def _supervise(self, command: Sequence[str]) -> int:
+        variables = {**inherited_variables(), b"REGATTA_LOCK_TOKEN": b"%d" % self._lock.token}
+        try:
+            tree = Supervised(command, variables, awaits_jobs=True)
+        except OSError as error:
+            problem = f"can't run {command[0]}: {error.strerror}"
+            raise CommandError(problem, exit_code=control.CANNOT_EXECUTE) from None
+        expiry_s = self._extend_deadline(tree, -math.inf)
+        guards = [
+            asyncio.create_task(self._follow_renewals(tree, expiry_s)),
+            asyncio.create_task(self._stop_when_lost(tree)),
+        ]
+        with closing(SignalForwarder(tree.forward)) as self._forwarder:
+            outcome, code = await tree.wait()
+        for guard in guards:
+            guard.cancel()
+        if outcome == control.EXPIRED:
+            raise self._not_renewed("the command was ended")
+        if outcome == control.STOPPED:
+            raise CommandError(f"the lock {self._name} is lost: the command was ended")
+        return code
+
+    def _extend_deadline(self, tree: Supervised, expiry_s: float) -> float:
+        """Move the deadline if the lock was renewed beyond *expiry_s*; return the new expiry."""
+        now_s = asyncio.get_running_loop().time()  # first: a pause must not extend the deadline
+        renewed_s = now_s + self._lock.remaining_s
+        if renewed_s < expiry_s + self._schedule.poll_s:
+            return expiry_s
+        kill_s = renewed_s - self._schedule.margin_s
+        tree.set_deadline(kill_s - self._schedule.grace_s, kill_s)
+        return renewed_s
+
+    async def _follow_renewals(self, tree: Supervised, expiry_s: float) -> None:
+        while self._lock.is_held:
+            expiry_s = self._extend_deadline(tree, expiry_s)
+            await asyncio.sleep(self._schedule.poll_s)
+
+    async def _stop_when_lost(self, tree: Supervised) -> None:
+        await self._lock.wait_until_lost()
+        tree.stop(grace_s=min(self._schedule.grace_s, control.grace_s))
+
+    async def _release(self) -> None:
+        from regatta_client import RegattaError
+
+        now = asyncio.get_running_loop().time
+        expiry_s = now() + self._lock.remaining_s
+        try:
+            async with asyncio.timeout(release_s_max):
+                await self._lock.release()
+        except (RegattaError, TimeoutError):
+            if now() < expiry_s:
+                print_notice(f"regatta: could not release the lock {self._name}; it will expire")
+
+    def _not_renewed(self, consequence: str) -> CommandError:
+        return CommandError(
+            f"the lock {self._name} is lost, as it was not renewed in time: {consequence}",
+            "Check the connection and the credentials. A longer --ttl outlasts longer outages.",
+        )
+
+
+def parser() -> Parser:
+    """Return what reads the command line."""
+    found = Parser("regatta lock", USAGE, description=DESCRIPTION)
+    found.add_argument("name", metavar="NAME", help="of the lock, which is a key")
+    found.add_argument(
+        "--ttl",
+        type=time_to_live,
+        default=15.0,
+        metavar="TIME",
+        help="until the lock of a failed holder expires; default 15s",
+    )
+    found.add_argument(
+        "--wait",
+        type=waiting_time,
+        default=math.inf,
+        metavar="TIME",
+        help="give up after it with exit code 4; 0 for at once",
+    )
+    found.add_argument(
+        "--table", dest="lock_table", default="locks", metavar="TABLE", help="default: locks"
+    )
+    encoding.add_flag(found)
+    target.add_flags(found)
+    return found

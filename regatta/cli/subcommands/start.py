@@ -1,0 +1,138 @@
+"""`regatta [flags]`: starts a node, and runs it until a signal stops it."""
+
+import gc
+import os
+import resource
+from collections.abc import Sequence
+from pathlib import Path
+
+from regatta.base.errors import StartError
+from regatta.base.files import warn_if_exposed
+from regatta.cli import installation
+from regatta.cli.arguments.node_settings import gather, secrets_in
+from regatta.cli.exits import FAILED, SUCCESS, Misread
+from regatta.cli.output.text import discard
+from regatta.cli.registry import COMMANDS, listed
+from regatta.config import FLAGS, LEADER_DEFAULTS, Settings
+from regatta.server.node.secret_arguments import hide
+
+USAGE = """\
+Regatta is a read-optimised key-value store: gRPC and REST on one port.
+
+Usage:
+  regatta [flags]   start a node; it runs until SIGINT or SIGTERM
+  regatta leader    the same with the defaults of the original Regatta: http://0.0.0.0:8443 as
+                    --api.address, INFO as --log-level, --api.reflection-api, and
+                    --tables.auto-create=false
+  regatta follower  the same for a node that follows --replication.leader-address
+  regatta version   print the version, as --version does
+  regatta help      print this, as --help does; `regatta help get` is about one command
+
+{commands}
+
+To try it: `regatta demo`, or regatta --dev-mode --api.reflection-api for a node of your own
+
+Flags are written --flag=value or --flag value; a bool flag alone means true. Lists repeat the flag
+or separate with commas. Durations are written like 300ms, 10s or 1m30s.
+
+Flags take precedence over environment variables (REGATTA_RAFT_ADDRESS or RAFT_ADDRESS for
+--raft.address), and those over the configuration file: the one that --config names, or else the
+first config.yaml, .yml, .json, .toml, .properties, .ini or .env in /etc/regatta, /config,
+$HOME/.regatta and the current directory.
+
+"""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for and return the exit code. Raises StartError."""
+    if len(arguments) > 2 and arguments[0] == "-h" and is_host(arguments[1]):
+        raise Misread("-h asks for help, and has no value", "Write `regatta --help`.")
+    role = arguments[0] if arguments and arguments[0] in ("leader", "follower") else ""
+    try:
+        given, words = FLAGS.read(arguments[1:] if role else arguments)
+    except StartError as error:  # perhaps a flag of a command, in front of it
+        raise Misread(str(error), error.remedy) from None
+    hide(secrets_in(given))
+    if words[:1] == ["help"] and words[1:] not in ([], ["leader"], ["follower"]):
+        del words[0]
+    elif "help" in given or words[:1] == ["help"]:
+        return say(USAGE.format(commands=listed()) + FLAGS.help())
+    if "version" in given or words == ["version"]:
+        return say(installation.version())
+    if words:
+        # The value of key=value is not shown: it may be a password.
+        shown = words[0].partition("=")[0]
+        raise Misread(f'unexpected argument: "{shown}"', remedy_for(words[0]))
+    settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if role else []))
+    if role == "follower" and settings.replication is None:
+        remedy = "Add --replication.leader-address=https://HOST:8443, the clients' port of a node."
+        raise StartError("a follower needs the address of its leader", remedy, usage=True)
+    return start(settings, path)
+
+
+def start(settings: Settings, config_path: Path | None) -> int:
+    """Run a node until a signal stops it, and return its exit code."""
+    gc.disable()  # imports create no garbage, only objects that stay
+    # Imported here, so that help, version and mistakes don't wait for them.
+    import uvloop
+
+    from regatta.base import logs
+    from regatta.server.net import Loop
+    from regatta.server.node import certificate
+    from regatta.server.node.serve import serve
+
+    gc.freeze()
+    gc.enable()
+    log = logs.configure(settings.log_level, dev_mode=settings.dev_mode)
+    set_core_dumps(allowed=settings.core_dumps)
+    if config_path is not None:
+        log.info("settings read from %s", config_path)
+        if settings.kafka.properties:
+            warn_if_exposed(config_path, "the configuration file, which may hold a password,")
+    if settings.kafka.tls is not None:
+        warn_if_exposed(settings.kafka.tls.key, "the private key for the brokers")
+    if settings.replication is not None and settings.replication.key_filename is not None:
+        warn_if_exposed(settings.replication.key_filename, "the private key for the leader")
+    if settings.raft.tls is not None:
+        warn_if_exposed(settings.raft.tls.key_filename, "the private key for other nodes")
+    for warning in (*settings.warnings, *installation.warnings()):
+        log.warning(warning)
+    try:
+        if settings.api.address.encrypted or settings.operators.encrypted:
+            certificate.prepare(settings.api, log, dev_mode=settings.dev_mode)
+        return uvloop.run(serve(settings, log), loop_factory=Loop)
+    except (StartError, KeyboardInterrupt):
+        raise
+    except Exception:
+        log.exception("the node failed")
+        return FAILED
+
+
+def set_core_dumps(*, allowed: bool) -> None:
+    """Have this process and those that it starts leave a core dump when they crash, or not.
+
+    A dump holds the private key, and whatever clients have stored.
+    """
+    _, hard = resource.getrlimit(resource.RLIMIT_CORE)
+    resource.setrlimit(resource.RLIMIT_CORE, (hard, hard) if allowed else (0, 0))
+
+
+def is_host(word: str) -> bool:
+    """Tell whether a word behind -h is that of somebody who means redis-cli's flag of the name."""
+    return not word.startswith("-") and word not in COMMANDS
+
+
+def remedy_for(word: str) -> str:
+    """Return what to do about an argument that is no flag and no command."""
+    if word in ("true", "false"):
+        return f"A bool flag takes its value with an equals sign: --flag={word}."
+    return "`regatta [flags]` starts a node, and `regatta help` lists the commands."
+
+
+def say(text: str) -> int:
+    """Print *text* and return the exit code; a reader that has gone is not an error."""
+    try:
+        print(text, flush=True)
+    except OSError:
+        discard()
+    return SUCCESS

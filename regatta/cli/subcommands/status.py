@@ -1,0 +1,89 @@
+"""`regatta status`: shows a node and its tables, once or all the time."""
+
+import argparse
+import time
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NoReturn
+
+from regatta.base.printable import printable
+from regatta.cli.arguments.parser import Parser
+from regatta.cli.client import health, target
+from regatta.cli.client.connection import connected, one_node
+from regatta.cli.exits import FAILED, SUCCESS, CommandError
+from regatta.cli.formats.json_lines import to_json
+from regatta.cli.output.status import as_text
+from regatta.cli.output.text import is_terminal, print_text, write
+
+if TYPE_CHECKING:
+    from regatta_client import Status
+
+poll_s = 1.0
+clear = "\x1b[H\x1b[J"  # the cursor goes to the beginning, and all behind it away
+
+USAGE = "[--all | --watch] [flags]"
+DESCRIPTION = """\
+Show the node that is asked, and its tables: which node leads each, how much it holds, and how many
+entries of its log are still to be applied here. Of a list of nodes, the first one that responds is
+asked.
+
+With --all, ask all nodes of the cluster, at the addresses that they have for clients, and show of
+each whether it is well. If one is not, the exit code is 1."""
+
+
+def run(arguments: Sequence[str]) -> int:
+    """Do what *arguments* ask for, and return the exit code."""
+    options = parser().parse_args(arguments)
+    show = as_json if options.format == "json" else as_text
+    found = target.find(options)
+    if options.watch:
+        watch(options, found, show)
+    found = one_node(found)
+    with connected(options, found) as client:
+        if options.all:
+            nodes = health.check_all(client, found)
+            is_json = options.format == "json"
+            print_text(
+                to_json([one._asdict() for one in nodes]) if is_json else health.as_text(nodes)
+            )
+            return FAILED if any(one.problems for one in nodes) else SUCCESS
+        print_text(show(client.status()))
+    return SUCCESS
+
+
+def watch(
+    options: argparse.Namespace, found: target.Target, show: "Callable[[Status], str]"
+) -> NoReturn:
+    """Print a node's status or its error every second. After an error, choose a node again."""
+    before = clear if is_terminal() and show is as_text else ""
+
+    def display(text: str) -> None:
+        # Unlike print_text(), this ends the command when the reader has closed the pipe.
+        write([f"{before}{text}\n".encode()])
+        time.sleep(poll_s)
+
+    while True:
+        try:
+            with connected(options, one_node(found)) as client:
+                while True:
+                    display(show(client.status()))
+        except CommandError as error:
+            if error.usage:
+                raise
+            display(printable(str(error)))
+
+
+def as_json(status: "Status") -> str:
+    """Return the node's whole answer as one line."""
+    tables = {name: table._asdict() for name, table in status.tables.items()}
+    return to_json(status._asdict() | {"tables": tables})
+
+
+def parser() -> Parser:
+    """Return what reads the command line."""
+    found = Parser("regatta status", USAGE, description=DESCRIPTION)
+    kinds = found.add_mutually_exclusive_group()
+    kinds.add_argument("--all", action="store_true", help="how all nodes of the cluster are")
+    kinds.add_argument("--watch", action="store_true", help="again every second, until Ctrl-C")
+    found.add_argument("-o", dest="format", choices=("text", "json"), default="text")
+    target.add_flags(found)
+    return found

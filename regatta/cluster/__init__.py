@@ -1,0 +1,1 @@
+"""Runs Raft between nodes: replicas, connections to peers, and membership."""

@@ -1,0 +1,88 @@
+"""Spreads the leaders of tables evenly over the nodes, a few at a time.
+
+A node that leads more than its share transfers tables to nodes that lead less than theirs. Small
+differences are left, so that no table moves back and forth. A node that can't lead has no share.
+"""
+
+import logging
+import math
+import random
+from collections import Counter
+from collections.abc import Collection
+
+from regatta.base import clock
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.replica import Replica
+from regatta.storage import META_GROUP
+
+logger = logging.getLogger("regatta.members")
+
+interval_s = 2.0  # between two checks
+steady_s = 10.0  # that a node must have been able to lead
+slack_share = 0.05  # of the average: a node may lead so much more, and one table
+excess_divisor = 16  # one check transfers 1/16 of the excess
+tries_max = 1000  # tables that one check tries to transfer
+
+
+class Balance:
+    """Transfers tables that this node leads beyond its share."""
+
+    def __init__(self, driver: Driver, own: int) -> None:
+        self._driver, self._own = driver, own
+        self._checked_s = clock.monotonic()
+        self._able_s: dict[int, float] = {}  # since when each other node could lead
+        self._obstacles: dict[int, str] = {}  # why other nodes can't lead, at the last check
+        self._logged: dict[int, str] = {}  # those of them that were logged
+
+    def rebalance(self, voters: Collection[int]) -> None:
+        """Transfer some tables to other *voters* if this node leads too many."""
+        now_s = clock.monotonic()
+        if now_s < self._checked_s + interval_s:
+            return
+        self._checked_s = now_s
+        steady = self._steady(now_s).intersection(voters)
+        if not steady or self._own not in voters:
+            return
+        replicas = [one for one in self._driver.handler.replicas if one.id != META_GROUP]
+        counts = Counter(replica.core.leader for replica in replicas)
+        share = len(replicas) / (len(steady) + 1)
+        excess = math.ceil(counts[self._own] - share * (1 + slack_share) - 1)
+        if excess > 0:
+            led = [replica for replica in replicas if replica.leads and not replica.failure]
+            self._transfer(led, steady, counts, share, 1 + excess // excess_divisor)
+
+    def _steady(self, now_s: float) -> set[int]:
+        """Return the other nodes that have been able to lead for `steady_s`."""
+        obstacles = {
+            node: self._driver.conditions.obstacle(node) for node in self._driver.other_nodes
+        }
+        self._log_obstacles(obstacles)
+        able = [node for node, obstacle in obstacles.items() if not obstacle]
+        self._able_s = {node: self._able_s.get(node, now_s) for node in able}
+        return {node for node, since_s in self._able_s.items() if now_s > since_s + steady_s}
+
+    def _log_obstacles(self, obstacles: dict[int, str]) -> None:
+        """Log once why a reachable node gets no tables to lead, if the reason lasts."""
+        before, self._obstacles = self._obstacles, obstacles
+        for node, obstacle in obstacles.items():
+            lasts = obstacle == before.get(node) and self._driver.is_reachable(node)
+            if not lasts or obstacle == self._logged.get(node, ""):
+                continue
+            self._logged[node] = obstacle
+            if obstacle:
+                logger.warning("node %d is given no tables to lead: %s", node, obstacle)
+            else:
+                logger.info("node %d can be given tables to lead again", node)
+
+    def _transfer(
+        self, led: list[Replica], steady: set[int], counts: Counter[int], share: float, count: int
+    ) -> None:
+        # In random order, since some tables can't be transferred now.
+        for replica in random.sample(led, min(len(led), tries_max)):
+            voters = steady.intersection(replica.core.conf_state.voters)
+            target = min(voters, key=lambda node: counts[node], default=0)
+            if not count:
+                return
+            if target and counts[target] < share and self._driver.transfer(replica, target):
+                counts[target] += 1
+                count -= 1

@@ -1,0 +1,59 @@
+"""The catalogue's record of the members.
+
+An entry of the catalogue's log replaces the whole record, and has the index of the one before. So
+concurrent changes fail instead of overwriting each other.
+"""
+
+import struct
+import zlib
+from dataclasses import dataclass, field
+
+from google.protobuf.message import DecodeError
+
+from regatta.base.errors import DataLoss
+from regatta.pb.members_pb2 import Member, Members
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+
+INDEX = struct.Struct(">Q")  # of the entry with the record; 0 for none
+CHECKSUM = struct.Struct("<I")  # CRC-32 of what follows
+key = b"\x01members"  # in the log, in the place of a table's name
+
+
+@dataclass(frozen=True)
+class Record:
+    """The members as of an entry of the catalogue's log; its index is 0 if there is none."""
+
+    index: int = 0
+    members: Members = field(default_factory=Members)
+
+
+def read(stored: bytes) -> Record:
+    """Decode a stored record; no bytes give an empty one. Raises DataLoss if it is damaged."""
+    if not stored:
+        return Record()
+    content = stored[INDEX.size :]
+    try:
+        checksum, members = content[: CHECKSUM.size], content[CHECKSUM.size :]
+        if checksum != CHECKSUM.pack(zlib.crc32(members)):
+            raise DataLoss("the record of the members is damaged")
+        (index,) = INDEX.unpack_from(stored)
+        return Record(index, Members.FromString(members))
+    except (struct.error, DecodeError):
+        raise DataLoss("the record of the members is damaged") from None
+
+
+def encode(index: int, members: Members) -> bytes:
+    """Encode a record for `read`."""
+    encoded = members.SerializeToString()
+    return INDEX.pack(index) + CHECKSUM.pack(zlib.crc32(encoded)) + encoded
+
+
+def replace_command(before: Record, members: Members) -> bytes:
+    """Return the encoded command that replaces the record *before* with *members*."""
+    value = encode(before.index, members)
+    return Command(type=Command.PUT, kv=KeyValue(key=key, value=value)).SerializeToString()
+
+
+def find(members: Members, node: int) -> Member | None:
+    """Return a member by its id, None if there is none."""
+    return next((member for member in members.members if member.id == node), None)

@@ -1,0 +1,362 @@
+"""Changes the members of every group to those in the catalogue, one safe step at a time.
+
+Every node does so for the groups that it leads. The leader of the catalogue also updates the record
+of the members: with what nodes announce of themselves, and without those that have left all groups.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import islice
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, FailedPrecondition, RegattaError, Unavailable
+from regatta.cluster.members import member_changes
+from regatta.cluster.members.balance import Balance
+from regatta.cluster.members.members_record import Record, find, read, replace_command
+from regatta.cluster.members.steps import DesiredMembers, Step, desired_members, next_step
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.opening import nodes_in
+from regatta.cluster.replica.replica import Replica
+from regatta.pb.members_pb2 import Member, Members
+from regatta.raft import ProposalDropped
+from regatta.storage import META_GROUP, ReadSnapshot
+from regatta.storage._env import Environment
+
+logger = logging.getLogger("regatta.members")
+
+poll_s, idle_poll_s = 0.1, 1.0  # between checks, with groups to change and without
+change_tries_max = 3  # when others change the members, too
+announced_fields = ("client_url", "name", "features", "version")  # by each node of itself
+
+
+class Reconciler:
+    """Keeps the members of all groups the same as those of the cluster."""
+
+    def __init__(
+        self,
+        driver: Driver,
+        data: Environment,
+        catalogue: Replica,
+        own: Member,
+        feature: int,
+        connect: Callable[[Record], Sequence[int]],
+        on_removed: Callable[[str], None],
+        on_failure: Callable[[str], None],
+    ) -> None:
+        """*own* describes this node. Versions without *feature* don't support the record.
+
+        *connect* is called with each new record in *data*, and returns the ids of the members,
+        which may be from a newer record of another node. *on_removed* is called when this node was
+        removed, and *on_failure* when it must be started again.
+        """
+        self.own = own
+        self.record = Record()
+        self._driver, self._data, self._catalogue = driver, data, catalogue
+        self._feature = feature
+        self._connect, self._on_removed, self._on_failure = connect, on_removed, on_failure
+        self._released = asyncio.Event()  # set when this node leaves and must stop serving
+        self._announced: dict[int, Member] = {own.id: own}
+        # Groups whose members may differ from the record, and what those led by this node wait for.
+        self._unreconciled: dict[Replica, str] = {}
+        self._proposed: dict[Replica, int] = {}  # the index of the last change
+        self._balance = Balance(driver, own.id)
+        self._is_stale = False  # the record could not be read
+        self.reload()
+        self._task = asyncio.create_task(self._run())
+
+    async def close(self) -> None:
+        """Stop."""
+        self._task.cancel()
+        await asyncio.gather(self._task, return_exceptions=True)
+
+    async def serve(self) -> None:
+        """Announce that this node serves clients; return when it must stop that since it leaves.
+
+        Its groups remove it only after `end_service`, so that its calls are answered until then.
+        """
+        self._driver.conditions.own.serves = True
+        await self._released.wait()
+
+    def end_service(self) -> None:
+        """Announce that this node no longer serves clients."""
+        self._driver.conditions.own.serves = False
+
+    # State.
+
+    @property
+    def members(self) -> Sequence[Member]:
+        """All members, with what is known of each."""
+        if self.record.index:
+            return self.record.members.members
+        voters = self._catalogue.core.conf_state.voters
+        return [self._announced.get(node, Member(id=node)) for node in voters]
+
+    def all_have(self, feature: int) -> bool:
+        """Return whether all members support a feature. Nodes without it can't join."""
+        return bool(self.record.members.features & feature)
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether this node is leaving the cluster."""
+        return self.own.id in self._leaving()
+
+    def is_reachable(self, node: int) -> bool:
+        """Tell whether a node can be reached from here."""
+        return node == self.own.id or self._driver.is_reachable(node)
+
+    def obstacle(self, node: int) -> str:
+        """Return why a node can't lead anything now, in a few words; empty if it can."""
+        return self._driver.conditions.obstacle(node)
+
+    @property
+    def write_problem(self) -> str:
+        """Why clients should write through another node; empty if no other one is better."""
+        others_can = any(not self.obstacle(node) for node in self._driver.other_nodes)
+        return self._driver.write_problem if others_can else ""
+
+    @property
+    def age_s(self) -> float:
+        """How old this node's data may be, of the table that lags most; for any thread."""
+        return self._driver.age_s
+
+    def unfinished(self, node: int) -> list[Replica]:
+        """Return the groups that are yet to add or remove a node; for any thread."""
+        if not self.record.index:
+            return []
+        desired = desired_members(self.record.members)
+        return [
+            replica
+            for replica in list(self._unreconciled)
+            if not (replica.is_deleted or desired.is_met_for(node, replica.core.conf_state))
+        ]
+
+    def waits_for(self, replicas: Sequence[Replica]) -> str:
+        """Return what the first of *replicas* that this node leads waits for."""
+        return next(filter(None, (self._unreconciled.get(replica, "") for replica in replicas)), "")
+
+    # Updates.
+
+    def announce(self, member: Member) -> None:
+        """Note what another node announces of itself; its handshake may have had newer members."""
+        self._announced[member.id] = member
+        self._connect_members()
+
+    def add(self, replica: Replica) -> None:
+        """Check the members of a new group."""
+        self._unreconciled.setdefault(replica, "")
+
+    def reload(self) -> None:
+        """Read the stored record again."""
+        try:
+            with ReadSnapshot(self._data) as snapshot:
+                self.record = read(snapshot.members())
+        except RegattaError as error:  # all reader slots may be taken
+            logger.warning("can't read who the members are: %s", error)
+            self._is_stale = True
+            return
+        self._is_stale = False
+        if self.own.id in self.record.members.removed:
+            self._on_removed("this node was removed from the cluster")
+            return
+        self._connect_members()
+        own = find(self.record.members, self.own.id)
+        self._driver.conditions.is_drained = own is not None and own.is_drained
+        if self.record.index:
+            self._unreconciled = dict.fromkeys(self._driver.handler.replicas, "")
+
+    def _connect_members(self) -> None:
+        """Connect to all members, and monitor them."""
+        if nodes := self._connect(self.record):
+            self._driver.set_nodes(tuple(nodes))
+
+    async def change(self, edit: Callable[[Members], Members]) -> None:
+        """Replace the members with what *edit* returns; the groups follow later.
+
+        Raises what *edit* raises, FailedPrecondition while a node's version doesn't support that,
+        and Unavailable if there is no leader or others change the members every time.
+        """
+        for _ in range(change_tries_max):
+            await self._driver.wait_until_latest(self._catalogue)
+            if not self.record.index:
+                raise FailedPrecondition(self._why_no_record())
+            try:
+                await self._replace(edit(self.record.members))
+                return
+            except Aborted:
+                continue
+        raise Unavailable("others are changing the members: try again")
+
+    def _why_no_record(self) -> str:
+        for node in self._catalogue.core.conf_state.voters:
+            if node not in self._announced:
+                return f"nobody has heard of node {node} yet: start it first"
+            if not self._announced[node].features & self._feature:
+                return f"node {node} has a version that can't change members: start a newer one"
+        return "the cluster is about to begin: try again in a moment"
+
+    async def _replace(self, members: Members) -> None:
+        if members != self.record.members:
+            command = replace_command(self.record, members)
+            await self._driver.propose(self._catalogue, command, work_us=0, adds_data=False)
+
+    # Reconciliation.
+
+    async def _run(self) -> None:
+        while True:
+            is_busy = bool(self._unreconciled) or not self.record.index
+            await asyncio.sleep(poll_s if is_busy else idle_poll_s)
+            try:
+                if self._is_stale:
+                    self.reload()
+                self._check_own_service()
+                self._reconcile_groups()
+                self._balance.rebalance(
+                    [one.id for one in self.members if one.role == Member.VOTER]
+                )
+                if self._catalogue.leads and not self._catalogue.failure:
+                    await self._replace(self._updated_record())
+            except RegattaError as error:
+                logger.debug("the members stay as they are for now: %s", error)
+            except Exception:
+                logger.exception("seeing to the members failed")
+
+    def _check_own_service(self) -> None:
+        """Stop serving once the groups wait to remove this node.
+
+        If it then stays, it must restart.
+        """
+        own = find(self.record.members, self.own.id)
+        if own is None:
+            return
+        if own.role == Member.LEAVING and self._driver.conditions.is_released:
+            self._released.set()
+        elif own.role != Member.LEAVING and self._released.is_set():
+            self._released.clear()
+            self._on_failure("it was about to leave the cluster, and stays: start it again")
+
+    def _leaving(self) -> set[int]:
+        members = self.record.members.members
+        return {member.id for member in members if member.role == Member.LEAVING}
+
+    def _reconcile_groups(self) -> None:
+        """Take the next step in some of the groups that need one."""
+        if not self.record.index:
+            return
+        releases = self._driver.conditions.own.releases
+        releases[:] = self._leaving().intersection(releases)
+        for replica in list(islice(self._unreconciled, limits.slice_groups_max)):
+            # Moved to the end before the step, so that it stays listed if the step fails.
+            self._unreconciled[replica] = self._unreconciled.pop(replica)
+            staying = self._still_in_tables() if replica.id == META_GROUP else ()
+            desired = desired_members(self.record.members, staying)
+            if replica.is_deleted or (desired.is_met(replica.core.conf_state) and not staying):
+                del self._unreconciled[replica]
+                self._proposed.pop(replica, None)
+            else:
+                self._unreconciled[replica] = self._reconcile(replica, desired)
+
+    def _still_in_tables(self) -> set[int]:
+        """Return leaving nodes that are still members of tables: they leave the catalogue last."""
+        leaving = self._leaving()
+        return {
+            node
+            for node in leaving
+            if any(is_in(node, one) for one in self._unreconciled if one.id != META_GROUP)
+        }
+
+    def _reconcile(self, replica: Replica, desired: DesiredMembers) -> str:
+        """Take a step if this node leads the group; return what it waits for."""
+        core = replica.core
+        if not replica.leads or replica.failure or core.lead_transferee:
+            return ""
+        if core.applied < self._proposed.get(replica, 0):
+            return ""
+        can_vote = partial(self._can_vote, replica)
+        step = next_step(self.own.id, core.conf_state, desired, can_vote, self.is_reachable)
+        if step.hands_over:
+            self._driver.transfer(replica, avoid=self._leaving())
+        elif serving := [node for node in step.dropped if self._driver.conditions.serves(node)]:
+            self._release(serving)
+            return f"node {serving[0]} to answer its calls"
+        elif step.change is not None:
+            self._propose_step(replica, step)
+        return step.waits_for
+
+    def _release(self, nodes: list[int]) -> None:
+        """Ask leaving nodes to stop serving clients."""
+        releases = self._driver.conditions.own.releases
+        releases.extend(node for node in nodes if node not in releases)
+
+    def _propose_step(self, replica: Replica, step: Step) -> None:
+        assert step.change is not None
+        try:
+            replica.core.propose_conf_change(step.change)
+        except ProposalDropped:
+            return
+        self._proposed[replica] = replica.core.last_index
+        self._driver.schedule(replica)
+
+    def _can_vote(self, replica: Replica, node: int) -> bool:
+        """Return whether a learner has nearly caught up, and its directory id is recorded."""
+        member = find(self.record.members, node)
+        progress = replica.core.status().progress.get(node)
+        return bool(
+            self.is_reachable(node)
+            and member is not None
+            and member.directory_id
+            and progress is not None
+            and progress.match
+            and progress.match + limits.promotion_lag_entries_max >= replica.core.committed
+        )
+
+    def _updated_record(self) -> Members:
+        """Return the record with what nodes announce, without those that have left all groups."""
+        members = member_changes.copy_of(self.record.members)
+        if not self.record.index:
+            voters = self._catalogue.core.conf_state.voters
+            if not all(self._supports_record(node) for node in voters):
+                return members
+            members.members.extend(Member(id=node) for node in voters)
+        gone = [member for member in members.members if self._has_left(member)]
+        for member in gone:
+            members.members.remove(member)
+            members.removed.append(member.id)
+            logger.info("node %d has left the cluster", member.id)
+        for member in members.members:
+            update_member(member, self._announced.get(member.id))
+        shared = ~0
+        for member in members.members:
+            shared &= member.features
+        members.features |= shared & (1 << 64) - 1
+        return members
+
+    def _supports_record(self, node: int) -> bool:
+        return node in self._announced and bool(self._announced[node].features & self._feature)
+
+    def _has_left(self, member: Member) -> bool:
+        """Return whether a leaving member is in no group; not while a group is yet to be copied."""
+        return member.role == Member.LEAVING and not any(
+            is_in(member.id, replica) or not replica.has_members
+            for replica in [self._catalogue, *self._unreconciled]
+        )
+
+
+def is_in(node: int, replica: Replica) -> bool:
+    """Tell whether a node is a member of a group."""
+    return node in nodes_in(replica.core.conf_state)
+
+
+def update_member(member: Member, announced: Member | None) -> None:
+    """Copy what a node announces of itself into its record.
+
+    An invalid address is ignored: all nodes connect to the recorded ones.
+    """
+    if announced is None:
+        return
+    if member_changes.is_address(announced.address):
+        member.address = announced.address
+    for name in announced_fields:
+        setattr(member, name, getattr(announced, name))
+    member.directory_id = member.directory_id or announced.directory_id

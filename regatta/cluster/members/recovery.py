@@ -1,0 +1,181 @@
+"""Makes the last node of a lost cluster the only member of a new one, with all its data.
+
+Revisions jump above those of the writes that the node lacks. All changes become durable in one
+checkpoint: a crash before it undoes them.
+"""
+
+import secrets
+from dataclasses import dataclass
+
+from regatta.base.errors import Code, StartError
+from regatta.cluster.members.members_record import encode, find, read
+from regatta.pb.members_pb2 import TABLE_META, Member, Members
+from regatta.raft import ConfState, DamagedLog, StableLog, decode_conf_state, encode_conf_state
+from regatta.storage import META_GROUP, GroupState, RaftLog, ReadSnapshot, StateMachine, TableState
+from regatta.storage._catalogue import replace_members
+from regatta.storage._recovery import raise_revisions
+from regatta.storage._snapshot_transfer import copies
+from regatta.storage.opening import Stores
+from regatta.storage.revision_floors import recovered_floor
+
+piece_bytes = 8 << 20  # of entries that are applied at a time
+index_end = (1 << 64) - 1  # greater than any index
+
+
+@dataclass(frozen=True)
+class LocalTable:
+    """What a node has of a table, or of the catalogue."""
+
+    name: bytes  # empty for the catalogue
+    last: int  # index of the last entry
+    unconfirmed: int  # last entries that may not be committed
+    is_missing: bool  # it was not copied to this node yet
+
+
+@dataclass(frozen=True)
+class NodeData:
+    """The data of a node, and the members of its old cluster."""
+
+    voters: tuple[int, ...]
+    members: Members  # from the catalogue's record; there may be none
+    tables: list[LocalTable]
+
+
+# Inspection.
+
+
+def inspect_node(stores: Stores) -> NodeData:
+    """Return what a node has. Open its directories again before `force_new_cluster`."""
+    log = RaftLog(stores.log, -1)
+    states = log.states()
+    with ReadSnapshot(stores.data) as snapshot:
+        tables = [table for table in snapshot.groups() if table.group == META_GROUP]
+        members = read(snapshot.members()).members
+    # The catalogue's log may create further tables. Without a checkpoint the next start undoes
+    # this.
+    apply_group_logs(stores, is_catalogue=True)
+    with ReadSnapshot(stores.data) as snapshot:
+        tables += [table for table in snapshot.groups() if table.group != META_GROUP]
+    kept = [local_table(table, states.get(table.group, GroupState(0)), log) for table in tables]
+    voters = (decode_conf_state(one.membership).voters for one in tables if not one.name)
+    return NodeData(next(voters, ()), members, sorted(kept, key=lambda one: one.name))
+
+
+def local_table(table: TableState, state: GroupState, log: RaftLog) -> LocalTable:
+    """Return the state of one table."""
+    last = max(log.last_index(table.group), state.compacted_index, table.applied_index)
+    unconfirmed = last - max(state.commit, table.applied_index)
+    is_known = bool(decode_conf_state(table.membership).voters)
+    return LocalTable(table.name, last, unconfirmed, not (is_known and last))
+
+
+# Recovery.
+
+
+def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
+    """Make *node* the only member of all groups, with all entries of its log.
+
+    Returns the names of tables that lack writes since their pages are damaged. Raises StartError if
+    it fails; then nothing has changed.
+    """
+    damaged = apply_logs(stores)
+    with ReadSnapshot(stores.data) as snapshot:
+        (catalogue,) = (table for table in snapshot.groups() if table.group == META_GROUP)
+        before = read(snapshot.members()).members
+    others = {*before.removed, *(member.id for member in before.members)}
+    others.update(decode_conf_state(catalogue.membership).voters)
+    own = Member(id=node, directory_id=stores.node_id)
+    own.MergeFrom(find(before, node) or own)
+    own.role, own.replaces = Member.VOTER, 0
+    features = before.features | TABLE_META  # nodes without it would ignore the raised revisions
+    members = Members(members=[own], removed=sorted(others - {node}), features=features)
+    skip_lost_revisions(stores)
+    replace_members(
+        stores.data,
+        encode_conf_state(ConfState(voters=(node,))),
+        encode(catalogue.applied_index, members),
+        secrets.token_bytes(16),
+    )
+    try:
+        stores.data.checkpoint()
+    except OSError as error:
+        raise StartError(f"can't write to {stores.data.path}: {error.strerror}") from None
+    return damaged
+
+
+def skip_lost_revisions(stores: Stores) -> None:
+    """Raise the revisions of all tables that take writes here, and of future ones."""
+    with ReadSnapshot(stores.data) as snapshot:
+        tables = [one for one in snapshot.groups() if one.name and one.meta.upstream is None]
+        _, deleted_revision = snapshot.counters()
+    raised = []
+    for table in tables:
+        shared = revision = table.local_revision
+        earlier = table.meta.promotion
+        if earlier is not None and earlier.is_recovery and earlier.floor == revision:
+            shared = earlier.revision  # an interrupted run has raised it already
+        raised.append((table.group, shared, recovered_floor(revision)))
+    raise_revisions(stores.data, raised, recovered_floor(deleted_revision))
+
+
+def apply_logs(stores: Stores) -> list[bytes]:
+    """Apply all logs; return the names of tables in which damaged pages prevented writes."""
+    damaged = apply_group_logs(stores, is_catalogue=True)  # which may create further tables
+    damaged += apply_group_logs(stores, is_catalogue=False)
+    machine = StateMachine(stores.data, -1)
+    machine.close()
+    for copy in copies(stores.data):
+        machine.end_copy(copy.group)
+    run_machine(machine)
+    return damaged
+
+
+def apply_group_logs(stores: Stores, *, is_catalogue: bool) -> list[bytes]:
+    """Apply the log of the catalogue, or those of all tables; return what `apply_logs` does."""
+    log, machine = RaftLog(stores.log, -1), StateMachine(stores.data, -1)
+    machine.close()  # so that it ends once all is applied
+    states = log.states()
+    damaged = []
+    with ReadSnapshot(stores.data) as snapshot:
+        tables = snapshot.groups()
+    for table in tables:
+        if (table.group == META_GROUP) == is_catalogue and table.group in states:
+            check_log(table, log, states[table.group])
+            if not apply_log(table, log, machine):
+                damaged.append(table.name)
+    return damaged
+
+
+def check_log(table: TableState, log: RaftLog, state: GroupState) -> None:
+    """Raise StartError if a log doesn't continue after the applied index of its table."""
+    if not decode_conf_state(table.membership).voters:
+        state = state._replace(commit=table.applied_index)  # it was never copied to this node
+    try:
+        backing = log.group(table.group, state)
+        StableLog(backing, ConfState(), table.applied_index, table.applied_term)
+    except DamagedLog as error:
+        raise StartError(
+            f"the log of group {table.group} {error}",
+            "`regatta check` says what else is damaged. Take another node, if one is left.",
+        ) from None
+
+
+def apply_log(table: TableState, log: RaftLog, machine: StateMachine) -> bool:
+    """Apply a log; return False if a damaged page prevented a write.
+
+    Membership changes are skipped: they belong to the old cluster.
+    """
+    index, is_whole = table.applied_index + 1, True
+    while entries := log.read(table.group, index, index_end, piece_bytes):
+        machine.apply(table.group, entries)
+        run_machine(machine)
+        is_whole &= all(code != Code.DATA_LOSS for code, _, _ in machine.take_results())
+        index += len(entries)
+    return is_whole
+
+
+def run_machine(machine: StateMachine) -> None:
+    """Run a closed state machine until it has applied all. Raises StartError if it fails."""
+    machine.run()
+    if machine.failure:
+        raise StartError(machine.failure, "Make room on the disk, and run the command again.")

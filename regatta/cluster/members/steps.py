@@ -1,0 +1,136 @@
+"""Finds the next safe step from the current members of a group to the desired ones.
+
+A new member is a learner until it has caught up. If it replaces another one, both change at the
+same time, by joint consensus. No step leaves a group without a reachable majority.
+"""
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+
+from regatta.pb.members_pb2 import Member, Members
+from regatta.raft import ChangeKind, ConfChange, ConfState
+
+
+@dataclass(frozen=True)
+class DesiredMembers:
+    """The voters and learners that a group should have; all others leave it."""
+
+    voters: frozenset[int]
+    learners: frozenset[int] = frozenset()
+    # Of each leaving node, the one that replaces it.
+    replacements: Mapping[int, int] = field(default_factory=dict)
+
+    def is_met(self, members: ConfState) -> bool:
+        """Return whether a group has these members."""
+        return (
+            not members.voters_outgoing
+            and self.voters == set(members.voters)
+            and self.learners == set(members.learners)
+        )
+
+    def is_met_for(self, node: int, members: ConfState) -> bool:
+        """Return whether one node has its desired role in a group."""
+        in_voters = node in members.voters and node not in members.learners_next
+        is_outgoing = node in members.voters_outgoing and node not in members.voters
+        return (
+            in_voters == (node in self.voters)
+            and (node in members.learners) == (node in self.learners)
+            and not is_outgoing
+        )
+
+
+def desired_members(members: Members, staying: Collection[int] = ()) -> DesiredMembers:
+    """Return the desired members of a group; nodes in *staying* don't leave it yet."""
+    by_role: dict[int, set[int]] = {role: set() for role in Member.Role.values()}
+    replacements = {}
+    for member in members.members:
+        by_role[member.role].add(member.id)
+        if member.replaces:
+            replacements[member.replaces] = member.id
+    voters, learners = by_role[Member.VOTER], by_role[Member.LEARNER]
+    for node in by_role[Member.LEAVING] & set(staying):
+        replacement = replacements.pop(node, None)
+        voters.add(node)
+        if replacement is not None:
+            voters.discard(replacement)
+            learners.add(replacement)
+    return DesiredMembers(frozenset(voters), frozenset(learners), replacements)
+
+
+@dataclass(frozen=True)
+class Step:
+    """The next step: a change to propose, a transfer of the leadership, or a reason to wait."""
+
+    change: ConfChange | None = None
+    hands_over: bool = False
+    waits_for: str = ""
+
+    @property
+    def dropped(self) -> list[int]:
+        """The nodes that the change removes."""
+        changes = self.change.changes if self.change is not None else ()
+        return [node for kind, node in changes if kind == ChangeKind.REMOVE_NODE]
+
+
+def next_step(
+    own: int,
+    members: ConfState,
+    desired: DesiredMembers,
+    can_vote: Callable[[int], bool],
+    is_reachable: Callable[[int], bool],
+) -> Step:
+    """Return the next step for the leader of a group, which is node *own*.
+
+    *can_vote* tells whether a learner has caught up.
+    """
+    if members.voters_outgoing:
+        return Step(to_change())  # the leader failed before it could leave the joint configuration
+    voters, learners = set(members.voters), set(members.learners)
+    for node in sorted(learners - desired.voters - desired.learners):
+        return Step(to_change((ChangeKind.REMOVE_NODE, node)))
+    for node in sorted((desired.voters | desired.learners) - voters - learners):
+        return Step(to_change((ChangeKind.ADD_LEARNER_NODE, node)))
+    reason = ""
+    for node in sorted(learners & desired.voters):
+        if not can_vote(node):
+            reason = f"node {node} to have caught up" if is_reachable(node) else f"node {node}"
+            continue
+        leaving = {
+            old for old, new in desired.replacements.items() if new == node and old in voters
+        }
+        step = _change_voters(own, voters, {node}, leaving, is_reachable)
+        if step.waits_for:
+            reason = step.waits_for
+            continue
+        return step
+    for node in sorted(voters - desired.voters):
+        if desired.replacements.get(node) in learners:
+            continue
+        step = _change_voters(own, voters, set(), {node}, is_reachable)
+        if step.waits_for:
+            reason = step.waits_for
+            continue
+        return step
+    return Step(waits_for=reason)
+
+
+def _change_voters(
+    own: int,
+    voters: set[int],
+    new: set[int],
+    leaving: set[int],
+    is_reachable: Callable[[int], bool],
+) -> Step:
+    after = (voters - leaving) | new
+    missing = sorted(node for node in after if node != own and not is_reachable(node))
+    if 2 * len(missing) >= len(after):
+        return Step(waits_for=f"node {missing[0]}" if missing else "another node")
+    if own in leaving:
+        return Step(hands_over=True)
+    added = [(ChangeKind.ADD_NODE, node) for node in sorted(new)]
+    return Step(to_change(*added, *[(ChangeKind.REMOVE_NODE, node) for node in sorted(leaving)]))
+
+
+def to_change(*changes: tuple[int, int]) -> ConfChange:
+    """Return a membership change; an empty one leaves the joint configuration."""
+    return ConfChange(changes)

@@ -1,0 +1,224 @@
+"""Identifies the node on the other side of a connection, and refuses the wrong ones.
+
+Nodes are identified by cluster, id and directories, never by address. A node with other directories
+than before, or of another cluster, is refused in the handshake.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Protocol
+
+from google.protobuf.message import DecodeError
+
+from regatta import __version__
+from regatta.base.printable import listed
+from regatta.pb.members_pb2 import (
+    ADDED_TTLS,
+    ANSWER_BOUNDS,
+    DEADLINES,
+    FOLLOWING,
+    MEMBERS,
+    REVISION_FLOORS,
+    TABLE_META,
+    TOPIC_ENDS,
+    Members,
+)
+from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, NOT_TALKED_TO, Handshake, Refusal
+
+protocol_version = 1
+# Of this version.
+features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
+features |= ADDED_TTLS | REVISION_FLOORS
+id_bytes = 16  # of directories and of runs
+# Texts of refusals by version 0.6, which has no kinds.
+old_refusals = {
+    "has other directories than before": HAS_FORGOTTEN,
+    "is no member, and the others are": NO_MEMBER,
+}
+
+
+@dataclass(slots=True)
+class Identity:
+    """What identifies a node. Only its run and `members_as_of` change."""
+
+    cluster_id: int
+    node_id: int
+    directory_id: bytes  # random, of its directories
+    boot_id: bytes  # random, of this run
+    address: str = ""  # where other nodes call it
+    client_url: str = ""
+    name: str = ""
+    run: int = 0  # the number of this run, see runs.py
+    earlier_runs: bytes = b""  # ids of those before it, the latest one first
+    asks_permission: bool = False  # it does not take part yet
+    members_as_of: int = 0  # the entry with the newest list of members that it knows
+
+    def handshake(
+        self,
+        to: int,
+        epoch: int,
+        refusal: "RefusedError | None" = None,
+        *,
+        asks: bool = False,
+        has_begun: bool = False,
+        members: Members | None = None,
+    ) -> bytes:
+        """Return the handshake for node *to*, which must send *epoch* with each frame.
+
+        *asks* opens a connection for requests instead of messages. *has_begun* says that the
+        cluster exists, and *members* are for a node with an older list.
+        """
+        return Handshake(
+            version=protocol_version,
+            cluster_id=self.cluster_id,
+            node_id=self.node_id,
+            to_node_id=to,
+            directory_id=self.directory_id,
+            boot_id=self.boot_id,
+            epoch=epoch,
+            refusal=str(refusal or ""),
+            asks=asks,
+            features=features,
+            address=self.address,
+            client_url=self.client_url,
+            name=self.name,
+            release=__version__,
+            is_removed=isinstance(refusal, RemovedError),
+            refusal_kind=refusal.kind if refusal else NOT_TALKED_TO,
+            asks_permission=self.asks_permission,
+            run=self.run,
+            earlier_runs=self.earlier_runs,
+            has_begun=has_begun,
+            members_as_of=self.members_as_of,
+            members=members,
+        ).SerializeToString()
+
+
+class KnownMembers(Protocol):
+    """What this node knows of the other members."""
+
+    @property
+    def directories(self) -> Mapping[int, bytes]:
+        """The id of each one's directories, empty for one that never connected."""
+
+    @property
+    def removed(self) -> Collection[int]:
+        """The removed members, whose ids are never used again."""
+
+    @property
+    def features(self) -> int:
+        """The features that each one must have."""
+
+
+class RefusedError(Exception):
+    """One side of a connection refuses the other one; the text says why."""
+
+    def __init__(self, text: str, kind: Refusal | None = None) -> None:
+        """*kind* tells the refused node what follows from it, if anything does."""
+        super().__init__(text)
+        self.kind = kind or NOT_TALKED_TO
+
+
+class RemovedError(RefusedError):
+    """The peer was removed from the cluster."""
+
+
+class OwnRemovalError(RefusedError):
+    """The peer says that this node was removed from the cluster."""
+
+
+class NotAMemberError(RefusedError):
+    """The peer says that this node is no member."""
+
+
+class LostStateError(RefusedError):
+    """The peer says that this node has lost votes and acknowledged entries."""
+
+
+def read_handshake(data: bytes) -> Handshake:
+    """Decode a handshake. Raises RefusedError if it is invalid."""
+    try:
+        handshake = Handshake.FromString(data)
+    except DecodeError:
+        raise RefusedError("it does not begin as a node of Regatta does") from None
+    if not len(handshake.directory_id) == len(handshake.boot_id) == id_bytes:
+        raise RefusedError("it does not say who it is")
+    return handshake
+
+
+def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
+    """Raise RefusedError unless *handshake* is of a member and meant for this node."""
+    if (
+        handshake.is_removed
+        and handshake.cluster_id == own.cluster_id
+        and handshake.to_node_id == own.node_id
+    ):
+        raise OwnRemovalError(
+            f"node {handshake.node_id} says that this one was removed from the cluster"
+        )
+    if handshake.refusal:
+        raise refusal_of(own, handshake, members)
+    if handshake.version != protocol_version:
+        raise RefusedError(mismatch("protocol", protocol_version, handshake.version))
+    if handshake.cluster_id != own.cluster_id:
+        raise RefusedError(mismatch("cluster", own.cluster_id, handshake.cluster_id))
+    if handshake.to_node_id != own.node_id:
+        raise RefusedError(
+            f"this is node {own.node_id}, and node {handshake.to_node_id} was called"
+        )
+    if handshake.node_id == own.node_id:
+        raise RefusedError(f"both are node {own.node_id}")
+    if handshake.node_id in members.removed:
+        raise RemovedError(f"node {handshake.node_id} was removed from the cluster")
+    if handshake.node_id not in members.directories:
+        others = listed(sorted(members.directories))
+        raise RefusedError(
+            f"node {handshake.node_id} is no member, and the others are {others}: "
+            f"`regatta members add {handshake.node_id}` makes it one",
+            NO_MEMBER,
+        )
+    if members.features & ~handshake.features:
+        raise RefusedError(
+            f"node {handshake.node_id} has version {handshake.release or 'unknown'}, which lacks "
+            "what the cluster uses by now: start a newer one there"
+        )
+    known = members.directories[handshake.node_id]
+    if known and handshake.directory_id != known:
+        raise RefusedError(
+            f"node {handshake.node_id} has other directories than before: "
+            + mismatch("directories", known.hex(), handshake.directory_id.hex()),
+            HAS_FORGOTTEN,
+        )
+
+
+def refusal_of(own: Identity, handshake: Handshake, members: KnownMembers) -> RefusedError:
+    """Return the error for a peer's refusal of this node.
+
+    Its kind counts only if the peer is a member with the directories that it always had.
+    """
+    text = f"node {handshake.node_id} refuses: {handshake.refusal}"
+    known = members.directories.get(handshake.node_id)
+    if (
+        (handshake.cluster_id, handshake.to_node_id) != (own.cluster_id, own.node_id)
+        or known is None
+        or (known and known != handshake.directory_id)
+    ):
+        return RefusedError(text)
+    kinds = (kind for phrase, kind in old_refusals.items() if phrase in handshake.refusal)
+    kind = handshake.refusal_kind or next(kinds, NOT_TALKED_TO)
+    if kind == HAS_FORGOTTEN:
+        return LostStateError(f"{text}; {replacement_remedy(own.node_id)}")
+    return NotAMemberError(text) if kind == NO_MEMBER else RefusedError(text)
+
+
+def replacement_remedy(node: int) -> str:
+    """Return the remedy for a node that has lost votes and acknowledged entries."""
+    return (
+        f"start it on the directories that it had last, or put a new node in its place: `regatta "
+        f"members replace {node} <new id> <host:port>`, told to another node"
+    )
+
+
+def mismatch(what: str, expected: object, came: object) -> str:
+    """Return a phrase with the expected and the received value."""
+    return f"expected {what} {expected}, and {came} came"

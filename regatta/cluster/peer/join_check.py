@@ -1,0 +1,198 @@
+"""Asks the other nodes whether this one may take part, before it votes or serves clients.
+
+Raft is safe only while each node keeps its votes and the entries that it acknowledged. Directories
+that were lost or restored from a copy lack some, and only the other nodes know.
+"""
+
+import asyncio
+import random
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from enum import Enum
+
+from regatta.base import clock
+from regatta.cluster.peer.dial import call
+from regatta.cluster.peer.frames import BadFrameError
+from regatta.cluster.peer.identity import (
+    Identity,
+    LostStateError,
+    NotAMemberError,
+    OwnRemovalError,
+    RefusedError,
+    replacement_remedy,
+)
+from regatta.cluster.peer.known import KnownPeers
+from regatta.cluster.peer.transport import PeerTls
+from regatta.pb.peer_pb2 import Handshake, PieceAnswer
+from regatta.raft import Message
+
+retry_s = (0.05, 1.0)  # between requests to one member, at first and at most
+poll_s = 0.25  # between checks of the answers
+# How long a node with unchanged directories waits for slow members.
+patience_s = 1.0
+# How long a node waits before it bootstraps a cluster: members that its flags don't name may call,
+# since they have replaced others.
+unknown_s = 3.0
+
+
+class Directories(Enum):
+    """The state of a node's directories."""
+
+    KEPT = 1  # the same as at the last start
+    EMPTY = 2  # the node bootstraps a cluster, unless there is one
+    COPIED = 3  # or moved to another disk
+
+
+class PermissionCheck:
+    """Asks the other members of a cluster, until it is known whether this node may take part."""
+
+    def __init__(
+        self,
+        own: Identity,
+        addresses: Callable[[], Mapping[int, Sequence[tuple[str, int]]]],
+        known: KnownPeers,
+        tls: PeerTls | None,
+        state: Directories,
+    ) -> None:
+        """*addresses* returns those of the other members; answers may add members."""
+        self._own, self._addresses, self._known, self._tls = own, addresses, known, tls
+        self._state = state
+        self._tasks: dict[int, asyncio.Task[None]] = {}  # one for each node that is asked
+        # Why each node did not agree last time; None if it agrees.
+        self._problems: dict[int, Exception | None] = {}
+        self._answered = asyncio.Event()
+        self.cluster_exists = False  # so this node must not bootstrap one
+
+    async def run(self, report: Callable[[str], None]) -> None:
+        """Return once the node may take part. *report* is called with obstacles."""
+        self._ask_all()
+        begin_s = clock.monotonic()
+        try:
+            while (reason := self._objection()) or not self._has_enough_answers(
+                clock.monotonic() - begin_s
+            ):
+                if reason:
+                    report(reason)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(poll_s):
+                        await self._answered.wait()
+                self._answered.clear()
+                self._ask_all()
+        finally:
+            for task in self._tasks.values():
+                task.cancel()
+            await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+
+    def _ask_all(self) -> None:
+        """Ask all members that are known by now, and no former ones."""
+        addresses = self._addresses()
+        for node in self._tasks.keys() - addresses.keys():
+            self._tasks.pop(node).cancel()
+            self._problems.pop(node, None)
+        for node in addresses.keys() - self._tasks.keys():
+            self._tasks[node] = asyncio.create_task(self._ask(node))
+
+    def _has_enough_answers(self, waited_s: float) -> bool:
+        """Return whether the node needs to wait for no more answers."""
+        if self._state is Directories.KEPT and waited_s > patience_s:
+            return True
+        if self._begins_cluster and any(self._problems.values()) and waited_s <= unknown_s:
+            return False
+        return self._have_all_answered
+
+    @property
+    def _have_all_answered(self) -> bool:
+        return len(self._problems) == len(self._tasks)
+
+    @property
+    def _begins_cluster(self) -> bool:
+        """Whether this node would bootstrap a cluster, by the answers so far."""
+        return self._state is Directories.EMPTY and not self.cluster_exists
+
+    def _objection(self) -> str:
+        """Return why the node must not take part, as far as that is known; empty if it may."""
+        problems = list(self._problems.values())
+        if any(isinstance(one, OwnRemovalError) for one in problems):
+            return ""  # the transport finds that out again, and stops the node
+        refusals = (str(one) for one in problems if isinstance(one, LostStateError))
+        if refusal := next(refusals, ""):
+            return refusal
+        if self._begins_cluster and self._known.newer_caller and self._have_all_answered:
+            return (
+                f"{self._known.newer_caller} calls this one as a member of its cluster, and is not "
+                "in --raft.initial-members: name it there. If this is to be another cluster, "
+                "give it another --raft.cluster-id"
+            )
+        members = self._known.directories
+        missing = {node: one for node, one in self._problems.items() if one and node in members}
+        if self._state is not Directories.COPIED or not missing:
+            return ""
+        node, problem = next(iter(missing.items()))
+        return (
+            "the directories were copied or moved to another disk, and may lack what the node has "
+            "promised since: it takes part once all others have said that they know of no later run"
+            f". Node {node} has not: {problem}. If it never will, "
+            f"{replacement_remedy(self._own.node_id)}"
+        )
+
+    async def _ask(self, node: int) -> None:
+        """Ask one member until it agrees."""
+        pause_s = retry_s[0]
+        while problem := await self._ask_once(node):
+            self._set_answer(node, problem)
+            await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
+            pause_s = min(2 * pause_s, retry_s[1])
+        self._set_answer(node, None)
+
+    async def _ask_once(self, node: int) -> Exception | None:
+        """Ask a member at each of its addresses; return the last problem, None if it agrees."""
+        problem: Exception | None = None
+        for address in self._addresses().get(node, ()):
+            try:
+                tls = self._tls[0] if self._tls else None
+                caller, answer = await call(self._own, node, address, self._check, tls)
+            except (LostStateError, NotAMemberError, OwnRemovalError) as error:
+                self.cluster_exists |= isinstance(error, NotAMemberError)
+                return error
+            except TimeoutError:
+                problem = ConnectionError("it does not answer")
+            except (OSError, RefusedError, BadFrameError) as error:
+                problem = error
+            else:
+                caller.writer.abort()
+                self.cluster_exists |= answer.has_begun
+                return None
+        return problem
+
+    async def _check(self, handshake: Handshake) -> None:
+        self._known.check(self._own, handshake)
+
+    def _set_answer(self, node: int, problem: Exception | None) -> None:
+        self._problems[node] = problem
+        self._answered.set()
+
+
+class InactiveReceiver:
+    """Ignores all messages while the node does not take part yet, so that it never votes."""
+
+    def on_message(self, group: int, message: Message) -> None:
+        """Ignore a message."""
+
+    def on_lost_message(self, group: int, message: Message) -> None:
+        """Do nothing: this node sends no messages."""
+
+    def on_connected(self, node: int) -> None:
+        """Do nothing."""
+
+    def on_down(self, node: int) -> None:
+        """Do nothing."""
+
+    def on_handshake(self, handshake: Handshake) -> None:
+        """Do nothing: each connection begins with a handshake."""
+
+    def on_excluded(self, reason: str, *, is_removed: bool) -> None:
+        """Do nothing: PermissionCheck reports it."""
+
+    async def answer(self, request: bytes) -> bytes:
+        """Refuse requests for pieces of tables."""
+        return bytes(PieceAnswer(problem="the node does not take part yet").SerializeToString())

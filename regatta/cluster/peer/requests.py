@@ -1,0 +1,46 @@
+"""Requests to one peer: one at a time, on a connection that messages don't share."""
+
+import asyncio
+
+from regatta.cluster.peer.dial import OutboundConnection
+from regatta.cluster.peer.frames import BadFrameError
+from regatta.cluster.peer.identity import RefusedError
+from regatta.cluster.peer.link import Link
+
+
+class PeerRequests:
+    """Sends requests over a connection that is opened when it is needed."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+        self._lock = asyncio.Lock()
+        self._caller: OutboundConnection | None = None
+        self._epoch = 0
+
+    async def ask(self, request: bytes, patience_s: float) -> bytes:
+        """Return the response. Raises OSError or TimeoutError if there is none."""
+        async with self._lock:
+            try:
+                if self._caller is None:
+                    self._caller, self._epoch = await self._connect()
+                async with asyncio.timeout(patience_s):
+                    return await self._caller.ask(self._epoch, request)
+            except (RefusedError, BadFrameError) as error:
+                self.close()
+                raise ConnectionError(str(error)) from None
+            except BaseException:
+                self.close()  # a late response must not answer the next request
+                raise
+
+    async def _connect(self) -> tuple[OutboundConnection, int]:
+        try:
+            return await self._link.call(asks=True)
+        except (OSError, TimeoutError, RefusedError, BadFrameError):
+            self._link.failed_ask_count += 1
+            raise
+
+    def close(self) -> None:
+        """End the connection, if there is one."""
+        if self._caller is not None:
+            self._caller.writer.abort()
+            self._caller = None

@@ -1,0 +1,352 @@
+# cython: annotation_typing=False, boundscheck=True, wraparound=True
+"""Sends and receives the messages of all groups between the nodes of a cluster."""
+
+import asyncio
+import logging
+import secrets
+import socket
+import ssl
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import TypeAlias, cast
+
+from regatta.base import limits
+from regatta.base.paced_log import PacedLog
+from regatta.base.printable import printable
+from regatta.cluster.peer.dial import set_silence_timeout
+from regatta.cluster.peer.frames import BadFrameError, Frames, frame, split
+from regatta.cluster.peer.identity import Identity, RefusedError, read_handshake
+from regatta.cluster.peer.known import KnownPeers
+from regatta.cluster.peer.link import Link, MessageReceiver
+from regatta.cluster.peer.requests import PeerRequests
+from regatta.pb.peer_pb2 import NO_MEMBER, Handshake
+from regatta.raft import MalformedMessage, Message, MessageType, decode_message
+
+logger = logging.getLogger("regatta.peer")
+
+refusals_logged = 10, 60.0  # lines in so many seconds: anybody can cause them
+# Of each member by its id: one or more places, host and port, that are tried in turn.
+Addresses: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
+# A function for the TLS settings of the calling side, and the settings of the called one.
+PeerTls: TypeAlias = tuple[Callable[[], ssl.SSLContext], ssl.SSLContext]
+
+
+class Transport:
+    """Exchanges messages with the other members. Create it while the event loop runs.
+
+    Each node connects to every other one, and sends only on the connections that it opened.
+    """
+
+    def __init__(
+        self,
+        own: Identity,
+        addresses: Addresses,
+        known: KnownPeers,
+        replicas: MessageReceiver,
+        tls: PeerTls | None = None,
+        queue_bytes_max: int = limits.peer_queue_bytes_max,
+    ) -> None:
+        """Connect to the other members at *addresses*, and accept connections of *known* ones.
+
+        At most *queue_bytes_max* are queued for one member.
+        """
+        self.own = own
+        self.received_count = 0  # messages
+        self.dropped_count = 0  # invalid messages
+        self._replicas = replicas
+        self._tls = tls
+        self._known = known
+        self._servers: list[asyncio.Server] = []
+        self._inbound: dict[int, InboundConnection] = {}  # the newest connection of each peer
+        self.refusals = PacedLog(logger, *refusals_logged)
+        self._queue_bytes_max = queue_bytes_max
+        self._inbound_requests: dict[
+            int, InboundConnection
+        ] = {}  # the newest connection for requests of each peer
+        self._requests: dict[int, PeerRequests] = {}
+        self._members_query: asyncio.Task[None] | None = None  # for newer members
+        self._warned_index = (
+            -1
+        )  # the index of this node's members at the last warning about newer ones
+        self._closing: set[asyncio.Task[None]] = set()  # of links to former members
+        self.links: dict[int, Link] = {}
+        self.closed_links: list[Link] = []  # to former members, for their counters
+        self.set_addresses(addresses)
+
+    def set_addresses(self, addresses: Addresses) -> None:
+        """Connect to these members from now on, and to no others."""
+        for node in self.links.keys() - addresses.keys():
+            self._remove_link(node)
+        for node, places in addresses.items():
+            if node in self.links:
+                self.links[node].set_addresses(list(places))
+                continue
+            link = Link(
+                *(self.own, node, list(places), self.accept, self._replicas),
+                *(self._tls[0] if self._tls else None, self._queue_bytes_max),
+            )
+            # Copied, since the thread for metrics may be iterating over it.
+            self.links = {**self.links, node: link}
+            self._requests[node] = PeerRequests(link)
+
+    def _remove_link(self, node: int) -> None:
+        """Close the connections of a former member. When it connects again, it learns why."""
+        link = self.links[node]
+        self.closed_links.append(link)
+        self.links = {other: one for other, one in self.links.items() if other != node}
+        self._requests.pop(node).close()
+        for connections in (self._inbound, self._inbound_requests):
+            if node in connections:
+                connections[node].end()
+        ending = asyncio.ensure_future(link.close())
+        self._closing.add(ending)
+        ending.add_done_callback(self._closing.discard)
+
+    @property
+    def request_connection_count(self) -> int:
+        """Number of members with a connection for requests to this one."""
+        return len(self._inbound_requests)
+
+    async def listen(self, sockets: Sequence[socket.socket]) -> None:
+        """Accept connections of peers on *sockets*, which are bound."""
+        loop = asyncio.get_running_loop()
+        for bound in sockets:
+            server = await loop.create_server(
+                lambda: InboundConnection(self),
+                sock=bound,
+                ssl=self._tls[1] if self._tls else None,
+                ssl_handshake_timeout=limits.peer_handshake_s_max if self._tls else None,
+            )
+            self._servers.append(server)
+
+    async def close(self) -> None:
+        """End all connections."""
+        for server in self._servers:
+            server.close()
+        for connection in [*self._inbound.values(), *self._inbound_requests.values()]:
+            connection.end()
+        for requests in self._requests.values():
+            requests.close()
+        if self._members_query is not None:
+            self._members_query.cancel()
+        await asyncio.gather(*[link.close() for link in self.links.values()], *self._closing)
+
+    def send(self, group: int, message: Message) -> None:
+        """Send a message of *group* to the member it is for; it may be lost."""
+        link = self.links.get(message.to)
+        if link is not None:
+            link.send(group, message)
+
+    async def ask(self, node: int, request: bytes) -> bytes:
+        """Send a request to another member and return the response.
+
+        Raises OSError or TimeoutError.
+        """
+        if node not in self._requests:
+            raise ConnectionError(f"node {node} is no other member")
+        return await self._requests[node].ask(request, limits.copy_answer_s_max)
+
+    async def answer(self, request: bytes) -> bytes:
+        """Return the response to another member's request."""
+        return await self._replicas.answer(request)
+
+    def check(self, handshake: Handshake) -> None:
+        """Raise RefusedError if a peer must be refused."""
+        try:
+            self._known.check(self.own, handshake)
+        except RefusedError as error:
+            if error.kind == NO_MEMBER and handshake.members_as_of > self.own.members_as_of:
+                self._known.newer_caller = (
+                    f"node {handshake.node_id} at {printable(handshake.address)}"
+                )
+                if self._members_query is None or self._members_query.done():
+                    self._members_query = asyncio.create_task(
+                        self._fetch_members(handshake.members_as_of)
+                    )
+            raise
+        inbound = self._inbound.get(handshake.node_id)
+        if (
+            handshake.asks_permission
+            and inbound is not None
+            and inbound.boot_id != handshake.boot_id
+        ):
+            raise RefusedError(
+                f"another process runs as node {handshake.node_id}: stop one of the two"
+            )
+
+    async def _fetch_members(self, index: int) -> None:
+        """Get the newest members from all other nodes: a caller has those as of *index*."""
+        await asyncio.gather(*map(self._fetch_members_from, self.links.values()))
+        own_index = self.own.members_as_of
+        if own_index < index and self.links and own_index != self._warned_index:
+            self._warned_index = own_index
+            logger.warning(
+                "%s knows newer members of the cluster, and nobody whom this node reaches does: if "
+                "that lasts, name it in --raft.initial-members, and start this node again",
+                self._known.newer_caller,
+            )
+
+    async def _fetch_members_from(self, link: Link) -> None:
+        with suppress(OSError, TimeoutError, RefusedError, BadFrameError):
+            caller, _ = await link.call(replace(self.own, asks_permission=True))
+            caller.writer.abort()
+
+    async def accept(self, handshake: Handshake) -> None:
+        """Check a peer, and store its run and directories.
+
+        Raises RefusedError if it must be refused.
+        """
+        self.check(handshake)
+        if handshake.asks_permission:
+            raise RefusedError(f"node {handshake.node_id} does not take part yet")
+        try:
+            await self._known.runs.persist(handshake)
+            await self._known.persist(handshake.node_id, handshake.directory_id)
+        except OSError as error:
+            raise RefusedError(
+                f"node {self.own.node_id} can't write down whom it has met: {error.strerror}"
+            ) from None
+        self._replicas.on_handshake(handshake)
+
+    def handshake(
+        self, caller: Handshake, epoch: int, refusal: RefusedError | None = None
+    ) -> bytes:
+        """Return this node's handshake for a caller."""
+        members = None if refusal else self._known.newer_members(self.own, caller)
+        has_begun = self._known.has_begun
+        return self.own.handshake(
+            caller.node_id, epoch, refusal, has_begun=has_begun, members=members
+        )
+
+    def add_inbound(self, connection: "InboundConnection", node: int) -> None:
+        """Use this connection of *node* from now on, and close the one before."""
+        connections = self._inbound_requests if connection.asks else self._inbound
+        before = connections.get(node)
+        connections[node] = connection
+        if before is not None:
+            before.end()
+
+    def set_announced_address(self, node: int, address: str) -> None:
+        """Connect to a member at the address that it announces."""
+        if node in self.links and self.links[node].set_announced_address(address):
+            self._requests[node].close()
+
+    def remove_inbound(self, connection: "InboundConnection", node: int) -> None:
+        """Note that a connection has ended."""
+        connections = self._inbound_requests if connection.asks else self._inbound
+        if connections.get(node) is connection:
+            del connections[node]
+
+    def receive(self, node: int, content: bytes) -> None:
+        """Deliver the messages in a frame of *node*."""
+        for group, data in split(content):
+            try:
+                message = decode_message(data)
+            except MalformedMessage:
+                self.dropped_count += 1
+                continue
+            # Any member may forward a request to transfer the leadership.
+            is_theirs = message.sender == node or message.type == MessageType.TRANSFER_LEADER
+            if not is_theirs or message.to != self.own.node_id:
+                # A former leader forwards read requests of other nodes, which soon ask the new
+                # leader.
+                self.dropped_count += message.type != MessageType.READ_INDEX
+                continue
+            self.received_count += 1
+            self._replicas.on_message(group, message)
+
+
+class InboundConnection(asyncio.Protocol):
+    """The called side of a connection: receives a handshake, then messages or requests."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._epoch = secrets.randbits(63) + 1
+        self._frames = Frames(self._epoch)
+        self._writer: asyncio.Transport | None = None
+        self._node = 0  # the caller's id, once its handshake is accepted
+        self.boot_id = b""  # of the caller's run
+        self.asks = False  # whether the connection is for requests, not messages
+        self._peer_epoch = 0
+        self._answering: asyncio.Task[None] | None = None
+        self._deadline: asyncio.TimerHandle | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Wait for the handshake, but not for ever."""
+        self._writer = cast("asyncio.Transport", transport)  # uvloop has its own
+        set_silence_timeout(self._writer)
+        loop = asyncio.get_running_loop()
+        self._deadline = loop.call_later(limits.peer_handshake_s_max, self.end)
+
+    def data_received(self, data: bytes) -> None:
+        """Handle received frames; anything else ends the connection."""
+        try:
+            for content in self._frames.feed(data):
+                if self._node and not self.asks:
+                    self._transport.receive(self._node, content)
+                elif self._answering is not None and not self._answering.done():
+                    raise BadFrameError("it does not wait for the answer")
+                elif self._node:
+                    self._answering = asyncio.create_task(self._answer_request(content))
+                else:
+                    self._answering = asyncio.create_task(self._answer(read_handshake(content)))
+        except (BadFrameError, RefusedError) as error:
+            self._refuse(str(error))
+
+    async def _answer(self, handshake: Handshake) -> None:
+        """Answer a handshake with this node's own one, or with a refusal."""
+        transport = self._transport
+        try:
+            if handshake.asks_permission:
+                transport.check(handshake)
+            else:
+                await transport.accept(handshake)
+        except RefusedError as error:
+            if self._writer is not None and not handshake.refusal:
+                self._writer.write(frame(0, transport.handshake(handshake, 0, error)))
+            self._refuse(str(error))
+            return
+        if self._writer is None:
+            return  # the caller has disconnected
+        self._writer.write(frame(0, transport.handshake(handshake, self._epoch)))
+        if handshake.asks_permission:
+            self.end()
+            return
+        if self._deadline is not None:
+            self._deadline.cancel()
+        self._node, self.asks, self._peer_epoch = handshake.node_id, handshake.asks, handshake.epoch
+        self.boot_id = handshake.boot_id
+        transport.add_inbound(self, self._node)
+        transport.set_announced_address(self._node, handshake.address)
+
+    async def _answer_request(self, request: bytes) -> None:
+        try:
+            answer = await self._transport.answer(request)
+        except Exception:
+            logger.exception("a question of node %d has no answer", self._node)
+            self.end()
+            return
+        if self._writer is not None:
+            self._writer.write(frame(self._peer_epoch, answer))
+
+    def _refuse(self, reason: str) -> None:
+        if self._writer is not None:
+            host, *_ = self._writer.get_extra_info("peername") or ("somebody",)
+            self._transport.refusals.warning("a call from %s is refused: %s", host, reason)
+        self.end()
+
+    def end(self) -> None:
+        """Close the connection."""
+        if self._writer is not None:
+            self._writer.close()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        """Remove the connection from the transport."""
+        self._writer = None
+        if self._deadline is not None:
+            self._deadline.cancel()
+        if self.asks and self._answering is not None:
+            self._answering.cancel()  # the caller is gone
+        self._transport.dropped_count += self._frames.dropped_count
+        self._transport.remove_inbound(self, self._node)

@@ -1,0 +1,111 @@
+"""Accepts or refuses writes, by the number of pending ones and the space on the disk."""
+
+import logging
+
+from regatta.base import limits
+from regatta.base.errors import TOO_BUSY, ResourceExhausted, StartError, Unavailable
+from regatta.cluster.replica._pending import Backlog, Taken
+from regatta.storage.disk_reserve import DiskReserve
+
+logger = logging.getLogger("regatta.engine")
+
+no_room_at_all = "the disk is full, even for deletes: try again in a moment, or make room on it"
+no_room = (
+    "the disk is nearly full: delete pairs or make room on it; "
+    "writes are taken again as soon as there is room"
+)
+# With less space than the first a node leads no group; with more than the second it may again.
+full_bytes, roomy_bytes = 16 * limits.MIB, 32 * limits.MIB
+
+
+class WriteAdmission:
+    """Accepts writes while there is room for them, and logs when there is none."""
+
+    def __init__(self, backlog: Backlog, room: DiskReserve) -> None:
+        self.room = room
+        self._backlog = backlog  # of the node
+        backlog.reserve_room = self._reserve_room
+        self.is_short = False  # of space, as last logged
+        self.is_full = False  # so that other nodes should lead; as of the last check
+
+    def take(
+        self, share: Backlog, command_bytes: int, work_us: int, count: int = 1, *, adds_data: bool
+    ) -> None:
+        """Take *count* commands into the backlog of their group, *share*, and that of the node.
+
+        Raises Unavailable when too many writes are pending, and ResourceExhausted when the disk is
+        full: a little earlier for a command that *adds_data*, so that deletes still work.
+        """
+        taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
+        if taken == Taken.NO_ROOM and adds_data and self._has_room_again(command_bytes, count):
+            taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
+        if taken == Taken.BUSY:
+            raise Unavailable(TOO_BUSY)
+        if taken == Taken.NO_ROOM:
+            raise ResourceExhausted(no_room if adds_data else no_room_at_all)
+
+    def take_own(self, share: Backlog, command_bytes: int) -> None:
+        """Take a command of the node itself, which adds no data, beyond the limit for clients.
+
+        Raises ResourceExhausted when the disk is full.
+        """
+        if not self._reserve_room(command_bytes, 1, adds_data=False):
+            raise ResourceExhausted(no_room_at_all)
+        for backlog in (self._backlog, share):
+            backlog.add(1, command_bytes, 0)
+
+    def check_space(self) -> None:
+        """Measure the free space, also while there are no writes."""
+        try:
+            self.room.measure(self._backlog.bytes, self._backlog.count)
+        except (OSError, ResourceExhausted, StartError) as error:
+            logger.debug("can't tell how much room there is: %s", error)
+            return  # an error must not stop the caller's timer
+        spaces = (self.room.log, self.room.data)
+        least_bytes = roomy_bytes if self.is_full else full_bytes
+        full = [space.path for space in spaces if space.room_bytes < least_bytes]
+        if full and not self.is_full:
+            logger.warning(
+                "the disk is full, or nearly, for %s: others are to lead until there is room; "
+                "delete pairs, or make room on the disk",
+                " and ".join(full),
+            )
+        elif self.is_full and not full:
+            logger.warning("there is room on the disk: this node may lead tables again")
+        self.is_full = bool(full)
+        if self.is_short and self.can_grow and not full:
+            self._take_writes_again()  # there may be no writes that would find out
+
+    @property
+    def can_grow(self) -> bool:
+        """Whether the file systems had space at the last check, not counting free pages."""
+        return min(self.room.log.free_bytes, self.room.data.free_bytes) >= full_bytes
+
+    def _reserve_room(self, command_bytes: int, command_count: int, adds_data: bool) -> bool:
+        """Take space on the disk for *command_count* commands, if there is enough."""
+        if adds_data and self.is_short:
+            return False  # `take` checks whether there is space again
+        backlog = self._backlog
+        return self.room.reserve(
+            command_bytes, backlog.bytes, backlog.count, command_count, adds_data=adds_data
+        )
+
+    def _has_room_again(self, command_bytes: int, count: int) -> bool:
+        """Check whether there is space for data again, and log a change."""
+        if self.room.reserve(command_bytes, self._backlog.bytes, self._backlog.count, count):
+            if self.is_short:
+                self._take_writes_again()
+            return True
+        if not self.is_short:
+            self.is_short = True
+            spaces = (self.room.log, self.room.data)
+            logger.warning(
+                "too little room for %s: only deletes are taken until there is more; "
+                "delete pairs, or make room on the disk",
+                " and ".join(space.path for space in spaces if space.short),
+            )
+        return False
+
+    def _take_writes_again(self) -> None:
+        self.is_short = False
+        logger.warning("there is room on the disk: writes that add data are taken again")

@@ -1,0 +1,766 @@
+# cython: annotation_typing=False, boundscheck=True, wraparound=True
+"""Runs the replicas of a node on its event loop, over its storage threads."""
+
+import asyncio
+import logging
+import os
+import secrets
+import select
+from collections.abc import Callable, Collection
+
+from regatta.base import clock, limits
+from regatta.base.errors import Internal, RegattaError, ResourceExhausted, StartError, Unavailable
+from regatta.cluster.replica._cluster_clock import ClusterClock
+from regatta.cluster.replica.admission import WriteAdmission
+from regatta.cluster.replica.cluster_config import ClusterConfig
+from regatta.cluster.replica.cluster_time import ClusterTime
+from regatta.cluster.replica.conditions import Conditions
+from regatta.cluster.replica.installer import Installer
+from regatta.cluster.replica.opening import first_members, log_before, members_of, open_replica
+from regatta.cluster.replica.ready import ReadyHandler
+from regatta.cluster.replica.renewals import RenewalBatcher
+from regatta.cluster.replica.replica import Applied, FutureWrite, PendingRead, Replica
+from regatta.cluster.replica.retention import LogBounds, fitting
+from regatta.cluster.replica.ticks import NODES, Ticker, sleep as sleep_notice
+from regatta.raft import Message, MessageType
+from regatta.storage import GroupState, TableState
+from regatta.storage._snapshot_transfer import CopyState
+from regatta.storage.disk_reserve import DiskReserve
+from regatta.storage.opening import Stores
+from regatta.storage.threads import StorageThreads
+
+logger = logging.getLogger("regatta.engine")
+
+deadline_interval_s = 0.1  # between checks of the deadlines of pending writes
+check_interval_s = 0.01  # between checks of the storage, while it works
+commit_notice_delay_s = 0.005  # until a commit index is sent, if no more entries follow
+stuck = "its disk does not answer"
+room_check_s = 1.0  # between checks of the space on the disk, in a cluster
+recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
+# What keeps followers from electing another leader.
+LEADING = frozenset((int(MessageType.HEARTBEAT), int(MessageType.APP)))
+
+
+class FutureRead(PendingRead):
+    """A linearizable read whose caller waits for a future."""
+
+    __slots__ = ("waiter",)
+
+    def __init__(self, waiter: asyncio.Future[None]) -> None:
+        self.waiter = waiter
+
+    def begin(self) -> None:
+        """End the caller's wait."""
+        if not self.waiter.done():
+            self.waiter.set_result(None)
+
+    def fail(self, error: RegattaError) -> None:
+        """Pass the error on to the caller."""
+        if not self.waiter.done():
+            self.waiter.set_exception(error)
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether the caller still waits."""
+        return not self.waiter.done()
+
+
+class Driver:
+    """Runs a node's replicas over its storage threads.
+
+    All methods belong to the event loop's thread, and none of them waits for a disk, but for
+    `recover` before there is a loop. The work of one iteration of the loop is carried out together
+    at its end.
+    """
+
+    def __init__(
+        self,
+        stores: Stores,
+        node: int,
+        on_failure: Callable[[str], None],
+        bounds: LogBounds | None = None,
+        cluster: ClusterConfig | None = None,
+    ) -> None:
+        """*on_failure* is called once, with one line, when storage has failed for good.
+
+        *bounds* limit the kept logs; on a small disk they are lower. Without a *cluster* the node
+        is alone.
+        """
+        self.storage = StorageThreads(stores)
+        self.handler = ReadyHandler(
+            secrets.randbits(64),
+            self.storage.log,
+            self.storage.machine,
+            self.storage.checkpointer,
+            self._send,
+            self._note_broken,
+            bounds=fitting(bounds or LogBounds(), stores.log),
+            reserve=self._reserve if cluster and not cluster.is_alone else None,
+            copies=Installer(self.storage.machine),
+        )
+        self._on_behind: Callable[[Replica], object] | None = None
+        self._offers: dict[
+            tuple[int, int], float
+        ] = {}  # when a copy was offered, by group and node
+        self.backlog = self.handler.backlog  # the writes that are not answered yet
+        self.leaders = self.handler.leaders  # of each group, as known to this node
+        self.leaders.bound_age(cluster.age_s_max if cluster else 0.0)
+        self.clock = ClusterClock()
+        self.cluster_time = ClusterTime(self.clock)
+        self.on_applied: Callable[[], object] | None = None  # called after batches of entries
+        self.admission = WriteAdmission(self.backlog, DiskReserve(stores.log, stores.data))
+        self.renewals = RenewalBatcher(self.schedule_with_deadlines)
+        self._log = stores.log
+        self._node = node
+        self._cluster = cluster or ClusterConfig((node,))
+        self._send_to_peer: Callable[[int, Message], None] | None = None
+        self._ticker: Ticker | None = None  # in a cluster
+        self._ticked_s = 0.0
+        self._ticking: asyncio.TimerHandle | None = None  # while the node has peers
+        self._is_idle = False  # no group needs the next tick
+        # How far the log thread was at the last check, since when, and whether that is too long.
+        self._log_seen, self._log_seen_s, self._log_is_slow = 0, 0.0, False
+        self._full_s = 0.0  # when writes last waited for room
+        self._room_seen_s = -room_check_s  # time of the last check
+        self._on_failure = on_failure
+        self._crash_report = stores.crash_report
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._start_error: Exception | None = None  # of the first replica that broke at the start
+        self._recovering: list[Replica] = []  # at the start; the catalogue's log may create more
+        self._is_due = False  # a pass over the replicas, at the end of this iteration
+        self._asking: list[tuple[int, PendingRead]] = []  # new reads of this iteration
+        self._early: list[
+            tuple[int, PendingRead]
+        ] = []  # new reads of tables that are yet to be opened
+        self._newest = 0  # the highest id of a group so far; none is used again
+        self._with_deadlines: dict[Replica, None] = {}  # those whose writes have deadlines
+        self._deadline_timer: asyncio.TimerHandle | None = None  # while there are any
+        self._look: asyncio.TimerHandle | None = None  # the next check of the storage
+        self._commit_timer: asyncio.TimerHandle | None = None  # while commit indexes are held back
+        self._unswept: list[Replica] = []  # whose logs are to be compacted to make room
+        self._swept_s = -limits.log_sweep_interval_s
+        self._batches_seen = 0  # of the data thread
+        self._log_batches_seen = 0  # of the log thread
+        self._failed = False
+        self._stalled = False
+
+    # Starting and stopping.
+
+    def open(self, table: TableState, state: GroupState | None) -> Replica:
+        """Return a replica that accepts proposals; *state* is that of its log, or None.
+
+        Raises StartError for a log that is damaged or not that of *table*, its applied state.
+        """
+        state = state or log_before(table)
+        if not members_of(table, self._cluster).voters:
+            state = state._replace(commit=table.applied_index)  # it must be copied first
+        replica = open_replica(
+            table, self.storage.log.group(table.group, state), self._node, self._cluster
+        )
+        if not (table.membership or self._cluster.joins):
+            self.handler.begin_membership(replica, first_members(self._cluster))
+        last = replica.core.last_index
+        if replica.applied < last:
+            logger.info(
+                "applying entries %d to %d of group %d", replica.applied + 1, last, replica.id
+            )
+        self.handler.add(replica)
+        self._newest = max(self._newest, replica.id)
+        self._asking, self._early = self._asking + self._early, []
+        if self._ticker is not None:
+            self._ticker.begin(replica)
+        if self._loop is None:
+            self._recovering.append(replica)
+        self._run_soon()
+        return replica
+
+    def remove_logs(self, groups: list[int]) -> None:
+        """Remove the logs of deleted tables that a crash has left; for the start."""
+        for group in groups:
+            self.storage.log.group(group).remove()
+
+    def remove_copy_records(self, copies: list[CopyState]) -> None:
+        """Remove the records of installed copies and of deleted tables' copies, at the start."""
+        for copy in copies:
+            if copy.is_installed or copy.group not in self.handler.by_group:
+                self.storage.machine.end_copy(copy.group)
+
+    def close_table(self, replica: Replica) -> None:
+        """Remove *replica*, whose table was deleted."""
+        self.renewals.release()
+        self.handler.remove(replica)
+        self._with_deadlines.pop(replica, None)
+        if self._ticker is not None:
+            self._ticker.remove(replica)
+
+    def recover(self) -> None:
+        """Block until all writes acknowledged before the start are applied; for the start only.
+
+        Raises StartError if storage fails meanwhile, or is silent for too long.
+        """
+        poll = select.poll()
+        poll.register(self.storage.wake, select.POLLIN)
+        idle_ms = 0
+        self._note_logs()
+        self._run()
+        while True:
+            self._check_start(idle_ms / 1000)
+            while self._recovering and self._recovering[-1].is_recovered:
+                self._recovering.pop()
+            if not self._recovering:
+                return
+            if poll.poll(0 if self.handler.is_scheduled else recovery_poll_ms):
+                os.eventfd_read(self.storage.wake)
+                idle_ms = 0
+            elif not self.handler.is_scheduled:
+                idle_ms += recovery_poll_ms
+            self.handler.take_finished()
+            self._check_storage()
+            self._run()
+
+    def _note_logs(self) -> None:
+        """Count the stored entries among the kept logs."""
+        stored = self._log.state()
+        stored_bytes = (stored.page_count - stored.free_page_count) * stored.page_bytes
+        for replica in self.handler.replicas:
+            share = (replica.applied - replica.log.compacted_index) / max(stored.entry_count, 1)
+            self.handler.compactor.note(replica, int(share * stored_bytes))
+
+    def _check_start(self, idle_s: float) -> None:
+        """Raise StartError if the storage is stuck, or a replica has failed."""
+        if self._start_error is not None:
+            raise self._start_error
+        if self.storage.failure:
+            self._crash_report.write(self.storage.failure)
+            raise StartError(self.storage.failure, "Check the disk and start again.")
+        if self.storage.stall:
+            raise StartError(
+                f"can't bring log and data up to date: {self.storage.stall}",
+                "Make room on the disk and start again.",
+            )
+        if idle_s > limits.storage_timeout_s:
+            raise StartError(
+                f"the disk has not answered for {limits.storage_timeout_s:.0f} s",
+                "Check the disk and start again.",
+            )
+
+    def attach(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Handle the results of the storage threads on *loop* from now on."""
+        self._loop = loop
+        self.handler.slice_max = limits.slice_groups_max
+        self.backlog.is_open = True
+        loop.add_reader(self.storage.wake, self._on_wake)
+        self._run_soon()
+
+    def join(
+        self,
+        send: Callable[[int, Message], None],
+        on_behind: Callable[[Replica], object],
+        copied_bytes: Callable[[], tuple[int, int]],
+    ) -> None:
+        """Take part in the cluster from now on; *send* sends a message of a group.
+
+        *on_behind* is called with a replica that needs a copy of its table. For *copied_bytes* see
+        Ticker.
+        """
+        self._send_to_peer, self._on_behind = send, on_behind
+        self._ticked_s = self._log_seen_s = clock.monotonic()
+        self._ticker = Ticker(
+            self.handler, self._node, self._cluster, copied_bytes, self.cluster_time
+        )
+        for replica in self.handler.replicas:
+            self._ticker.begin(replica)
+        self._tick_later()
+
+    def set_nodes(self, nodes: tuple[int, ...]) -> None:
+        """Set the nodes of the cluster."""
+        if self._ticker is not None:
+            self._ticker.set_nodes(nodes)
+
+    @property
+    def other_nodes(self) -> list[int]:
+        """Return the other nodes of the cluster."""
+        return self._ticker.others if self._ticker is not None else []
+
+    def is_reachable(self, node: int) -> bool:
+        """Return whether a message of another node has arrived lately."""
+        return self._ticker is not None and self._ticker.is_reachable(node)
+
+    def copied_bytes(self, node: int) -> tuple[int, int]:
+        """Return the copied bytes and the total bytes of the tables that a node is copying."""
+        return self._ticker.copied_bytes(node) if self._ticker is not None else (0, 0)
+
+    @property
+    def conditions(self) -> Conditions:
+        """The conditions that the nodes of the cluster report; after `join`."""
+        assert self._ticker is not None
+        return self._ticker.conditions
+
+    @property
+    def age_s(self) -> float:
+        """How old this node's data may be, of the table that lags most; for any thread."""
+        return self._ticker.age_s if self._ticker is not None else 0.0
+
+    def transfer(self, replica: Replica, node: int = 0, avoid: Collection[int] = ()) -> bool:
+        """Transfer the leadership of a group to *node*, or for 0 to any node not in *avoid*.
+
+        Returns whether a transfer was started.
+        """
+        if self._ticker is None:
+            return False
+        transfers = self._ticker.leadership_transfer
+        if node:
+            is_asked = self.handler.attempt(replica, lambda: transfers.transfer(replica, node))
+        else:
+            is_asked = self.handler.attempt(replica, lambda: transfers.hand_over(replica, avoid))
+        self.schedule(replica)
+        return bool(is_asked)
+
+    def _tick_later(self) -> None:
+        if self._loop is not None and self._ticker is not None:
+            self._is_idle = self._ticker.is_idle
+            ticks = self._ticker.keepalive_ticks if self._is_idle else 1
+            self._ticking = self._loop.call_later(ticks * self._cluster.tick_s, self._tick)
+
+    def _wake_up(self) -> None:
+        """Schedule an earlier tick if a group needs it."""
+        if self._ticker is not None and self._ticking is not None and not self._ticker.is_idle:
+            self._ticking.cancel()
+            self._tick_later()
+
+    def _tick(self) -> None:
+        """Advance the clock of all replicas with peers."""
+        now_s = clock.monotonic()
+        passed = int((now_s - self._ticked_s) / self._cluster.tick_s)
+        self._ticked_s += passed * self._cluster.tick_s
+        if passed > self._cluster.election_ticks:
+            self._log_seen_s = now_s  # this process was suspended, and no sync could end
+        self._check_log(now_s)
+        if now_s > self._room_seen_s + room_check_s:
+            self._room_seen_s = now_s
+            self._check_room()
+        if passed and self._ticker is not None:
+            awaited = self._ticker.keepalive_ticks if self._is_idle else 1
+            is_late = passed > awaited + 1  # messages of that time are yet to be read
+            self._ticker.tick(passed, awaited if is_late else passed)
+            self._run_soon()
+        if self._offers:
+            self._offer_again(now_s)
+        self._tick_later()
+
+    def _offer_again(self, now_s: float) -> None:
+        """Offer copies again to members; one that is copying ignores it."""
+        for (group, node), offered_s in list(self._offers.items()):
+            if offered_s < now_s - limits.copy_offer_s:
+                del self._offers[group, node]
+                replica = self.handler.by_group.get(group)
+                if replica is not None and replica.leads and not replica.failure:
+                    replica.core.report_snapshot(node, False)
+                    self.schedule(replica)
+
+    def _check_log(self, now_s: float) -> None:
+        """Transfer the leadership while a sync takes longer than an election timeout."""
+        log = self.storage.log
+        if log.committed != self._log_seen or log.committed == log.queued:
+            self._log_seen, self._log_seen_s = log.committed, now_s
+        silent_s = now_s - self._log_seen_s
+        is_slow = silent_s > self._cluster.election_ticks * self._cluster.tick_s
+        if is_slow and not self._log_is_slow and self._ticker is not None:
+            logger.warning("no sync of the log has ended for %.1f s: others are to lead", silent_s)
+            self._ticker.conditions.own.trouble = self.write_problem or stuck
+            self._ticker.send_keepalives()  # the last ones: from now on this node is silent
+            self._ticker.hand_over()
+            self._run_soon()
+        self._log_is_slow = is_slow
+        # A full disk may get space again, and until then this node can be read.
+        if self._is_out_of_room:
+            self._full_s = now_s
+        if min(silent_s, now_s - self._full_s) > limits.log_stall_s_max:
+            self._fail(f"the disk of the log has not answered for {silent_s:.0f} s")
+
+    def _check_room(self) -> None:
+        """Report while this node must not lead, and transfer its leadership."""
+        if self._ticker is None or not self._ticker.others:
+            return
+        self.admission.check_space()
+        conditions = self._ticker.conditions
+        conditions.own.trouble = self.write_problem or (
+            "it is drained" if conditions.is_drained else ""
+        )
+        if conditions.own.trouble and self._ticker.hand_over(only_ready=True):
+            self._run_soon()
+
+    @property
+    def write_problem(self) -> str:
+        """Why this node accepts no writes, in a few words; empty if it does."""
+        if self.admission.is_full or self.admission.is_short or self._is_out_of_room:
+            return "its disk is full"
+        if self._log_is_slow:
+            return stuck
+        return f"its disk takes no writes: {self.storage.stall}" if self.storage.stall else ""
+
+    @property
+    def _is_out_of_room(self) -> bool:
+        """Whether writes wait for space on the disk.
+
+        The error alone may be that of a broken disk.
+        """
+        return bool(self.storage.stall) and not self.admission.can_grow
+
+    @property
+    def stall(self) -> str:
+        """Why writes are waiting for the disk; empty if they are not."""
+        return "the disk is full" if self._is_out_of_room else self.storage.stall
+
+    def on_message(self, group: int, message: Message) -> None:
+        """Handle a message of another member; one of an unknown group is dropped."""
+        if self._ticker is not None and message.type != MessageType.TRANSFER_LEADER:
+            self._ticker.note_alive(message.sender)
+        replica = self.handler.by_group.get(group)
+        if replica is None:
+            if group == NODES and self._ticker is not None:
+                self._ticker.on_keepalive(message)
+            return
+        if not replica.has_members and message.type in LEADING:
+            message = self._follow_without_log(replica, message)
+        if (
+            replica.is_asleep
+            and message.type == MessageType.HEARTBEAT_RESP
+            and message.context != sleep_notice
+        ):
+            return  # a late response, from before the group slept
+        if message.type == MessageType.TRANSFER_LEADER and replica.leads:
+            self.transfer(replica, message.sender)
+            return
+        if (
+            message.context == sleep_notice
+            and message.type == MessageType.HEARTBEAT
+            and self._ticker is not None
+            and self._ticker.on_sleep_notice(replica, message)
+        ):
+            return
+        if message.type == MessageType.SNAP and self._on_behind is not None:
+            if message.term == replica.core.term:  # it is an offer of a copy
+                self._on_behind(replica)
+            return
+        self.handler.step(replica, message)
+        self._run_soon()
+
+    def _follow_without_log(self, replica: Replica, message: Message) -> Message:
+        """Have the table copied, and return a heartbeat, which tells the core the leader.
+
+        The log can't be followed: the members as of its first entry are unknown.
+        """
+        if message.type == MessageType.APP and self._on_behind is not None:
+            self._on_behind(replica)
+        return Message(
+            MessageType.HEARTBEAT, to=message.to, sender=message.sender, term=message.term
+        )
+
+    def on_connected(self, node: int) -> None:
+        """Note that there is a new connection to another member."""
+        if self._ticker is not None:
+            self._ticker.on_connected(node)
+        for replica in self._with_deadlines:
+            self.handler.on_connected(replica, node)
+
+    def on_down(self, node: int) -> None:
+        """Note that another node refuses connections."""
+        if self._ticker is not None:
+            self._ticker.on_down(node)
+            self._run_soon()
+
+    def on_lost_message(self, group: int, message: Message) -> None:
+        """Note that a message to another member was not sent."""
+        replica = self.handler.by_group.get(group)
+        if replica is not None:
+            self.handler.on_lost_message(replica, message)
+
+    def _reserve(self, replica: Replica, command_bytes: int, work_us: int, count: int) -> None:
+        """Take space for writes that another node has forwarded."""
+        self.admission.take(replica.backlog, command_bytes, work_us, count, adds_data=True)
+
+    async def hand_over(self) -> None:
+        """Transfer the leadership of all groups to other nodes, as far as that takes a moment."""
+        led = self._ticker.hand_over() if self._ticker is not None else []
+        self._run_soon()
+        deadline_s = clock.monotonic() + limits.hand_over_s_max
+        while any(replica.leads for replica in led) and clock.monotonic() < deadline_s:
+            await asyncio.sleep(0.005)
+
+    async def close(self) -> bool:
+        """Finish pending writes or fail them, and end the storage threads.
+
+        Returns False if a thread is stuck: then only the end of the process ends it.
+        """
+        self.renewals.release()
+        deadline_s = clock.monotonic() + limits.close_timeout_s
+        while (
+            (self.backlog.count or self.handler.is_busy)
+            and not (self._failed or self._stalled)
+            and clock.monotonic() < deadline_s
+        ):
+            await asyncio.sleep(0.005)
+        self.backlog.is_open = False
+        self.handler.abandon("the node is stopping", Unavailable)
+        for timer in (self._deadline_timer, self._look, self._commit_timer, self._ticking):
+            if timer is not None:
+                timer.cancel()
+        if self._loop is not None:
+            self._loop.remove_reader(self.storage.wake)
+        return await self.storage.close()
+
+    # Proposals.
+
+    def propose(
+        self,
+        replica: Replica,
+        command: bytes,
+        work_us: int,
+        *,
+        adds_data: bool = True,
+        is_own: bool = False,
+    ) -> asyncio.Future[Applied]:
+        """Propose an encoded Command; the future has its result.
+
+        Raises Unavailable when too many writes are pending or the storage has failed, and
+        ResourceExhausted when the disk is nearly full: a little earlier for a command that
+        *adds_data*. Then nothing was proposed. The node's *own* commands, of which each table has
+        one at a time, are taken however many writes of clients are pending.
+        """
+        if not self.backlog.is_open:
+            is_early = self._loop is None
+            raise Unavailable("the node is starting" if is_early else "the node is stopping")
+        try:
+            if is_own:
+                self.admission.take_own(replica.backlog, len(command))
+            else:
+                self.admission.take(replica.backlog, len(command), work_us, adds_data=adds_data)
+        except ResourceExhausted:
+            self._make_room()
+            raise
+        waiter: asyncio.Future[Applied] = asyncio.get_running_loop().create_future()
+        replica.proposed.append(FutureWrite(command, work_us, waiter))
+        if replica.leads:
+            self.schedule(replica)
+        else:
+            self.schedule_with_deadlines(replica)  # there may never be a leader
+        return waiter
+
+    async def wait_until_latest(self, replica: Replica, age_s: float = 0.0) -> None:
+        """Wait until this node has applied all writes that any node acknowledged *age_s* ago.
+
+        It asks the leader, unless an earlier answer is new enough.
+        """
+        if replica.is_latest:
+            return
+        asked_ns = clock.boottime_ns()
+        if age_s and self.leaders.is_current(replica.id, asked_ns - int(age_s * 1e9)):
+            return
+        read = FutureRead(asyncio.get_running_loop().create_future())
+        self.handler.read_when_latest(replica, read)
+        self.schedule_with_deadlines(replica)
+        await read.waiter
+        self.leaders.note_current(replica.id, asked_ns)
+
+    async def catch_up(self, replica: Replica) -> None:
+        """Wait until this node has applied all writes acknowledged before its start.
+
+        It waits for a leader without a limit. A leader that was elected since the start needn't be
+        asked.
+        """
+        while not (replica.has_elected and replica.has_begun_term):
+            is_known = replica.core.leader and not replica.has_elected
+            if is_known or replica.is_latest or replica.failure:
+                try:
+                    return await self.wait_until_latest(replica)
+                except Unavailable:
+                    pass
+            await asyncio.sleep(self._cluster.tick_s)
+
+    def read_soon(self, group: int, read: PendingRead) -> None:
+        """Begin *read* once this node has applied all writes that any node has acknowledged by now.
+
+        That is after this iteration of the event loop at the earliest.
+        """
+        self._asking.append((group, read))
+        self._run_soon()
+
+    def _ask(self) -> None:
+        """Ask the leaders about the new reads."""
+        asking, self._asking = self._asking, []
+        for group, read in asking:
+            replica = self.handler.by_group.get(group)
+            if replica is not None:
+                self.handler.read_when_latest(replica, read)
+                if not replica.is_latest:
+                    self.schedule_with_deadlines(replica)
+            elif group > self._newest:  # the read has found the table before this thread opened it
+                self._early.append((group, read))
+            else:
+                read.fail(Unavailable("the table was deleted"))
+
+    def schedule(self, replica: Replica) -> None:
+        """Run *replica* at the end of this iteration of the loop."""
+        self.handler.schedule(replica)
+        self._run_soon()
+
+    def schedule_with_deadlines(self, replica: Replica) -> None:
+        """Run *replica* likewise, and check the deadlines of its writes from now on."""
+        self.schedule(replica)
+        self._with_deadlines[replica] = None
+        self._check_deadlines_later()
+
+    def _check_deadlines_later(self) -> None:
+        if self._deadline_timer is None and self._loop is not None:
+            self._deadline_timer = self._loop.call_later(deadline_interval_s, self._check_deadlines)
+
+    def _check_deadlines(self) -> None:
+        """Answer writes whose deadlines have passed, and check again while there are others."""
+        self._deadline_timer = None
+        time_ns = clock.monotonic_ns()
+        for replica in list(self._with_deadlines):
+            if not self.handler.check_deadlines(replica, time_ns):
+                del self._with_deadlines[replica]
+        if self.handler.is_scheduled:
+            self._run_soon()
+        if self._with_deadlines:
+            self._check_deadlines_later()
+
+    # Passes over the replicas.
+
+    def _run_soon(self) -> None:
+        if not self._is_due and self._loop is not None:
+            self._is_due = True
+            self._loop.call_soon(self._run)
+
+    def _run(self) -> None:
+        self._is_due = False
+        if self._asking:
+            self._ask()
+        if self.handler.run():
+            self._run_soon()
+        if self.handler.waiting:
+            self._with_deadlines.update(dict.fromkeys(self.handler.waiting))
+            self.handler.waiting.clear()
+            self._check_deadlines_later()
+        if self._is_idle:
+            self._wake_up()
+        if (
+            self._commit_timer is None
+            and self.handler.commit_notifier.held
+            and self._loop is not None
+        ):
+            self._commit_timer = self._loop.call_later(
+                commit_notice_delay_s, self._send_commit_notices
+            )
+
+    def _send_commit_notices(self) -> None:
+        self._commit_timer = None
+        self.handler.commit_notifier.release()
+
+    def _on_wake(self) -> None:
+        """Handle the results of the storage threads."""
+        os.eventfd_read(self.storage.wake)
+        answers = self.backlog.count
+        if self.handler.take_finished():
+            os.eventfd_write(self.storage.wake, 1)  # after other work of the loop
+        if self.handler.is_scheduled and self.backlog.count == answers:
+            self._run()  # at once, unless there are answers to send first
+        elif self.handler.is_scheduled:
+            self._run_soon()
+        if self._look is None and self._loop is not None:
+            self._look = self._loop.call_later(check_interval_s, self._check_storage)
+
+    def _check_storage(self) -> None:
+        """Check the storage for free space, checkpoints and failures."""
+        self._look = None
+        self.storage.hurry_checkpoints()
+        batches = self.storage.machine.batches
+        if batches != self._batches_seen:
+            self._batches_seen = batches
+            if self.on_applied is not None:
+                self.on_applied()
+            room = self.admission.room
+            room.measure(self.backlog.bytes, self.backlog.count)
+            # The next checkpoint frees pages that only the last one needs.
+            self.storage.checkpointer.ask(at_once=room.is_tight)
+        log_batches = self.storage.log.batches
+        if self.admission.room.log.short and log_batches != self._log_batches_seen:
+            # Removed entries free pages with the next checkpoint.
+            self._log_batches_seen = log_batches
+            self.storage.log_checkpointer.ask(at_once=True)
+        if self.storage.failure and self._loop is not None:
+            self._fail(self.storage.failure)
+        self._note_stall()
+
+    # Room on the disk.
+
+    def _make_room(self) -> None:
+        """Compact all logs, to free the pages of entries that aren't needed."""
+        now_s = clock.monotonic()
+        if (
+            not self.admission.room.log.short
+            or self._unswept
+            or self.handler.compactor.is_busy
+            or now_s - self._swept_s < limits.log_sweep_interval_s
+        ):
+            return
+        self._swept_s = now_s
+        self._unswept = self.handler.replicas.copy()
+        self._sweep()
+
+    def _sweep(self) -> None:
+        """Compact the next logs of a sweep, and the others later."""
+        slice_max = self.handler.slice_max
+        for replica in self._unswept[-slice_max:]:
+            self.handler.compactor.compact(replica, replica.applied)
+        del self._unswept[-slice_max:]
+        if self._unswept and self._loop is not None:
+            self._loop.call_soon(self._sweep)
+
+    # What goes wrong.
+
+    def _send(self, group: int, message: Message) -> None:
+        """Send a message to another member; it may be lost, as all are before `join`."""
+        if self._log_is_slow and message.type in LEADING:
+            return  # so that they elect another leader
+        if message.type == MessageType.SNAP:
+            self._offers[group, message.to] = clock.monotonic()
+        if self._send_to_peer is not None:
+            self._send_to_peer(group, message)
+        else:
+            self.on_lost_message(group, message)
+
+    def _note_broken(self, replica: Replica, error: Exception) -> None:
+        if self._loop is None:  # a start needs all replicas
+            if not isinstance(error, StartError):
+                remedy = "Restore both directories from one moment."
+                error = StartError(replica.failure, remedy).with_traceback(error.__traceback__)
+            self._start_error = self._start_error or error
+            return
+        logger.error("%s; its table can still be read", replica.failure, exc_info=error)
+
+    def _fail(self, failure: str) -> None:
+        """Fail all pending calls, since the storage has failed for good."""
+        if self._failed:
+            return
+        self._failed = True
+        self.backlog.is_open = False
+        logger.error("storage has failed for good: %s", failure)
+        self._crash_report.write(failure)
+        self.renewals.release()
+        self.handler.abandon(failure, Internal)
+        self._on_failure(failure)
+
+    def _note_stall(self) -> None:
+        """Log once when writes stall, and once when they continue."""
+        reason = self.stall
+        if reason:
+            # Its end calls this method again: at once only the first time.
+            self.storage.checkpointer.ask(at_once=not self._stalled)
+        if reason and not self._stalled:
+            logger.warning("writes are waiting: %s; trying again until it works", reason)
+        elif self._stalled and not reason:
+            logger.warning("writes go on")
+        self._stalled = bool(reason)

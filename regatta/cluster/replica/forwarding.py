@@ -1,0 +1,159 @@
+"""Forwards writes to the leader of their group, and answers them when they are applied here.
+
+An entry names the waiting write, so that this node recognizes it when it is applied. Only the
+leader of one term accepts it. So once an entry of a later term is applied, forwarded writes of
+earlier terms that were not applied never will be, and may be forwarded again.
+
+After a reconnect, all unanswered writes are sent once more. Their numbers only grow, and a
+connection keeps their order, so the leader drops duplicates by the last number. It returns writes
+that it refuses; if a returned write is lost, it waits for its deadline.
+"""
+
+from collections.abc import Callable
+
+from regatta.base import limits
+from regatta.base.errors import RegattaError, error_of
+from regatta.cluster.replica._pending import (
+    Deadline,
+    PendingWrite,
+    complete_forwarded,
+    forward,
+    forward_again,
+    take_back,
+    take_lost,
+    take_new,
+)
+from regatta.cluster.replica.replica import Replica, Result
+from regatta.raft import Entry, Message, MessageType, ProposalDropped
+
+again = b"again"  # marks a message that may be a duplicate
+
+# Takes space for writes, by their bytes, work and number; raises if they are refused.
+Reserve = Callable[[Replica, int, int, int], None]
+
+
+class RemoteWrite(PendingWrite):
+    """A write that another node has forwarded, and will answer."""
+
+    __slots__ = ()
+
+    def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
+        """Do nothing: the other node answers it when it applies the entry."""
+        return 0
+
+    def fail(self, error: RegattaError) -> int:
+        """Do nothing: the other node finds that out by the next term."""
+        return 0
+
+    def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
+        """Leave the deadline to the other node, too."""
+        return Deadline.SETTLED
+
+
+class WriteForwarder:
+    """Forwards writes, and accepts forwarded ones."""
+
+    def __init__(self, run: bytes, send: Callable[[int, Message], None], reserve: Reserve) -> None:
+        """*run* is the id of this process start. *reserve* takes space for writes, or raises."""
+        self._run = run
+        self._send = send
+        self._reserve = reserve
+        self._next = 1
+
+    def forward(self, replica: Replica) -> None:
+        """Send proposed writes to the group's leader, if one is known."""
+        core = replica.core
+        if not core.leader or core.leader == replica.node:
+            return
+        writes = replica.proposed.copy()
+        replica.proposed.clear()
+        entries = forward(writes, self._run, self._next, core.term, replica.forwarded)
+        self._next += len(entries)
+        for part in in_parts(entries):
+            self._send(replica.id, message_to(replica, core.leader, part))
+
+    def forward_again(self, replica: Replica) -> None:
+        """Send unanswered writes once more, after a new connection to the leader."""
+        core = replica.core
+        for part in in_parts(forward_again(replica.forwarded, self._run, core.term)):
+            if part:
+                self._send(replica.id, message_to(replica, core.leader, part, again))
+
+    def take(self, replica: Replica, message: Message) -> list[PendingWrite]:
+        """Propose the writes of another node, or return them with the reason.
+
+        Returns those for which space was taken, and that are not in the log.
+        """
+        core, entries = replica.core, message.entries
+        writes: list[PendingWrite] = []
+        reason = b""
+        if core.leads and core.term == message.term and not replica.failure:
+            if replica.taken_term != core.term:
+                replica.taken_term, replica.taken = core.term, {}
+            entries = take_new(entries, replica.taken)
+            if not entries:
+                return []
+            size, work_us = sum(len(one.data) for one in entries), sum(one.index for one in entries)
+            try:
+                self._reserve(replica, size, work_us, len(entries))
+                writes = [RemoteWrite(one.data, one.index) for one in entries]
+                core.propose_batch([one.data for one in entries])
+            except ProposalDropped:
+                replica.dropped_proposal_count += len(entries)
+            except RegattaError as error:
+                reason = bytes([error.code]) + str(error).encode()
+            else:
+                replica.add_pending(writes)
+                replica.awaited[message.sender] = core.last_index
+                return []
+        elif message.context:
+            return []  # it may have been accepted the first time
+        self._send(replica.id, message_to(replica, message.sender, entries, reason, reject=True))
+        return writes
+
+    def take_back(self, replica: Replica, message: Message) -> list[PendingWrite]:
+        """Handle writes that the leader did not accept; return those that are refused for good."""
+        writes = take_back(replica.forwarded, self._run, message.entries)
+        if not message.context:
+            replica.proposed.extend(writes)
+            return []
+        error = error_of(message.context[0], message.context[1:].decode())
+        for write in writes:
+            write.fail(error)
+        return writes
+
+    def note_applied(
+        self, replica: Replica, entries: list[Entry], results: list[Result]
+    ) -> list[PendingWrite]:
+        """Answer the writes that this node has forwarded, and return them."""
+        done = complete_forwarded(replica.forwarded, self._run, entries, results)
+        replica.proposed.extend(take_lost(replica.forwarded, entries[-1].term))
+        return done
+
+
+def message_to(
+    replica: Replica, node: int, entries: list[Entry], reason: bytes = b"", *, reject: bool = False
+) -> Message:
+    """Return a message with forwarded or returned writes."""
+    return Message(
+        MessageType.PROP,
+        to=node,
+        sender=replica.node,
+        term=replica.core.term,
+        entries=entries,
+        reject=reject,
+        context=reason,
+    )
+
+
+def in_parts(entries: list[Entry]) -> list[list[Entry]]:
+    """Return *entries* in lists that are no larger than a message should be."""
+    parts: list[list[Entry]] = [[]]
+    size = 0
+    for entry in entries:
+        size += len(entry.data)
+        if size > limits.peer_frame_bytes and parts[-1]:
+            parts.append([])
+            size = len(entry.data)
+        parts[-1].append(entry)
+    return parts

@@ -1,0 +1,307 @@
+# cython: annotation_typing=False, boundscheck=True, wraparound=True
+"""One replica of a Raft group: its core, its log, and its pending writes and reads."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from regatta.base.errors import Internal, RegattaError, Unavailable, error_of
+from regatta.base.wire._command import revision_of_result
+from regatta.cluster.replica._pending import Backlog, Deadline, PendingWrite, assign_indexes
+from regatta.raft import Core, Entry, Message, ProposalDropped, Role, StableLog
+
+rounds_max = 10  # of 0.1 s each, until a request counts as lost
+
+Result: TypeAlias = tuple[int, bool, bytes]  # of an entry: code, failure branch, answer
+
+
+@dataclass(frozen=True, slots=True)
+class Applied:
+    """The result of an applied proposal."""
+
+    index: int  # of its log entry
+    failure_branch: bool  # of a transaction: its comparisons did not hold
+    result: bytes  # an encoded CommandResult
+
+    @property
+    def revision(self) -> int:
+        """The revision of what the entry has written."""
+        return revision_of_result(self.result, self.index)
+
+
+class FutureWrite(PendingWrite):
+    """A write whose result is set in a future. The caller checks its deadline."""
+
+    __slots__ = ("waiter",)
+
+    def __init__(self, command: bytes, work_us: int, waiter: asyncio.Future[Applied]) -> None:
+        super().__init__(command, work_us)
+        self.waiter = waiter
+
+    def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
+        """Set the result: an encoded CommandResult, or the text of an error."""
+        if self.waiter.done():
+            return 0
+        if code:
+            self.waiter.set_exception(error_of(code, payload.decode()))
+        else:
+            self.waiter.set_result(Applied(self.index, failure_branch, payload))
+        return 0
+
+    def fail(self, error: RegattaError) -> int:
+        """Set the error: it was not applied, or that is unknown."""
+        if not self.waiter.done():
+            self.waiter.set_exception(error)
+        return 0
+
+    def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
+        """Return whether the caller still waits, which checks the deadline itself."""
+        return Deadline.OVER if self.waiter.done() else Deadline.SETTLED
+
+
+class PendingRead:
+    """A linearizable read that waits for earlier writes; subclasses know its caller."""
+
+    __slots__ = ()
+
+    def begin(self) -> None:
+        """Read now: all writes acknowledged before the read are applied."""
+        raise NotImplementedError
+
+    def fail(self, error: RegattaError) -> None:
+        """Pass on the error: the read can't begin."""
+        raise NotImplementedError
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether the caller still waits."""
+        raise NotImplementedError
+
+
+class Replica:
+    """This node's replica of one group."""
+
+    def __init__(
+        self, group_id: int, node: int, core: Core, stable: StableLog, applied: int
+    ) -> None:
+        self.id = group_id  # the group's
+        self.node = node
+        self.core = core
+        self.log = stable
+        self.applied = applied
+        self.first_term = core.term  # at the start of this node
+        # The state machine may be ahead of the core: the last index that was queued in it, and the
+        # last one that it has applied.
+        self.queued_index = self.done = applied
+        self.committed: list[
+            Message
+        ] = []  # committed entries that the core doesn't know to be applied
+        self.has_members = False  # else the table must be copied first
+        self.is_alone = False  # this node is the only voter
+        self.is_only_member = False  # and there are no learners
+        self.former_members_index = (
+            0  # the last index that former members may have answered reads with
+        )
+        # This node has all acknowledged writes: it is the only member, leads, and has applied an
+        # entry of its own term and all that former members may have.
+        self.is_latest = False
+        self.is_asleep = False  # it needs no ticks: the group is idle
+        self.failure = ""  # why it has stopped
+        self.is_deleted = False  # the reason is that its table was deleted
+        self.backlog = Backlog()  # its share of the node's backlog
+        # Not in the log yet: they wait for the end of the loop's iteration, and for a leader.
+        self.proposed: list[PendingWrite] = []
+        # In the log and not answered, by index.
+        self.pending: deque[PendingWrite] | tuple[()] = ()
+        # Pending when this node lost the leadership.
+        self.in_doubt: list[PendingWrite] = []
+        # Forwarded to the leader and not answered, by their numbers.
+        self.forwarded: dict[int, PendingWrite] = {}
+        # The last number received from each run of another node, in the term that this one leads.
+        self.taken: dict[bytes, int] = {}
+        self.taken_term = 0
+        self.awaited: dict[int, int] = {}  # the last index of the writes forwarded by each node
+        self.reads: PendingReads | None = None  # that wait
+        self.is_installing = False  # a copy of the table, until the log begins after it, too
+        # Appends after such a copy, until it is installed.
+        self.held_appends: list[tuple[Message, list[Message]]] = []
+        # No entries are applied until a copy has replaced the table.
+        self.is_held = False
+        # Called with applied entries, before their callers are answered; with none after a copy has
+        # replaced the table, it was deleted, or the replica has stopped.
+        self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []
+        # Counters for metrics, since the start.
+        self.dropped_proposal_count = 0  # proposals that no log has
+        self.rejected_append_count = 0  # of a leader, where the two logs differ
+        self.update_members()
+
+    def update_members(self) -> None:
+        """Update what depends on the members."""
+        members = self.core.conf_state
+        self.has_members = bool(members.voters)
+        self.is_alone = members.voters == (self.node,) and not members.voters_outgoing
+        is_only_member = self.is_alone and not members.learners
+        if is_only_member and not self.is_only_member:
+            self.former_members_index = self.core.last_index
+        self.is_only_member = is_only_member
+        self.is_latest = self.is_latest and is_only_member
+
+    @property
+    def leads(self) -> bool:
+        """Whether this node leads the group."""
+        return self.core.leads
+
+    @property
+    def has_elected(self) -> bool:
+        """Whether the leader was elected with this node's vote, since this node started."""
+        core = self.core
+        return bool(core.leader) and core.leader == core.vote and core.term > self.first_term
+
+    @property
+    def has_begun_term(self) -> bool:
+        """Whether an entry of the current term is applied, and so all of earlier terms."""
+        return bool(self.log.term(self.applied) == self.core.term)
+
+    @property
+    def has_more(self) -> bool:
+        """Whether there is work for `ReadyHandler.run`."""
+        return bool(self.proposed or (self.reads and self.reads.new) or self.core.has_ready())
+
+    @property
+    def is_recovered(self) -> bool:
+        """Whether all writes that were acknowledged before the start are applied, as far as known.
+
+        Only a sole voter knows that its whole log is committed, once it leads. A stopped replica
+        has nothing to apply.
+        """
+        if self.failure:
+            return True
+        if self.is_alone:
+            return self.leads and self.applied == self.core.last_index
+        return bool(self.applied >= self.core.committed)
+
+    def campaign_if_alone(self) -> None:
+        """Campaign if this is the only voter and still a follower.
+
+        The campaign fails while a committed membership change is not applied: call again then.
+        """
+        if self.is_alone and not self.core.leads and self.core.role == Role.FOLLOWER:
+            self.core.campaign()
+
+    def enter_log(self) -> list[PendingWrite]:
+        """Append all proposals to the log, if this node leads.
+
+        Returns those that this node can never append; they were answered.
+        """
+        if not self.proposed:
+            return []
+        leader = self.core.leader
+        if self.failure:
+            return self.refuse(self.failure, Unavailable if self.is_deleted else Internal)
+        if leader != self.node:
+            # Without a leader they wait for one.
+            return self.refuse(f"node {leader} leads the table") if leader else []
+        if self.core.lead_transferee:
+            return []  # they wait for the end of the transfer
+        try:
+            self.core.propose_batch([write.command for write in self.proposed])
+        except ProposalDropped:
+            self.dropped_proposal_count += len(self.proposed)
+            return self.refuse("the table's log takes no writes just now")
+        self.add_pending(self.proposed)
+        self.proposed.clear()
+        return []
+
+    def add_pending(self, writes: list[PendingWrite]) -> None:
+        """Note that *writes* are the newest entries of the log, and pending."""
+        assign_indexes(writes, self.core.last_index - len(writes) + 1, self.core.term)
+        if isinstance(self.pending, tuple):
+            self.pending = deque(writes)
+        else:
+            self.pending.extend(writes)
+
+    def refuse(self, reason: str, kind: type[RegattaError] = Unavailable) -> list[PendingWrite]:
+        """Fail the writes that are not in the log, and return them."""
+        refused = self.proposed.copy()
+        self.proposed.clear()
+        for write in refused:
+            write.fail(kind(f"{reason}: nothing was written"))
+        return refused
+
+    def give_up(self, reason: str, kind: type[RegattaError] = Unavailable) -> list[PendingWrite]:
+        """Fail the writes that are in a log, and may still take effect; return them."""
+        given_up = [*self.pending, *self.in_doubt, *self.forwarded.values()]
+        self.pending = ()
+        self.in_doubt.clear()
+        self.forwarded.clear()
+        for write in given_up:
+            write.fail(kind(f"{reason}: the write may still take effect"))
+        return given_up
+
+
+class PendingReads:
+    """Linearizable reads of one group, until they may begin.
+
+    A request asks the leader for the index that they need. All reads of one iteration of the loop
+    share a request. A lost request is repeated.
+    """
+
+    def __init__(self, run_id: bytes) -> None:
+        """*run_id* tells responses to this process from those to an earlier one."""
+        self.run_id = run_id
+        self.count = 0  # of requests
+        self.rounds = 0  # in which lost requests were repeated
+        self.new: list[PendingRead] = []
+        # By the context of the request, with the round before it.
+        self.asked: dict[bytes, tuple[int, list[PendingRead]]] = {}
+        # Each with the index that must be applied first.
+        self.confirmed: deque[tuple[int, list[PendingRead]]] = deque()
+        self.repeated_count = 0  # requests without a response
+
+    def __len__(self) -> int:
+        """Return how many lists of reads are pending."""
+        return len(self.new) + len(self.asked) + len(self.confirmed)
+
+    def ask(self, core: Core) -> None:
+        """Request the index for the new reads."""
+        if self.new:
+            self.count += 1
+            context = self.run_id + self.count.to_bytes(8, "big")
+            self.asked[context], self.new = (self.rounds, self.new), []
+            core.read_index(context)
+
+    def ask_lost_again(self) -> None:
+        """Repeat requests without a response for several rounds."""
+        self.rounds += 1
+        self.ask_again(self.rounds - rounds_max)
+
+    def ask_again(self, before: int | None = None) -> None:
+        """Repeat the requests up to round *before*, or all, without abandoned reads."""
+        for context, (asked_round, reads) in list(self.asked.items()):
+            if before is None or asked_round <= before:
+                del self.asked[context]
+                self.repeated_count += 1
+                self.new += [read for read in reads if read.is_wanted]
+
+    def confirm(self, context: bytes, index: int) -> None:
+        """Let the reads of a request begin once *index* is applied."""
+        if context in self.asked:
+            self.confirmed.append((index, self.asked.pop(context)[1]))
+
+    def open(self, applied: int) -> None:
+        """Begin the reads whose index is applied."""
+        while self.confirmed and self.confirmed[0][0] <= applied:
+            for read in self.confirmed.popleft()[1]:
+                read.begin()
+
+    def fail(self, error: RegattaError) -> None:
+        """Fail all reads."""
+        self.confirmed.append((0, self.new))
+        self.confirmed.extend(self.asked.values())
+        self.new = []
+        self.asked.clear()
+        while self.confirmed:
+            for read in self.confirmed.popleft()[1]:
+                read.fail(error)

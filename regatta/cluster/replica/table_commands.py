@@ -1,0 +1,52 @@
+"""Builds the commands and messages that carry a table's metadata and Kafka positions."""
+
+from collections.abc import Callable, Iterable
+
+from regatta.pb import mvcc_pb2
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage import Position
+from regatta.storage.table_meta import TableMeta, TableRole, Upstream
+
+# Serializes a command in a form that all members of the cluster can apply.
+Encode = Callable[[Command], bytes]
+
+
+def meta_message(meta: TableMeta) -> mvcc_pb2.TableMeta:
+    """Return a table's metadata as a message."""
+    return mvcc_pb2.TableMeta(
+        role=TableRole(meta.role).name,
+        upstream=meta.upstream._asdict() if meta.upstream else None,
+        promotion=meta.promotion._asdict() if meta.promotion else None,
+        revision_offset=meta.revision_offset,
+        options=meta.options._asdict() if any(meta.options) else None,
+    )
+
+
+def upstream_command(
+    kind: Command.CommandType, upstream: Upstream, previous_revision: int = 0
+) -> Command:
+    """Return a command that moves a table to a position in the upstream cluster."""
+    meta = mvcc_pb2.TableMeta(role=mvcc_pb2.TableMeta.FOLLOWED, upstream=upstream._asdict())
+    return Command(type=kind, meta=meta, previous_revision=previous_revision)
+
+
+def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:
+    """Return Kafka positions for the field `positions` of a command.
+
+    With *in_turn*, the command has no effect on a table that is beyond one of them.
+    """
+    return [
+        Command.Source(
+            topic=one.topic,
+            partition=one.partition,
+            previous=one.next if in_turn else 0,
+            next=one.next,
+            applied=one.applied,
+            skipped=one.skipped,
+            topic_id=one.topic_id,
+            leader_epoch=one.leader_epoch if one.leader_epoch >= 0 else None,
+            complete_ms=one.complete_ms,
+            ttl_ms=one.ttl_ms,
+        )
+        for one in positions
+    ]

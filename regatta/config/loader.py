@@ -1,0 +1,51 @@
+"""From the values of all flags to checked settings."""
+
+from collections.abc import Sequence
+
+from regatta.config.api import (
+    api_settings,
+    maintenance_settings,
+    memory_settings,
+    operators_settings,
+    tables_settings,
+    txn_settings,
+)
+from regatta.config.definitions import FLAGS
+from regatta.config.flags import Source
+from regatta.config.kafka import kafka_settings
+from regatta.config.raft import raft_settings
+from regatta.config.replication import replication_settings
+from regatta.config.settings import ConsoleSettings, MemberlistSettings, ScrubSettings, Settings
+from regatta.config.unused_settings import idle_settings
+
+
+def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
+    """Return the settings that *sources* give, in their order of precedence.
+
+    *warnings* are those of reading the sources; the settings hold them with their own.
+    Raises StartError, marked as wrong usage, for the first thing that is wrong; it names the place.
+    """
+    values = FLAGS.resolve(*sources)
+    return Settings(
+        dev_mode=values["dev-mode"],
+        core_dumps=values["core-dumps"],
+        log_level=values["log-level"],
+        api=api_settings(values),
+        operators=operators_settings(values),
+        console=ConsoleSettings(values["console.write"]),
+        tables=tables_settings(values),
+        maintenance=maintenance_settings(values),
+        txn=txn_settings(values),
+        memory=memory_settings(values),
+        scrub=ScrubSettings(values["scrub.max-bytes-per-second"]),
+        kafka=kafka_settings(values),
+        memberlist=MemberlistSettings(
+            values["memberlist.cluster-name"] or "default", values["memberlist.node-name"]
+        ),
+        raft=raft_settings(values),
+        replication=replication_settings(values),
+        followers_bytes_per_s=values["replication.max-send-bytes-per-second"],
+        shown=values.shown,
+        given=values.given,
+        warnings=(*warnings, *values.warnings, *idle_settings(values)),
+    )

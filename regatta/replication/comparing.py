@@ -1,0 +1,103 @@
+"""Compares a follower's table with the leader's, a range at a time, while both change.
+
+The leader tells a digest of each pair. A pair that was written before that and is here after it
+must be among them. One that is missing here must be gone when the leader is asked again.
+"""
+
+import asyncio
+import hashlib
+import struct
+from collections.abc import Awaitable, Callable
+
+from regatta.base import limits
+from regatta.base.errors import Aborted
+from regatta.base.printable import table_name
+from regatta.pb.following_pb2 import DigestsRequest, DigestsResponse, TablePosition
+from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.replication.known_values import pairs_between
+from regatta.replication.offers import Offers
+from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.engine import Engine
+from regatta.tables.history.revisions import RevisionMap
+from regatta.tables.watch.watching import WAS_REPLACED
+
+HEAD = struct.Struct("<QQI")  # of a pair: its revisions, and the size of its key
+NO_END = b"\0"
+Ask = Callable[[DigestsRequest], Awaitable[DigestsResponse]]
+
+
+def digest_of(pair: KeyValue) -> int:
+    """Return a number for a pair with its revisions. Its deadline may change without them."""
+    head = HEAD.pack(pair.create_revision, pair.mod_revision, len(pair.key))
+    return int.from_bytes(hashlib.blake2b(head + pair.key + pair.value, digest_size=8).digest())
+
+
+# At the leader.
+
+
+async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> DigestsResponse:
+    """Return the digests of the next pairs, once this node has a revision. Raises RegattaError."""
+    position = request.position
+    await engine.wait_for_revision(position.table, position.revision)
+    snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
+    offer = offers.require(snapshot, position.table)
+    if offer.table.incarnation != position.incarnation:
+        raise Aborted(WAS_REPLACED)
+    response = await asyncio.to_thread(digests_after, snapshot, offer.table, request.last_key)
+    response.revision = offer.revision
+    return response
+
+
+def digests_after(snapshot: ReadSnapshot, table: TableState, last_key: bytes) -> DigestsResponse:
+    """Return the digests of some pairs behind a key; for a thread."""
+    response, size = DigestsResponse(), 0
+    pairs = pairs_between(snapshot, table, last_key + b"\0", NO_END)
+    for count, pair in enumerate(pairs, 1):
+        response.digests.append(digest_of(pair))
+        size += len(pair.value)
+        if count == limits.slice_pairs_max or size >= limits.follower_piece_bytes:
+            response.last_key = pair.key
+            break
+    return response
+
+
+# At the follower.
+
+
+async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> str:
+    """Return how a table differs from the leader's, empty if it doesn't. Raises RegattaError."""
+    request = DigestsRequest(position=TablePosition(table=name, incarnation=incarnation))
+    while True:
+        theirs = await ask(request)
+        await engine.wait_for_revision(name, theirs.revision)
+        snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
+        table = snapshot.find(name)
+        if table is None or table.incarnation != incarnation:
+            raise Aborted(WAS_REPLACED)
+        request.position.revision = RevisionMap(table).newest
+        extra, missing = await asyncio.to_thread(
+            differences, snapshot, table, request.last_key, theirs
+        )
+        del snapshot
+        if extra:
+            return f"the leader has another pair for the key {table_name(extra[:100])}, or none"
+        if missing and missing.intersection((await ask(request)).digests):
+            return "the leader has pairs that are missing here"
+        if not theirs.last_key:
+            return ""
+        request.last_key = theirs.last_key
+        await asyncio.sleep(limits.follower_compare_pause_s)
+
+
+def differences(
+    snapshot: ReadSnapshot, table: TableState, after: bytes, theirs: DigestsResponse
+) -> tuple[bytes, set[int]]:
+    """Return a key that the leader should have told of, and its digests that *table* lacks."""
+    missing = set(theirs.digests)
+    range_end = theirs.last_key + b"\0" if theirs.last_key else NO_END
+    for pair in pairs_between(snapshot, table, after + b"\0", range_end):
+        if pair.mod_revision <= theirs.revision:
+            if (digest := digest_of(pair)) not in missing:
+                return pair.key, missing
+            missing.remove(digest)
+    return b"", missing

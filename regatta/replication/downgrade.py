@@ -1,0 +1,48 @@
+"""Rewrites log entries for followers that lack the commands which add a TTL.
+
+Such a follower would skip them, or stop. It gets an older command with the same effect if there is
+one, and has to copy the table again if there is none.
+"""
+
+import struct
+
+from regatta.base.errors import OutOfRange
+from regatta.pb.mvcc_pb2 import Command
+
+TYPE_FIELDS = [
+    Command(type=kind).SerializeToString() for kind in (Command.INCREMENT_WITH_TTL, Command.ADD_TTL)
+]
+MARK_OTHERWISE, MARK_PART = b"\x02", b"\x03"  # see ext/regatta/storage/_outcomes.pxd
+INCREMENT_OUTCOME = struct.Struct(">3xQ")  # mark, size and deadline; the new value follows
+
+
+class CannotAddTtl(OutOfRange):
+    """A follower needs a new copy, since it cannot give a key its first TTL."""
+
+
+def without_added_ttls(entries: bytes) -> bytes:
+    """Return a batch of entries in older commands. Raises CannotAddTtl."""
+    if not any(field in entries for field in TYPE_FIELDS):
+        return entries
+    batch = Command.FromString(entries)
+    for entry in batch.sequence:
+        if entry.type == Command.INCREMENT_WITH_TTL:
+            rewrite_increment(entry)
+        elif entry.type == Command.ADD_TTL:
+            if entry.marks != MARK_OTHERWISE:
+                raise CannotAddTtl(
+                    "a touch has added a TTL, which this follower can only get by a new copy: "
+                    "upgrade all its nodes"
+                )
+            entry.type, entry.marks = Command.TOUCH, b""
+    return batch.SerializeToString()
+
+
+def rewrite_increment(entry: Command) -> None:
+    """Turn an increment into the put of its result, or into nothing if it was refused."""
+    if entry.marks.startswith(MARK_PART):
+        (entry.kv.deadline_ms,) = INCREMENT_OUTCOME.unpack_from(entry.marks)
+        entry.type, entry.kv.value = Command.PUT, entry.marks[INCREMENT_OUTCOME.size :]
+    else:
+        entry.type = Command.DUMMY
+    entry.marks, entry.time_ms, entry.by = b"", 0, 0

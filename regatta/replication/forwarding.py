@@ -1,0 +1,122 @@
+"""Passes writes on to the leader's cluster, and waits until they have come back."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from regatta.base import limits
+from regatta.base.errors import DeadlineExceeded, FailedPrecondition, RegattaError, Unavailable
+from regatta.pb.regatta_pb2 import ResetResponse
+from regatta.replication.followed_table import DIVERGED, stop_reason
+from regatta.replication.go_regatta.writes import check_known
+from regatta.replication.leader_connection import SILENT, NotSent
+from regatta.storage.table_meta import Upstream
+from regatta.tables.engine import Engine
+from regatta.tables.history.revisions import wait_for_origin
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.replication.follower_node import Follower
+
+HeaderOnly = ResetResponse  # reads the header of any response
+table_poll_s = 0.005  # for a table that the write has created
+RENEWAL = "/regatta.v1.KV/Touch"  # the only write that may be applied twice
+attempts_max = 3
+retry_pause_s = 0.05  # in which the follower notices that its own call has failed, too
+time_share = 0.9  # of the caller's time; the rest is for telling it what has happened
+
+
+class UpstreamWriter:
+    """Writes for the clients of a follower. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, follower: "Follower") -> None:
+        self._engine, self._follower = engine, follower
+
+    async def check(self, name: bytes) -> None:
+        """Return once a write to a table can be passed on. Raises RegattaError if it can't."""
+        follower = self._follower
+        try:
+            async with asyncio.timeout(limits.leader_wait_s):
+                while not (follower.link.responsive.is_set() and follower.connected.is_set()):
+                    await follower.link.responsive.wait()
+                    await follower.connected.wait()
+        except TimeoutError:
+            problem = follower.problem or f"{follower.link.address}: {SILENT}"
+            raise Unavailable(
+                f"the leader's cluster is not followed, and nothing was written: {problem}"
+            ) from None
+        if reason := stop_reason(self._origin(name)):
+            raise FailedPrecondition(f"nothing was written: the table {reason}")
+
+    def _origin(self, name: bytes) -> Upstream:
+        table = self._follower.tables.get(name)
+        return (table and table.origin()[0]) or Upstream(b"", 0)
+
+    async def write(
+        self,
+        path: str,
+        name: bytes,
+        request: bytes,
+        left_s: float,
+        metadata: Sequence[tuple[str, str]],
+    ) -> bytes:
+        """Return the leader's response to a write, once this node has applied it, too."""
+        end_s = asyncio.get_running_loop().time() + time_share * left_s
+        before = self._origin(name).revision
+        if self._follower.follows_original:
+            check_known(path, request)
+        try:
+            response = await self._send(path, name, request, end_s, metadata)
+        except RegattaError as error:
+            code = error.code.name.title().replace("_", "")
+            raise type(error)(f"leader error: rpc error: code = {code} desc = {error}") from None
+        revision = HeaderOnly.FromString(response).header.revision
+        if 0 < revision <= before:
+            raise FailedPrecondition(
+                f"the write has taken effect at the leader, but not here: the table {DIVERGED}"
+            )
+        self._follower.poller.hurry(name)
+        try:
+            async with asyncio.timeout_at(end_s):
+                await self._wait(name, revision)
+        except TimeoutError:
+            raise DeadlineExceeded(
+                f"the write has taken effect at the leader as revision {revision}, and has not "
+                "come back in time: see `regatta replication status`"
+            ) from None
+        return response
+
+    async def _send(
+        self,
+        path: str,
+        name: bytes,
+        request: bytes,
+        end_s: float,
+        metadata: Sequence[tuple[str, str]],
+    ) -> bytes:
+        """Return the leader's response. Only renewals and writes that were not sent are retried.
+
+        A retry waits until the follower has accepted another node, which may be of another cluster.
+        """
+        link, loop = self._follower.link, asyncio.get_running_loop()
+        attempts = attempts_max if link.has_choice else 1
+        while True:
+            try:
+                return await link.call(path, request, end_s - loop.time(), metadata)
+            except Unavailable as error:
+                attempts -= 1
+                if not attempts or not (path == RENEWAL or isinstance(error, NotSent)):
+                    raise
+                try:
+                    async with asyncio.timeout_at(end_s):
+                        await asyncio.sleep(retry_pause_s)
+                        await self.check(name)
+                except (TimeoutError, RegattaError):
+                    raise error from None
+
+    async def _wait(self, name: bytes, revision: int) -> None:
+        engine = self._engine
+        while revision:
+            replica = engine.tables.intact.get(name)
+            if replica and await wait_for_origin(engine.data, replica, name, revision) >= revision:
+                return
+            await asyncio.sleep(table_poll_s)

@@ -1,0 +1,234 @@
+"""Asks the original Regatta for the changes of its tables, and tells them as our leaders do."""
+
+import asyncio
+import logging
+from collections.abc import AsyncGenerator
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+
+from regatta.base import clock, limits
+from regatta.base.errors import DataLoss, OutOfRange, RegattaError, Unavailable, Unimplemented
+from regatta.base.printable import table_name
+from regatta.pb.following_pb2 import (
+    CopyRequest,
+    CopyResponse,
+    FollowRequest,
+    FollowResponse,
+    TablePosition,
+)
+from regatta.pb.replication_pb2 import LEADER_BEHIND, MetadataResponse, ReplicateResponse
+from regatta.replication.go_regatta import PATH
+from regatta.replication.go_regatta.effects import Converter
+from regatta.replication.go_regatta.loading import load
+from regatta.replication.go_regatta.remote_log import EMPTY_REVISION, checksum_of, read_from
+from regatta.replication.go_regatta.txn_keys import SkippedKeys
+from regatta.replication.leader_connection import LeaderConnection
+from regatta.tables.engine import Engine, is_table_name
+from regatta.tables.history.revisions import copied_revision
+
+log = logging.getLogger("regatta.following")
+
+LIST = "/replication.v1.Metadata/Get"
+NO_SERVICE = (
+    "it can't be followed: it has an older version, or is the Regatta written in Go, which is "
+    "followed on the port of its --replication.address"
+)
+
+
+@dataclass(slots=True)
+class PolledTable:
+    """What is known of a table of the leader."""
+
+    as_of_s: float  # when it was asked for last
+    skipped: SkippedKeys
+    revision: int = EMPTY_REVISION  # the leader has at least that; 0 if it can't read the table
+    problem: str = ""  # why the last poll has failed
+    is_stuck: bool = False  # the leader has the next entry, and has not sent it
+    due_s: float = 0.0
+    pause_s: float = limits.original_poll_s
+
+
+class Poller:
+    """Polls one table after the other. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, link: LeaderConnection) -> None:
+        self._engine, self._link = engine, link
+        self._tables: dict[bytes, PolledTable] = {}  # kept from one call to the next
+        self._positions: dict[bytes, TablePosition] = {}  # of those whose entries are wanted
+        self._listed_s = 0.0
+        self._wake = asyncio.Event()
+
+    def hurry(self, name: bytes) -> None:
+        """Ask for a table at once, as it has changed."""
+        if table := self._tables.get(name):
+            table.due_s, table.pause_s = 0.0, limits.original_poll_s
+            self._wake.set()
+
+    def problem_of(self, name: bytes) -> str:
+        """Return why the leader's log of a table can't be read, or "" if it can."""
+        table = self._tables.get(name)
+        return table.problem if table else ""
+
+    async def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
+        """Yield the pieces of a table. Raises RegattaError."""
+        name = request.position.table
+        skipped = SkippedKeys(name)
+        async with aclosing(load(self._link, request, skipped)) as pieces:
+            async for piece in pieces:
+                if piece.is_last and (table := self._tables.get(name)):
+                    table.skipped = skipped
+                yield piece
+
+    async def follow(
+        self, request: FollowRequest, begun_s: float
+    ) -> AsyncGenerator[FollowResponse]:
+        """Yield what a leader of ours would answer. Raises RegattaError."""
+        self._positions = {one.table: one for one in request.positions}
+        await self._list()
+        yield self._beat(FollowResponse(path=PATH), begun_s)
+        beat_s = clock.monotonic() + limits.follower_beat_s
+        while True:
+            for name, found in await self._poll_due(beat_s):
+                async with aclosing(self._convert(name, found)) as responses:
+                    async for response in responses:
+                        yield response
+                        await asyncio.sleep(0)
+            if clock.monotonic() >= beat_s:
+                gone = [
+                    FollowResponse.Table(name=one, is_deleted=True) for one in await self._list()
+                ]
+                yield self._beat(FollowResponse(tables=gone), begun_s)
+                beat_s = clock.monotonic() + limits.follower_beat_s
+
+    async def _list(self) -> set[bytes]:
+        """Ask for the names of the tables; return those that are gone."""
+        asked_s = clock.monotonic()
+        try:
+            found = await self._link.call(LIST, b"", limits.leader_silence_s_max)
+        except Unimplemented:
+            raise Unavailable(NO_SERVICE) from None
+        names = [one.name.encode() for one in MetadataResponse.FromString(found).tables]
+        before, self._listed_s = self._tables, asked_s
+        self._tables = {
+            name: before.get(name) or PolledTable(asked_s, SkippedKeys(name)) for name in names
+        }
+        for name in self._tables.keys() - before.keys():
+            if not is_table_name(name):
+                log.warning("table %s is not followed: its name is invalid here", table_name(name))
+        return before.keys() - self._tables.keys()
+
+    def _beat(self, response: FollowResponse, begun_s: float) -> FollowResponse:
+        for name, table in self._tables.items():
+            response.tables.add(name=name, revision=table.revision)
+        as_of_s = min((one.as_of_s for one in self._tables.values()), default=self._listed_s)
+        response.as_of_ms = int((as_of_s - begun_s) * 1000)
+        return response
+
+    async def _poll_due(self, end_s: float) -> list[tuple[bytes, ReplicateResponse]]:
+        """Poll the tables that have waited longest; else wait for one, or until *end_s*."""
+        self._wake.clear()
+        soonest = sorted((one.due_s, name) for name, one in self._tables.items())
+        now_s = clock.monotonic()
+        names = [name for due_s, name in soonest[: limits.original_polls_max] if due_s <= now_s]
+        if not names:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(min(soonest[0][0] if soonest else end_s, end_s) - now_s):
+                    await self._wake.wait()
+        found = await asyncio.gather(*map(self._poll, names))
+        return [(name, one) for name, one in zip(names, found, strict=True) if one is not None]
+
+    async def _poll(self, name: bytes) -> ReplicateResponse | None:
+        """Note a table's revision; return the response if its entries are wanted."""
+        table, position, asked_s = self._tables[name], self._positions.get(name), clock.monotonic()
+        revision = position.revision if position else self._stored_revision(name)
+        table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
+        table.due_s = asked_s + table.pause_s
+        is_behind = table.revision > revision
+        try:
+            found = await self._read(name, revision, position, is_behind=is_behind)
+        except RegattaError as error:
+            await self._link.call(LIST, b"", limits.leader_silence_s_max)  # raises if it is away
+            problem = f"the leader's log can't be read, and is retried: {error}"
+            if problem != table.problem:
+                log.warning("table %s waits: %s", table_name(name), problem)
+            table.as_of_s, table.revision, table.problem = asked_s, 0, problem
+            return None
+        table.as_of_s, table.problem = asked_s, ""
+        table.revision = found.leader_index or revision or EMPTY_REVISION
+        # An entry that was written during the call may be missing once, but not an earlier one.
+        has_entries = bool(found.commands_response.commands)
+        table.is_stuck = is_behind and table.revision > revision and not has_entries
+        if position and found.leader_index > revision:
+            table.pause_s = limits.original_poll_s
+            table.due_s = min(table.due_s, asked_s + table.pause_s)
+        return found if position else None
+
+    async def _read(
+        self, name: bytes, revision: int, position: TablePosition | None, *, is_behind: bool
+    ) -> ReplicateResponse:
+        """Return the entries after a revision; from that one on if they are wanted and checked."""
+        if not revision:
+            return ReplicateResponse()
+        is_checked = position is not None and position.checksum != 0
+        new = None
+        if not (is_checked and is_behind):
+            new = await self._read_after(name, revision)
+            if not (is_checked and new.commands_response.commands):
+                return new
+        assert position is not None
+        checked = await read_from(self._link, name, revision)
+        if end_of(position, checked) or len(checked.commands_response.commands) > 1:
+            return checked
+        # The checked entry has filled the response.
+        return await self._read_after(name, revision) if new is None else new
+
+    async def _read_after(self, name: bytes, revision: int) -> ReplicateResponse:
+        found = await read_from(self._link, name, revision + 1)
+        is_unwritten = revision == EMPTY_REVISION and found.error_response.error == LEADER_BEHIND
+        return ReplicateResponse() if is_unwritten else found
+
+    def _stored_revision(self, name: bytes) -> int:
+        with suppress(DataLoss), self._engine.snapshot() as snapshot:
+            return copied_revision(snapshot, name)
+        return 0
+
+    async def _convert(
+        self, name: bytes, found: ReplicateResponse
+    ) -> AsyncGenerator[FollowResponse]:
+        """Yield the entries of a response, or that no more follow."""
+        position, table = self._positions[name], self._tables[name]
+        end = end_of(position, found)
+        if table.is_stuck and not end:
+            reason = f"revision {position.revision + 1} is too large for a response of the leader"
+            end = FollowResponse.End(table=name, reason=reason)
+        entries = found.commands_response.commands
+        new = (one for one in entries if one.leader_index > position.revision)
+        try:
+            async with aclosing(
+                Converter(self._engine, position, table.skipped).batches(() if end else new)
+            ) as batches:
+                async for batch in batches:
+                    yield FollowResponse(batches=[batch])
+        except OutOfRange as error:
+            end = FollowResponse.End(table=name, reason=str(error))
+        if end:
+            del self._positions[name]
+            yield FollowResponse(ends=[end])
+
+
+def end_of(position: TablePosition, found: ReplicateResponse) -> FollowResponse.End | None:
+    """Return why a response can't continue a table, None if it can."""
+    name, revision, entries = position.table, position.revision, found.commands_response.commands
+    if found.error_response.error == LEADER_BEHIND:
+        reason = f"the leader has not reached revision {revision}"
+    elif found.HasField("error_response"):
+        return FollowResponse.End(table=name, reason="the leader's log no longer has its changes")
+    elif (
+        entries
+        and entries[0].leader_index == revision
+        and checksum_of(entries[0]) != position.checksum
+    ):
+        reason = f"the leader has another write as revision {revision}"
+    else:
+        return None
+    return FollowResponse.End(table=name, has_diverged=True, reason=reason)

@@ -1,0 +1,173 @@
+"""Sends tables to followers that are the original Regatta.
+
+They get what an entry did, as puts and deletes: they know nothing of deadlines, counters or
+conditions on revisions, and a command of an unknown type would stop them.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Iterable, Iterator
+
+from regatta.base import clock, limits
+from regatta.base.errors import TABLE_NOT_FOUND, Aborted, NotFound, OutOfRange
+from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import Change, WatchResponse
+from regatta.pb.replication_pb2 import (
+    LEADER_BEHIND,
+    USE_SNAPSHOT,
+    ReplicateErrResponse,
+    ReplicateResponse,
+    SnapshotChunk,
+)
+from regatta.replication.chunks import add_pairs, log_wait_s
+from regatta.replication.offers import Offer, Offers
+from regatta.storage import ReadSnapshot
+from regatta.tables.backups import snappy_frames
+from regatta.tables.backups.taking import chunk_of
+from regatta.tables.engine import Engine
+from regatta.tables.history._changes import encode_changes
+from regatta.tables.history.epochs import block_of
+from regatta.tables.history.reading import check_known
+from regatta.tables.history.revisions import RevisionMap, history_begin
+
+ALL_KEYS = b"\0", b"\0"
+
+
+class TableServer:
+    """Answers one call for a table. Its methods belong to the event loop's thread."""
+
+    def __init__(self, engine: Engine, offers: Offers, name: bytes) -> None:
+        self._engine, self._offers, self._name = engine, offers, name
+        self._incarnation = b""
+        self._index, self._revision = 0, 0  # of the last entry that was read
+
+    async def _catch_up(self) -> None:
+        await self._engine.catch_up(self._name)
+        if self._name not in self._engine.tables or not self._offers.is_listed(self._name):
+            raise NotFound(TABLE_NOT_FOUND)
+
+    def _find(self, snapshot: ReadSnapshot) -> Offer:
+        """Return the table, which is the same as at the first time."""
+        offer = self._offers.require(snapshot, self._name)
+        if self._incarnation not in (b"", offer.table.incarnation):
+            raise Aborted("the table was restored or reset meanwhile")
+        self._incarnation = offer.table.incarnation
+        return offer
+
+    async def snapshot(self) -> AsyncGenerator[SnapshotChunk]:
+        """Yield the pairs, each piece as it is then, and the revision at which the first was read.
+
+        The changes since then give the same pairs whichever of them a piece has already.
+        """
+        await self._catch_up()
+        piece, revision = CopyResponse(), 0
+        yield chunk_of(snappy_frames.stream_identifier)
+        while not piece.is_last:
+            piece = CopyResponse(last_key=piece.last_key)
+            found = await self._fill(piece)
+            revision = revision or found
+            for data in await asyncio.to_thread(pack_pairs, self._name, piece.pairs):
+                await self._offers.throttle.wait_for_copy()
+                self._offers.throttle.count(len(data), is_copy=True)
+                yield chunk_of(data)
+        for data in pack([Command(table=self._name, type=Command.DUMMY, leader_index=revision)]):
+            yield chunk_of(data)
+
+    async def _fill(self, piece: CopyResponse) -> int:
+        """Add the next pairs to a piece; return their revision."""
+        snapshot = self._engine.snapshot()  # not closed here: a thread may outlast a cancellation
+        offer = self._find(snapshot)
+        await asyncio.to_thread(add_pairs, piece, snapshot, offer.table)
+        return offer.revision
+
+    async def entries(self, after: int) -> AsyncGenerator[ReplicateResponse]:
+        """Yield the entries that the table has after a revision, or why that can't be done."""
+        await self._catch_up()
+        try:
+            last = self._begin(after)
+            while self._revision < last:
+                before, changes = self._revision, self._read()
+                if block_of(self._revision) != block_of(before):
+                    raise OutOfRange  # a promotion has skipped revisions, and it takes no gaps
+                converted = responses_of(changes, range(before + 1, self._revision + 1), last)
+                for response in await asyncio.to_thread(list, converted):
+                    await asyncio.sleep(self._offers.throttle.changes_s - clock.monotonic())
+                    self._offers.throttle.count(response.ByteSize(), is_copy=False)
+                    yield response
+                await asyncio.sleep(0 if self._revision > before else log_wait_s)
+        except OutOfRange:
+            yield ReplicateResponse(error_response=ReplicateErrResponse(error=USE_SNAPSHOT))
+            return
+        if last < after:
+            yield ReplicateResponse(error_response=ReplicateErrResponse(error=LEADER_BEHIND))
+        else:
+            yield ReplicateResponse(leader_index=self._revision)
+
+    def _begin(self, after: int) -> int:
+        """Go to a revision, and return the table's last one. Raises OutOfRange."""
+        with self._engine.snapshot() as snapshot:
+            offer = self._find(snapshot)
+            self._index = RevisionMap(offer.table).index_of(snapshot, offer.replica, after)
+        if self._index < offer.table.first_index and after:
+            raise OutOfRange  # it has the last entry of a deleted table
+        self._revision = after
+        return offer.revision
+
+    def _read(self) -> list[bytes]:
+        """Return the changes of the next entries, as encoded WatchResponses. Raises OutOfRange."""
+        with self._engine.snapshot() as snapshot:
+            replica, table, _ = self._find(snapshot)
+            check_known(self._index, history_begin(snapshot, replica))
+            foreign = RevisionMap(table).upstream_until(self._index)
+            last = min(
+                table.applied_index, replica.log.last_index(), foreign or table.applied_index
+            )
+            end = min(last, self._index + limits.original_slice_entries) + 1
+            entries = replica.log.entries(self._index + 1, end, limits.follower_batch_bytes)
+            if not entries:
+                return []
+            changes, self._index, self._revision = encode_changes(
+                *(snapshot, table, entries, *ALL_KEYS),
+                leader_revision=self._revision if foreign else 0,
+            )
+            return changes
+
+
+def responses_of(changes: list[bytes], revisions: range, last: int) -> Iterator[ReplicateResponse]:
+    """Yield a command for each of the *revisions*. Raises OutOfRange if one is too large."""
+    effects: defaultdict[int, list[Command]] = defaultdict(list)
+    for encoded in changes:
+        for change in WatchResponse.FromString(encoded).changes:
+            effects[change.revision or change.put.mod_revision].append(command_of(change))
+    response, size = ReplicateResponse(leader_index=last), 0
+    for revision in revisions:
+        command = Command(type=Command.SEQUENCE, sequence=effects[revision], leader_index=revision)
+        if command.ByteSize() > limits.original_entry_bytes_max:
+            raise OutOfRange
+        response.commands_response.commands.add(leader_index=revision, command=command)
+        size += command.ByteSize()
+        if size >= limits.follower_piece_bytes or revision == revisions[-1]:
+            yield response
+            response, size = ReplicateResponse(leader_index=last), 0
+
+
+def command_of(change: Change) -> Command:
+    """Return the command that makes a change."""
+    if change.HasField("put"):
+        return Command(type=Command.PUT, kv=KeyValue(key=change.put.key, value=change.put.value))
+    deleted = KeyValue(key=change.deleted)
+    return Command(type=Command.DELETE, kv=deleted, range_end=change.range_end or None)
+
+
+def pack_pairs(name: bytes, pairs: bytes) -> list[bytes]:
+    """Return the chunks for a piece. Each pair is there twice: the original drops one in 3 MiB."""
+    found = (KeyValue(key=one.key, value=one.value) for one in Command.FromString(pairs).batch)
+    return pack((Command(table=name, kv=pair) for pair in found), times=2)
+
+
+def pack(commands: Iterable[Command], times: int = 1) -> list[bytes]:
+    """Return commands as records in Snappy's frames."""
+    encoded = (command.SerializeToString() for command in commands)
+    records = b"".join((len(one).to_bytes(8, "little") + one) * times for one in encoded)
+    return snappy_frames.pack(records, limits.backup_chunk_bytes) if records else []

@@ -1,0 +1,35 @@
+"""Refuses writes of which the original Regatta would ignore a part."""
+
+from collections.abc import Iterator
+
+from google.protobuf.message import DecodeError, Message
+from google.protobuf.message_factory import GetMessageClass
+
+from regatta.base.errors import FailedPrecondition, InvalidArgument
+from regatta.pb.regatta_pb2 import DESCRIPTOR
+
+FIRST_OWN = 100  # our own fields, and values of enums, have numbers from here on
+
+
+def check_known(path: str, request: bytes) -> None:
+    """Raise FailedPrecondition if a request to regatta.v1.KV has something that only we know."""
+    method = DESCRIPTOR.services_by_name["KV"].methods_by_name[path.rpartition("/")[2]]
+    try:
+        message = GetMessageClass(method.input_type).FromString(request)
+    except DecodeError:
+        raise InvalidArgument(f"cannot decode {method.input_type.full_name}") from None
+    if name := next(own_fields(message), ""):
+        raise FailedPrecondition(
+            f"{name}: the leader is the Regatta written in Go, which would ignore that; "
+            "nothing was written"
+        )
+
+
+def own_fields(message: Message) -> Iterator[str]:
+    """Yield the paths of the fields that the original doesn't know."""
+    for field, value in message.ListFields():
+        if field.number >= FIRST_OWN or (field.enum_type and value >= FIRST_OWN):
+            yield field.name
+        elif field.message_type:
+            for one in [value] if isinstance(value, Message) else value:
+                yield from (f"{field.name}.{name}" for name in own_fields(one))

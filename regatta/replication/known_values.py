@@ -1,0 +1,57 @@
+"""Leaves the values that a follower has already out of a copy, and puts them back there.
+
+Both ends run in threads.
+"""
+
+import zlib
+from collections.abc import Iterator
+
+from regatta.base import limits
+from regatta.pb.following_pb2 import CopyResponse
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.storage import ReadSnapshot, TableState
+from regatta.tables.history import pairs_from
+
+PAIRS_FIELD = Command.DESCRIPTOR.fields_by_name["batch"].number
+
+
+def leave_out(piece: CopyResponse, revision: int) -> None:
+    """Remove the values that were written up to a revision from the pairs of a piece."""
+    pairs, checksum = Command.FromString(piece.pairs), 0
+    for pair in pairs.batch:
+        if pair.mod_revision <= revision:
+            checksum = zlib.crc32(pair.value, checksum)
+            pair.value = b""
+    piece.pairs, piece.known_revision = pairs.SerializeToString(), revision
+    piece.known_checksum = checksum
+
+
+def put_back(piece: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> bool:
+    """Add the values that were left out of a piece; return false if *table* has other ones."""
+    pairs, checksum = Command.FromString(piece.pairs), 0
+    lacking = {one.key: one for one in pairs.batch if one.mod_revision <= piece.known_revision}
+    if not lacking:
+        return True
+    for own in pairs_between(snapshot, table, min(lacking), max(lacking) + b"\0"):
+        pair = lacking.get(own.key)
+        if pair is not None and pair.mod_revision == own.mod_revision:
+            pair.value = value = own.value
+            checksum = zlib.crc32(value, checksum)
+            del lacking[own.key]
+    piece.pairs = pairs.SerializeToString()
+    return not lacking and checksum == piece.known_checksum
+
+
+def pairs_between(
+    snapshot: ReadSnapshot, table: TableState, key: bytes, range_end: bytes
+) -> Iterator[KeyValue]:
+    """Yield the pairs of a range."""
+    query = RangeRequest(key=key, range_end=range_end, limit=limits.slice_pairs_max)
+    has_more = True
+    while has_more:
+        encoded, has_more = pairs_from(snapshot, table, query, PAIRS_FIELD)
+        pairs = Command.FromString(encoded).batch
+        yield from pairs
+        if has_more:
+            query.key = pairs[-1].key + b"\0"

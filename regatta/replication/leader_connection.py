@@ -1,0 +1,275 @@
+"""The connection of a follower to one node of its leader's cluster at a time.
+
+If that node falls silent while another one responds, all calls end, so that the follower moves on.
+"""
+
+import asyncio
+import os
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, TypeVar
+
+from google.protobuf.message import Message
+
+from regatta.base import clock, limits
+from regatta.base.errors import Code, RegattaError, StartError, Unavailable, error_of
+from regatta.base.printable import printable
+from regatta.pb.following_pb2 import (
+    CopyRequest,
+    CopyResponse,
+    DigestsRequest,
+    DigestsResponse,
+    FollowRequest,
+    FollowResponse,
+    ReportRequest,
+)
+from regatta.replication.go_regatta import OWN_FOLLOWER
+from regatta_client import credentials, errors as client_errors
+from regatta_client.address import Address, parse_address
+from regatta_client.aio.channels import open_channel
+from regatta_client.credentials import CERTIFICATE, KEY
+from regatta_client.settings import Settings
+
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is logged as well
+
+import grpc
+
+Answer = TypeVar("Answer", bound=Message)
+SERVICE = "/regatta.following.v1.Leader"
+HEALTH = "/grpc.health.v1.Health/Check"
+SILENT = "the node has stopped responding"
+reason_characters_max = 500
+
+
+class NotSent(Unavailable):
+    """A call has not reached the node, so that even a write may be sent again."""
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionOptions:
+    """The addresses of the leader cluster, and the credentials for it."""
+
+    addresses: tuple[str, ...]
+    ca_filename: Path | None = None  # None for the system's CAs
+    cert_filename: Path | None = None
+    key_filename: Path | None = None
+    server_name: str = ""  # expected in the certificate; empty for the host of the address
+    skips_verification: bool = False
+    token: str = field(default="", repr=False)
+
+
+class LeaderConnection:
+    """Calls the leader's cluster. Its methods belong to the event loop's thread."""
+
+    def __init__(self, settings: ConnectionOptions) -> None:
+        """Raise StartError for files that can't be used; the first call connects."""
+        self._settings = settings
+        self._addresses = [parse_address(address) for address in settings.addresses]
+        self._metadata = [("authorization", f"Bearer {settings.token}")] if settings.token else []
+        self._metadata.append((OWN_FOLLOWER, "1"))
+        self._channel: grpc.aio.Channel | None = None
+        self._opening = asyncio.Lock()
+        self._heard_s = 0.0  # when the node last responded
+        self._monitor: asyncio.Task[None] | None = None
+        self._is_silent = False  # it gets no more calls
+        self.responsive = asyncio.Event()  # not set while the node is suspected of being silent
+        self.responsive.set()
+        self._read_files()
+
+    @property
+    def address(self) -> str:
+        """The node that is called now."""
+        return self._addresses[0].url
+
+    @property
+    def has_choice(self) -> bool:
+        """Whether there are other nodes to call."""
+        return len(self._addresses) > 1
+
+    async def move_on(self) -> None:
+        """End all calls; the next one goes to the next node, with the files as they are then."""
+        self._addresses.append(self._addresses.pop(0))
+        await self.close()
+
+    async def close(self) -> None:
+        """End all calls."""
+        monitor, self._monitor, self._is_silent = self._monitor, None, False
+        if monitor is not None:
+            monitor.cancel()
+        self.responsive.set()
+        await self._close_channel()
+
+    async def _close_channel(self) -> None:
+        channel, self._channel = self._channel, None
+        if channel is not None:
+            await channel.close()
+
+    def follow(self, request: FollowRequest) -> AsyncGenerator[FollowResponse]:
+        """Yield the leader's tables and their entries. Raises RegattaError."""
+        return self.stream(f"{SERVICE}/Follow", request, FollowResponse)
+
+    def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
+        """Yield the pieces of a table. Raises RegattaError."""
+        return self.stream(f"{SERVICE}/Copy", request, CopyResponse)
+
+    async def digests(self, request: DigestsRequest) -> DigestsResponse:
+        """Return the digests of the next pairs of a table. Raises RegattaError."""
+        encoded, timeout_s = request.SerializeToString(), limits.leader_silence_s_max
+        return DigestsResponse.FromString(await self.call(f"{SERVICE}/Digests", encoded, timeout_s))
+
+    async def report(self, request: ReportRequest) -> None:
+        """Tell how this node and its followers are doing. Raises RegattaError."""
+        await self.call(f"{SERVICE}/Report", request.SerializeToString(), limits.follower_report_s)
+
+    async def stream(
+        self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None
+    ) -> AsyncGenerator[Answer]:
+        """Yield the responses to a call; an endless one may not be silent. Raises RegattaError."""
+        silence_s = timeout_s or limits.leader_silence_s_max
+        begin: Any = (await self._open()).unary_stream(path, None, answer.FromString)
+        call = begin(request.SerializeToString(), timeout=timeout_s, metadata=self._metadata)
+        try:
+            while True:
+                async with asyncio.timeout(silence_s):
+                    response = await call.read()
+                if response is grpc.aio.EOF:
+                    return
+                self._note_response()
+                yield response
+        except TimeoutError:
+            raise Unavailable(f"nothing has come for {silence_s:g} s") from None
+        except (grpc.RpcError, asyncio.CancelledError) as failure:
+            error = self._error_of(failure)
+            raise (Unavailable(SILENT) if self._is_silent else error) from None
+        finally:
+            call.cancel()
+
+    async def call(
+        self, path: str, request: bytes, timeout_s: float, metadata: Sequence[tuple[str, str]] = ()
+    ) -> bytes:
+        """Return the encoded response to a call of any method. Raises RegattaError."""
+        begin: Any = (await self._open()).unary_unary(path)
+        try:
+            response: bytes = await begin(
+                request, timeout=timeout_s, metadata=[*self._metadata, *metadata]
+            )
+        except (grpc.RpcError, asyncio.CancelledError) as failure:
+            raise self._error_of(failure, is_write=True) from None
+        self._note_response()
+        return response
+
+    def _error_of(self, failure: Any, *, is_write: bool = False) -> RegattaError:
+        """Return the error of a call. Raises CancelledError if its caller was cancelled."""
+        if isinstance(failure, asyncio.CancelledError):
+            task = asyncio.current_task()
+            if task is None or task.cancelling():
+                raise failure
+            cause = SILENT if self._is_silent else "the connection was closed"
+            return Unavailable(f"{cause}: a write may still take effect")
+        found = client_errors.error_of(failure, self.address)
+        if is_write:
+            client_errors.with_outcome(found)
+        text = printable(found.text[:reason_characters_max])
+        if isinstance(found, client_errors.NoConnection):
+            return NotSent(text)
+        return error_of(Code[found.code], text)
+
+    def _note_response(self) -> None:
+        self._heard_s = clock.monotonic()
+        if not self._is_silent:
+            self.responsive.set()
+
+    async def _watch_for_silence(self) -> None:
+        """End all calls once the node is silent, and another one responds.
+
+        A node sends something twice a second. But silence alone proves little, since a large
+        response on a slow network causes it, too. So the nodes are probed on new connections.
+        """
+        while True:
+            quiet_s = clock.monotonic() - self._heard_s
+            if quiet_s < limits.leader_quiet_s:
+                await asyncio.sleep(limits.leader_quiet_s - quiet_s)
+                continue
+            self.responsive.clear()
+            heard_s, first = self._heard_s, await self._first_to_respond()
+            if first not in (None, self._addresses[0]) and heard_s == self._heard_s:
+                break
+            self._note_response()
+        self._addresses[1:] = sorted(self._addresses[1:], key=lambda address: address != first)
+        self._is_silent = True
+        await asyncio.shield(self._close_channel())  # move_on() cancels this task
+
+    async def _first_to_respond(self) -> Address | None:
+        """Probe all nodes, the present one with a head start; return None if none responds."""
+        probes = [
+            asyncio.create_task(self._probe(address, limits.leader_quiet_s if index else 0.0))
+            for index, address in enumerate(self._addresses)
+        ]
+        try:
+            for probe in asyncio.as_completed(probes):
+                if (address := await probe) is not None:
+                    return address
+            return None
+        finally:
+            for task in probes:
+                task.cancel()
+
+    async def _probe(self, address: Address, delay_s: float) -> Address | None:
+        """Return *address* if its node responds, even with an error."""
+        await asyncio.sleep(delay_s)
+        try:
+            async with await self._connect(address) as channel:
+                check: Any = channel.unary_unary(HEALTH)
+                await check(b"", timeout=limits.leader_silence_s_max, metadata=self._metadata)
+        except NotSent:
+            return None
+        except grpc.aio.AioRpcError as error:
+            if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
+                return None
+        return address
+
+    async def _open(self) -> grpc.aio.Channel:
+        async with self._opening:
+            if self._is_silent:
+                raise NotSent(SILENT)
+            while self._channel is None:
+                address = self._addresses[0]
+                channel = await self._connect(address)
+                if address is not self._addresses[0]:  # the follower has moved on meanwhile
+                    await channel.close()
+                    continue
+                self._channel, self._heard_s = channel, clock.monotonic()
+                if self.has_choice:
+                    self._monitor = asyncio.create_task(self._watch_for_silence())
+            return self._channel
+
+    async def _connect(self, address: Address) -> grpc.aio.Channel:
+        """Return a new channel, with the files as they are now. Raises NotSent."""
+        try:
+            settings = await asyncio.to_thread(self._read_files)
+        except StartError as error:
+            raise NotSent(str(error)) from None
+        name = self._settings.server_name
+        options: list[tuple[str, Any]] = [("grpc.use_local_subchannel_pool", 1)]
+        if self._settings.skips_verification and address.encrypted:
+            from regatta_client.insecure import certificate_of  # rarely needed
+
+            ca, names = await asyncio.to_thread(certificate_of, address)
+            return open_channel(settings._replace(ca=ca), address, options + names)
+        names = [("grpc.ssl_target_name_override", name)] if name else []
+        return open_channel(settings, address, options + names)
+
+    def _read_files(self) -> Settings:
+        """Return the settings of a client, with the certificates. Raises StartError."""
+        given = self._settings
+        try:
+            ca = credentials.read(given.ca_filename, "replication.ca-filename", CERTIFICATE)
+            cert = credentials.read(given.cert_filename, "replication.cert-filename", CERTIFICATE)
+            key = credentials.read(given.key_filename, "replication.key-filename", KEY)
+        except OSError as error:
+            problem = f"can't read {error.filename}: {error.strerror}"
+            raise StartError(problem, "Check the files of --replication.*.") from None
+        except ValueError as error:
+            raise StartError(str(error), "`regatta cert client` makes such files.") from None
+        return Settings(tuple(self._addresses), ca, cert, key)

@@ -1,0 +1,68 @@
+"""What a follower's node does now and then: it reports to its leader, and compares its tables."""
+
+import asyncio
+import logging
+import random
+from contextlib import suppress
+
+from regatta.base import clock, limits
+from regatta.base.errors import RegattaError
+from regatta.base.printable import table_name
+from regatta.pb.following_pb2 import ReportRequest
+from regatta.replication.comparing import compare
+from regatta.replication.followed_table import DIFFERS, FollowedTable
+from regatta.replication.follower_node import Follower
+from regatta.replication.reports import FollowerReports, Line, label_of
+from regatta.tables.engine import Engine
+
+log = logging.getLogger("regatta.following")
+
+
+class Checks:
+    """The tasks that do it, on the event loop."""
+
+    def __init__(
+        self, engine: Engine, follower: Follower, reports: FollowerReports, interval_s: float
+    ) -> None:
+        """*reports* are those of the nodes below. No table is compared if *interval_s* is 0."""
+        self._engine, self._follower, self._reports = engine, follower, reports
+        self._tasks = [asyncio.create_task(self._report())]
+        if interval_s:
+            self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))
+
+    async def close(self) -> None:
+        """End the tasks."""
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    async def _report(self) -> None:
+        follower = self._follower
+        while await follower.connected.wait():
+            if not follower.follows_original:
+                own = Line(
+                    cluster=label_of(self._engine.tables.cluster_id),
+                    table_count=sum(one.position is not None for one in follower.tables.values()),
+                    lag_ms=max(int((clock.monotonic() - follower.as_of_s) * 1000), 0),
+                    stopped_count=follower.stopped_count,
+                )
+                report = ReportRequest(node=self._engine.node, own=own, below=self._reports.lines())
+                with suppress(RegattaError):
+                    await follower.link.report(report)
+            await asyncio.sleep(limits.follower_report_s)
+
+    async def _compare_all(self, interval_s: float) -> None:
+        """Compare the tables that this node pulls, unless their leader is the original Regatta."""
+        while True:
+            await asyncio.sleep(interval_s * random.uniform(0.5, 1.0))
+            for table in list(self._follower.tables.values()):
+                if table.position is not None and not self._follower.follows_original:
+                    with suppress(RegattaError):  # the next round tries again
+                        await self._compare(table, table.position.incarnation)
+                    await asyncio.sleep(limits.follower_compare_pause_s)
+
+    async def _compare(self, table: FollowedTable, incarnation: bytes) -> None:
+        found = await compare(self._engine, self._follower.link.digests, table.name, incarnation)
+        if found and not table.difference:
+            log.error("table %s %s", table_name(table.name), DIFFERS.format(found))
+        table.difference = found

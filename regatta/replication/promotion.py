@@ -1,0 +1,132 @@
+"""Has a follower take the writes in the place of its leader, and that one step down."""
+
+import asyncio
+import logging
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.base.errors import Aborted, FailedPrecondition
+from regatta.base.printable import table_name
+from regatta.cluster.replica.format6 import promotion_steps
+from regatta.cluster.replica.table_commands import upstream_command
+from regatta.pb.members_pb2 import REVISION_FLOORS
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage import TableState
+from regatta.storage.table_meta import Upstream
+from regatta.tables.backups.restored_revisions import raise_new_tables
+from regatta.tables.engine import Engine
+from regatta.tables.history.epochs import block_of, epoch_of, log_base, next_id, replaces
+
+log = logging.getLogger("regatta.following")
+
+LEADER_IS_THERE = (
+    "the leader's cluster has answered within the last 10 s, and may go on taking writes: stop it, "
+    "or stop its writers and promote with force"
+)
+IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
+LOG_IS_LOW = (
+    "was copied before an earlier promotion, and some nodes here run a version in which its "
+    "revisions would go back: upgrade all nodes, and promote again"
+)
+
+
+async def promote(engine: Engine, *, has_leader: bool) -> dict[bytes, int]:
+    """Have the cluster take the writes to all tables; return the last revision of the leader's.
+
+    It is refused if the cluster *has_leader*. After an error, another call does the rest. Raises
+    RegattaError.
+    """
+    await engine.tables.refresh()
+    own, names = await engine.cluster_id(), followed_names(engine)
+    if not names and not epoch_of(own):
+        raise FailedPrecondition("this cluster has no table of another one: call a follower")
+    replaced = max([await check(engine, name) for name in names], key=epoch_of, default=b"")
+    if has_leader:
+        raise FailedPrecondition(LEADER_IS_THERE)
+    if replaced and not replaces(own, replaced):
+        await engine.tables.change_cluster_id(own, next_id(replaced))  # no node follows any more
+    if names and engine.peers.all_have(REVISION_FLOORS):  # for tables that only the leader had
+        with engine.snapshot() as snapshot:
+            floors = [floor_of(engine, table) for table in snapshot.groups() if table.meta.upstream]
+        await raise_new_tables(engine, max(floors, default=0))
+    revisions: list[int] = []
+    for first in range(0, len(names), limits.reset_tables_together_max):
+        some = names[first : first + limits.reset_tables_together_max]
+        revisions += await asyncio.gather(*(promote_table(engine, name) for name in some))
+    return dict(zip(names, revisions, strict=True))
+
+
+def followed_names(engine: Engine) -> list[bytes]:
+    """Return the names of the tables that take no writes here."""
+    return sorted(filter(engine.tables.is_followed, engine.tables.followed.copy()))
+
+
+async def check(engine: Engine, name: bytes) -> bytes:
+    """Return the cluster of a table's origin. Raises FailedPrecondition if it isn't ready."""
+    await engine.catch_up(name)
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(name)
+    if table is None or (upstream := table.meta.upstream) is None:  # since a moment ago
+        return b""
+    is_low = not upstream.was_own and block_of(table.first_index) <= block_of(upstream.revision)
+    if not upstream.revision or (is_low and not engine.has_table_meta):
+        problem = LOG_IS_LOW if upstream.revision else IS_INCOMPLETE
+        raise FailedPrecondition(f"nothing was changed: table {table_name(name)} {problem}")
+    return upstream.cluster
+
+
+async def promote_table(engine: Engine, name: bytes) -> int:
+    """Have a table take writes; return the last revision that it has of the leader."""
+    revision = 0
+    while engine.tables.is_followed(name):
+        with suppress(Aborted):  # entries of the leader were still on their way
+            revision = await end_following(engine, name)
+    return revision
+
+
+async def end_following(engine: Engine, name: bytes) -> int:
+    """Promote a table and return its upstream revision. Raises Aborted if that has changed."""
+    replica = await engine.tables.for_write(name, adds_data=False)
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(name)
+    if table is None or table.meta.upstream is None:
+        return 0
+    revision = table.meta.upstream.revision
+    if not revision:
+        raise FailedPrecondition(f"table {table_name(name)} {IS_INCOMPLETE}")
+    if engine.has_table_meta:
+        floor = floor_of(engine, table)
+        commands = [Command(type=Command.PROMOTE, previous_revision=revision, revision_floor=floor)]
+    else:
+        commands = promotion_steps(table)
+    for command in commands:
+        await engine.change(replica, command)
+    return revision
+
+
+def floor_of(engine: Engine, table: TableState) -> int:
+    """Return the revision above which a followed table continues once it is promoted."""
+    assert table.meta.upstream is not None
+    block = max(log_base(table.meta.upstream.revision, 1), log_base(table.first_index, 0))
+    # The time keeps apart the revisions of followers that are promoted one after the other.
+    return block + engine.time_ms()
+
+
+async def step_down(
+    engine: Engine, successor: bytes, parted: Mapping[bytes, int], local: Collection[bytes]
+) -> None:
+    """Have all tables but the *local* ones refuse writes: *successor* takes these now.
+
+    *parted* has for each table the last revision that the successor has of it, if that is known.
+    """
+    tables = engine.tables
+    for name, replica in list(tables.intact.items()):
+        if name not in local and name not in tables.followed and replica.has_members:
+            upstream = Upstream(successor, parted.get(name) or 1, has_diverged=True, was_own=True)
+            with suppress(Aborted):  # another node was faster
+                await engine.change(replica, upstream_command(Command.SET_UPSTREAM, upstream))
+                log.error(
+                    "table %s takes no more writes: another cluster was promoted", table_name(name)
+                )
+            tables.note_origin(name)

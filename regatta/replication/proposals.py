@@ -1,0 +1,58 @@
+"""Proposes what the leader sends, without waiting for each entry, up to a limit of bytes."""
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+
+from regatta.base import limits
+from regatta.base.errors import FailedPrecondition, RegattaError
+from regatta.pb.mvcc_pb2 import Command
+from regatta.tables.engine import Applied, Engine, Replica
+from regatta.tables.history._entry_batches import is_complete, unknown_type
+
+
+class Proposals:
+    """Commands on their way through the logs. Each only has an effect after the one before."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self._bytes = 0  # of those that aren't applied
+        self._ended = asyncio.Event()
+
+    def add(
+        self, replica: Replica, head: Command, rest: bytes, on_error: Callable[[RegattaError], None]
+    ) -> None:
+        """Propose a command with the fields of *head*, and the encoded ones in *rest*."""
+        command = rest + self._engine.encode(head)  # of a field in both, the last one counts
+        try:
+            applied = self._engine.propose(replica, command, adds_data=True)
+        except RegattaError as error:
+            on_error(error)
+            return
+        self._bytes += len(command)
+        applied.add_done_callback(partial(self._end, len(command), on_error))
+
+    def _end(
+        self, size: int, on_error: Callable[[RegattaError], None], applied: asyncio.Future[Applied]
+    ) -> None:
+        self._bytes -= size
+        self._ended.set()
+        if isinstance(error := applied.exception(), RegattaError):
+            on_error(error)
+
+    async def wait(self, bytes_max: int = limits.follower_pending_bytes_max) -> None:
+        """Return once at most so many bytes are on their way."""
+        while self._bytes > bytes_max:
+            self._ended.clear()
+            await self._ended.wait()
+
+
+def check_entries(entries: bytes) -> None:
+    """Raise FailedPrecondition unless this version can apply a batch of upstream entries."""
+    if not is_complete(entries):  # its last field would change the command that follows it
+        raise FailedPrecondition("the leader has sent a malformed batch: check its log")
+    if (kind := unknown_type(entries)) is not None:
+        raise FailedPrecondition(
+            f"the leader has logged a command of type {kind}, which this version of Regatta does "
+            "not know: upgrade this cluster"
+        )

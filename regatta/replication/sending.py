@@ -1,0 +1,237 @@
+"""Answers a follower's call: lists the tables, and sends the entries of those that it has.
+
+Of each table the node remembers only a position, so that a slow follower takes no memory.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+
+from regatta.base import clock, limits
+from regatta.base.errors import OutOfRange, RegattaError
+from regatta.pb.following_pb2 import FollowRequest, FollowResponse, TablePosition
+from regatta.replication.downgrade import CannotAddTtl, without_added_ttls
+from regatta.replication.offers import Offer, Offers
+from regatta.storage import ReadSnapshot
+from regatta.tables.engine import Engine, Replica
+from regatta.tables.history.entry_batches import BatchCursor, Parted, check_not_parted, checksum_of
+
+Listener = Callable[..., None]
+NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
+busy_revisions = 4  # in one response: from so many on, the next one waits for more
+
+
+class Diverged(Exception):
+    """A follower has changes that this node lacks; the text says how that shows."""
+
+
+class Subscription:
+    """A table whose entries a follower wants."""
+
+    def __init__(self, position: TablePosition) -> None:
+        self.position = position  # at the beginning of the call
+        self.cursor: BatchCursor | None = None  # once this node has that, too
+        self.confirming: asyncio.Task[bool] | None = None  # whether no node has more than this one
+
+
+class ChangeStream:
+    """The call of one follower. Its methods belong to the event loop's thread."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        offers: Offers,
+        request: FollowRequest,
+        may_read: Callable[[bytes], bool],
+    ) -> None:
+        """*may_read* returns whether the follower has the right to a table."""
+        self._engine, self._offers, self._may_read = engine, offers, may_read
+        self._cluster, self._origin = request.cluster, request.origin
+        self._knows_added_ttls = request.knows_added_ttls
+        self.wanted = {one.table: Subscription(one) for one in request.positions}
+        self._begun_s = clock.monotonic()
+        self._listed: dict[bytes, tuple[Replica, Listener]] = {}
+        self._changed: set[bytes] = set()  # since the last beat
+        self._unready: set[bytes] = set()  # told without a revision: the follower waits for them
+        self._due: dict[bytes, None] = {}  # wanted, and there may be something to send
+        self._beat_s = 0.0  # when the next one is due
+        self._table_count = -1  # of this node when they were listed; -1 to list them again
+        self._wake = asyncio.Event()
+
+    async def responses(self) -> AsyncGenerator[FollowResponse]:
+        """Yield the responses, until the follower has to ask anew."""
+        response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
+        version, catalogue = self._offers.version, self._engine.tables.catalogue
+        catalogue.listeners.append(self._note_catalogue)
+        try:
+            await self._add_beat(response)
+            while self._offers.version == version:
+                yield response
+                if sum(one.revision - one.previous for one in response.batches) >= busy_revisions:
+                    await asyncio.sleep(0 if self._due else limits.follower_pause_s)
+                response = await self._next()
+        finally:
+            catalogue.listeners.remove(self._note_catalogue)
+            for name in self._listed.keys() | self.wanted.keys():
+                self._forget(name)
+
+    async def _next(self) -> FollowResponse:
+        """Return the next response, once there is something to tell."""
+        response, throttle = FollowResponse(), self._offers.throttle
+        while True:
+            self._wake.clear()
+            if clock.monotonic() >= throttle.changes_s:
+                throttle.count(self._add_entries(response), is_copy=False)
+            if clock.monotonic() >= self._beat_s:
+                await self._add_beat(response)
+            if response.batches or response.ends or response.HasField("as_of_ms"):
+                return response
+            if self._due:
+                await asyncio.sleep(min(throttle.changes_s, self._beat_s) - clock.monotonic())
+                continue
+            wait_s = self._beat_s - clock.monotonic()
+            timer = asyncio.get_running_loop().call_later(wait_s, self._wake.set)
+            await self._wake.wait()
+            timer.cancel()
+
+    # The list of tables.
+
+    def _note_catalogue(self, *_: object) -> None:
+        self._table_count, self._beat_s = -1, 0.0
+        self._wake.set()
+
+    def _note_change(self, name: bytes, *_: object) -> None:
+        self._changed.add(name)
+        if name in self._unready:
+            self._beat_s = 0.0
+        if name in self.wanted:
+            self._due[name] = None
+        if self._due or not self._beat_s:
+            self._wake.set()
+
+    async def _add_beat(self, response: FollowResponse) -> None:
+        """Add the tables that have changed, and the time as of which that is all."""
+        as_of_s, self._beat_s = self._offers.as_of_s, clock.monotonic() + limits.follower_beat_s
+        if self._table_count != len(self._engine.tables):
+            await self._list(response)
+        names, self._changed = iter(self._changed), set()
+        while some := list(islice(names, limits.follower_slice_tables)):
+            with self._engine.snapshot() as snapshot:
+                for name in filter(self._listed.__contains__, some):
+                    offer = self._offers.find(snapshot, name)
+                    told = response.tables.add(name=name, revision=offer.revision if offer else 0)
+                    if response.path and offer:
+                        told.promoted_revision = self._offers.promoted_revision(offer)
+                    (self._unready.discard if offer else self._unready.add)(name)
+            await asyncio.sleep(0)
+        response.as_of_ms = int((as_of_s - self._begun_s) * 1000)
+
+    async def _list(self, response: FollowResponse) -> None:
+        """Listen to the tables that are new, and add those that were deleted."""
+        tables = self._engine.tables.intact | self._engine.tables.damaged
+        self._table_count = len(tables)
+        for name in [
+            name for name, (old, _) in self._listed.items() if tables.get(name) is not old
+        ]:
+            if name in self.wanted:
+                response.ends.add(table=name, reason="it was deleted")
+            if name not in tables:
+                response.tables.add(name=name, is_deleted=True)
+            self._forget(name)
+        for count, name in enumerate(tables.keys() - self._listed.keys(), 1):
+            if self._offers.is_listed(name) and self._may_read(name):
+                self._listed[name] = tables[name], partial(self._note_change, name)
+                tables[name].listeners.append(self._listed[name][1])
+                self._note_change(name)
+            if count % limits.follower_slice_tables == 0:
+                await asyncio.sleep(0)
+
+    def _forget(self, name: bytes) -> None:
+        if listed := self._listed.pop(name, None):
+            listed[0].listeners.remove(listed[1])
+        self._unready.discard(name)
+        self._end(name)
+
+    def _end(self, name: bytes) -> None:
+        self._due.pop(name, None)
+        wanted = self.wanted.pop(name, None)
+        if wanted is not None and wanted.confirming is not None:
+            wanted.confirming.cancel()
+
+    # Entries.
+
+    def _add_entries(self, response: FollowResponse) -> int:
+        """Add what the tables have that are due, by turns, as far as it fits; return its size."""
+        if not self._due:
+            return 0
+        size = 0
+        with self._engine.snapshot() as snapshot:
+            for name in list(islice(self._due, limits.follower_slice_tables)):
+                del self._due[name]
+                try:
+                    size += self._add_table(response, snapshot, name)
+                except (Diverged, OutOfRange) as error:
+                    has_diverged = isinstance(error, Diverged | Parted)
+                    is_explained = has_diverged or isinstance(error, CannotAddTtl)
+                    reason = str(error) if is_explained else NEEDS_COPY
+                    response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
+                    self._end(name)
+                if size >= limits.follower_batch_bytes:
+                    break
+        return size
+
+    def _add_table(self, response: FollowResponse, snapshot: ReadSnapshot, name: bytes) -> int:
+        """Add the next entries of a table; return their size. Raises Diverged and OutOfRange."""
+        wanted, offer = self.wanted[name], self._offers.find(snapshot, name)
+        if offer is None or not self._may_read(name):
+            return 0
+        if wanted.cursor is None and not self._begin(snapshot, offer, wanted):
+            return 0
+        assert wanted.cursor is not None
+        if offer.table.incarnation != wanted.position.incarnation:
+            raise OutOfRange
+        batches = wanted.cursor.read(snapshot, offer.replica.done)
+        if not self._knows_added_ttls:
+            batches = [one._replace(entries=without_added_ttls(one.entries)) for one in batches]
+        for batch in batches:
+            response.batches.add(table=name, **batch._asdict())
+        if wanted.cursor.index < offer.replica.done:
+            self._due[name] = None
+        return sum(len(batch.entries) for batch in batches)
+
+    def _begin(self, snapshot: ReadSnapshot, offer: Offer, wanted: Subscription) -> bool:
+        """Compare a follower's position with the table; return false while this node is behind."""
+        position = wanted.position
+        is_same = offer.table.incarnation == position.incarnation
+        if offer.revision < position.revision + (not is_same):
+            if self._is_confirmed(wanted):
+                raise Diverged(f"the leader has only revision {offer.revision}")
+            return False
+        gap = offer.table.meta.promotion
+        if gap is not None and gap.is_recovery and gap.revision < position.revision < gap.floor:
+            raise Diverged(f"the leader was recovered with only revision {gap.revision}")
+        if not is_same:
+            raise OutOfRange
+        check_not_parted(snapshot, offer.replica, offer.table, position.revision)
+        checksum = checksum_of(snapshot, offer.replica, offer.table, position.revision)
+        if checksum and position.checksum not in (0, checksum):
+            raise Diverged(f"the leader has another write as revision {position.revision}")
+        wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
+        return True
+
+    def _is_confirmed(self, wanted: Subscription) -> bool:
+        """Return whether this node is known to have all that the origin has; else find out."""
+        name = wanted.position.table
+        if wanted.confirming is None and self._offers.is_origin(name):
+            wanted.confirming = asyncio.create_task(self._confirm(name))
+            wanted.confirming.add_done_callback(partial(self._note_change, name))
+        return bool(wanted.confirming and wanted.confirming.done() and wanted.confirming.result())
+
+    async def _confirm(self, name: bytes) -> bool:
+        with suppress(RegattaError):
+            await self._engine.tables.refresh()  # it may have been deleted and created again
+            await self._engine.catch_up(name)
+            return True
+        return False

@@ -1,0 +1,1 @@
+"""The daemon: listeners, services, authorization, the admin port, startup and shutdown."""

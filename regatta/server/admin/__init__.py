@@ -1,0 +1,6 @@
+"""The operators' port of a node: metrics, health and readiness."""
+
+from regatta.server.admin.node_parts import NodeParts
+from regatta.server.admin.view import NodeStatus
+
+__all__ = ["NodeParts", "NodeStatus"]

@@ -1,0 +1,420 @@
+"""Exports the counters of a node as Prometheus metrics; docs/metrics.md describes each.
+
+Nothing here runs between scrapes.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from time import sleep
+from typing import TYPE_CHECKING, Any
+
+from prometheus_client import CollectorRegistry, GCCollector, PlatformCollector, ProcessCollector
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    InfoMetricFamily,
+    Metric,
+)
+from prometheus_client.exposition import choose_encoder
+from prometheus_client.registry import Collector
+
+from regatta import __version__
+from regatta.base import limits
+from regatta.base.errors import Code
+from regatta.base.http2 import memory_state
+from regatta.base.measure import Histogram, Lateness, NativeCalls, late_bounds_s
+from regatta.base.printable import table_name
+from regatta.server.admin.node_parts import NodeParts
+from regatta.server.admin.raft_metrics import GroupCounters, member_metrics, transport_metrics
+from regatta.server.admin.replication_metrics import replication_metrics
+from regatta.server.admin.totals import totals
+from regatta.server.api.rest import Rest
+from regatta.server.api.service import Method
+from regatta.server.net import Listener
+from regatta.server.net.certificate_expiry import Expiry
+from regatta.tables.engine import META_GROUP, Engine
+
+if TYPE_CHECKING:
+    from regatta.server.workers.supervisor import WorkerSupervisor
+
+# As gRPC's Go library writes them, since existing alerts use these names.
+CODE_NAMES = {
+    code: "OK"
+    if code is Code.OK
+    else "Canceled"
+    if code is Code.CANCELLED
+    else code.name.title().replace("_", "")
+    for code in Code
+}
+
+
+def render(node: NodeParts | None, accept: str, *, is_ready: bool) -> tuple[bytes, str]:
+    """Return all metrics in the format that an Accept header asks for, and its content type.
+
+    *node* is None while the node starts: then there are only the metrics of the process, and
+    regatta_ready. Any thread may call this.
+    """
+    registry = CollectorRegistry()
+    ProcessCollector(registry=registry)
+    PlatformCollector(registry=registry)
+    GCCollector(registry=registry)
+    registry.register(NodeCollector(node, is_ready=is_ready))
+    encode, content_type = choose_encoder(accept)
+    return encode(registry), content_type
+
+
+class NodeCollector(Collector):
+    """Produces the metrics of a node for prometheus-client."""
+
+    def __init__(self, node: NodeParts | None, *, is_ready: bool) -> None:
+        self._node, self._is_ready = node, is_ready
+
+    def describe(self) -> Iterable[Metric]:
+        """Return nothing: the registry has no other collector whose names could clash."""
+        return []
+
+    def collect(self) -> Iterator[Metric]:
+        """Return every metric with its present value."""
+        yield InfoMetricFamily(
+            "regatta_build", "Version of Regatta.", value={"version": __version__}
+        )
+        yield GaugeMetricFamily(
+            "regatta_ready", "1 while /readyz answers 200.", value=float(self._is_ready)
+        )
+        if self._node is None:
+            return
+        yield from call_metrics(self._node.router.methods.values(), self._node.native_calls)
+        yield from rest_metrics(self._node.router.rest)
+        yield from connection_metrics(self._node.listener)
+        yield from certificate_metrics(self._node.expiry, self._node.peer_expiry)
+        yield late_metric(self._node.lateness)
+        yield from worker_metrics(self._node.workers)
+        yield from memory_metrics()
+        yield from store_metrics(self._node.engine)
+        yield from snapshot_metrics(self._node.engine)
+        yield from expiry_metrics(self._node.engine)
+        yield from replication_metrics(self._node.replication)
+        yield from scrub_metrics(self._node.engine)
+        yield from comparison_metrics(self._node.engine)
+        yield from table_metrics(self._node.engine)
+        yield from transport_metrics(self._node.peers, self._node.engine)
+        yield from member_metrics(self._node.engine)
+        if self._node.consumer is not None:
+            from regatta.server.admin.kafka_metrics import kafka_metrics
+
+            yield from kafka_metrics(self._node.consumer, self._node.engine)
+
+
+def call_metrics(
+    methods: Iterable[Method], natives: Sequence[Mapping[str, NativeCalls]]
+) -> Iterator[Metric]:
+    """Return the metrics of gRPC calls, also for methods that were never called."""
+    labels = ("grpc_type", "grpc_service", "grpc_method")
+    started = CounterMetricFamily("grpc_server_started", "Calls begun.", labels=labels)
+    received = CounterMetricFamily("grpc_server_msg_received", "Messages received.", labels=labels)
+    sent = CounterMetricFamily("grpc_server_msg_sent", "Messages sent.", labels=labels)
+    handled = CounterMetricFamily(
+        "grpc_server_handled", "Calls ended, by code.", labels=(*labels, "grpc_code")
+    )
+    time = HistogramMetricFamily(
+        "grpc_server_handling_seconds", "Time from a call's headers to its end.", labels=labels
+    )
+    for method in methods:
+        _, service, name = method.path.split("/")
+        where = (grpc_type(method), service, name)
+        total = totals(method, natives)
+        started.add_metric(where, total.started)
+        received.add_metric(where, total.received)
+        sent.add_metric(where, total.sent)
+        for code, code_name in CODE_NAMES.items():
+            handled.add_metric((*where, code_name), total.handled[code])
+        bounds_s = method.counts.time.bounds_s
+        time.add_metric(where, buckets(bounds_s, total.cumulated), total.total_s)
+    yield from (started, received, sent, handled, time)
+
+
+def grpc_type(method: Method) -> str:
+    """Return the label grpc_type of a method."""
+    if method.streams_requests:
+        return "bidi_stream" if method.streams_answers else "client_stream"
+    return "server_stream" if method.streams_answers else "unary"
+
+
+def buckets(bounds_s: tuple[float, ...], cumulated: list[int]) -> list[tuple[str, float]]:
+    """Return a histogram's buckets as prometheus-client expects them."""
+    names = [*map(str, bounds_s), "+Inf"]
+    return list(zip(names, map(float, cumulated), strict=True))
+
+
+def rest_metrics(rest: Rest) -> Iterator[Metric]:
+    """Return the metrics of REST."""
+    requests = CounterMetricFamily(
+        "regatta_rest_requests", "REST requests answered.", labels=("path", "code")
+    )
+    for (path, status), count in sorted(rest.counts.copy().items()):
+        requests.add_metric((path, str(status)), count)
+    yield requests
+
+
+def connection_metrics(listener: Listener) -> Iterator[Metric]:
+    """Return the metrics of the clients' port."""
+    yield GaugeMetricFamily(
+        "regatta_api_connections", "Connections open.", value=listener.connection_count
+    )
+    gone = CounterMetricFamily(
+        "regatta_api_connections_shut_out",
+        "Connections closed because there were too many.",
+        labels=("how",),
+    )
+    gone.add_metric(("refused",), listener.slots.refused_count)
+    gone.add_metric(("displaced",), listener.slots.displaced_count)
+    yield gone
+    yield GaugeMetricFamily(
+        "regatta_api_handshakes",
+        "Connections in the TLS handshake, or waiting for their first byte.",
+        value=listener.slots.handshake_count,
+    )
+    yield GaugeMetricFamily(
+        "regatta_api_streams", "HTTP/2 streams open.", value=listener.stream_count
+    )
+
+
+def certificate_metrics(expiry: Expiry | None, peer_expiry: Expiry | None) -> Iterator[Metric]:
+    """Return the metrics of the node's certificates, if it has any."""
+    if expiry is not None and expiry.end_s is not None:
+        yield GaugeMetricFamily(
+            "regatta_certificate_expiry_timestamp_seconds",
+            "When the certificate of the clients' port expires, since 1970.",
+            value=expiry.end_s,
+        )
+    if peer_expiry is not None and peer_expiry.end_s is not None:
+        yield GaugeMetricFamily(
+            "regatta_peer_certificate_expiry_timestamp_seconds",
+            "When the certificate for other nodes expires, since 1970.",
+            value=peer_expiry.end_s,
+        )
+
+
+def late_metric(lateness: Lateness) -> Metric:
+    """Return the histogram of how late timers of the event loop fire."""
+    time = lateness.time
+    return HistogramMetricFamily(
+        "regatta_event_loop_held_seconds",
+        "How late a timer fires because the event loop is busy.",
+        buckets=buckets(late_bounds_s, time.cumulated()),
+        sum_value=time.total_s,
+    )
+
+
+def worker_metrics(workers: "WorkerSupervisor | None") -> Iterator[Metric]:
+    """Return the metrics of reader processes, if there are any."""
+    if workers is None:
+        return
+    processes = GaugeMetricFamily(
+        "regatta_reader_processes", "Reader processes, by state.", labels=("state",)
+    )
+    for state, count in workers.counts.items():
+        processes.add_metric((state,), count)
+    yield processes
+
+
+def memory_metrics() -> Iterator[Metric]:
+    """Return the metrics of memory for requests and responses in the node's own process."""
+    state = memory_state()
+    held = GaugeMetricFamily(
+        "regatta_api_memory_bytes", "Memory of requests and responses.", labels=("kind",)
+    )
+    for kind in ("received", "making", "unsent"):
+        held.add_metric((kind,), state[kind])
+    yield held
+    yield GaugeMetricFamily(
+        "regatta_api_memory_max_bytes",
+        "Limit for the memory of requests and responses.",
+        value=state["max"],
+    )
+    yield CounterMetricFamily(
+        "regatta_api_memory_evictions",
+        "Connections closed because the memory was used up.",
+        value=state["evictions"],
+    )
+    yield CounterMetricFamily(
+        "regatta_api_memory_refusals",
+        "Calls refused because the memory was used up.",
+        value=state["refusals"],
+    )
+
+
+def store_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of the two environments and the threads that write them."""
+    pending_count, pending_bytes = engine.status.pending
+    yield GaugeMetricFamily(
+        "regatta_pending_writes", "Writes not yet answered.", value=pending_count
+    )
+    yield GaugeMetricFamily(
+        "regatta_pending_write_bytes", "Size of the writes not yet answered.", value=pending_bytes
+    )
+    store = StoreFamilies()
+    for name, writer in engine.status.writers.items():
+        state = writer.environment.state()
+        queued, done = writer.queued, writer.committed
+        store.count("turns", "Batches written.", name, writer.batches)
+        store.count("items", "Entries and other work committed.", name, done)
+        store.time(
+            "turn_seconds", "Time of a batch, in the log with its sync.", name, writer.batch_time
+        )
+        store.time(
+            "sync_seconds",
+            "Time of a sync.",
+            name,
+            writer.environment.sync_time,
+        )
+        gauges: Mapping[str, tuple[str, float]] = {
+            "queue_items": ("Work queued or being written.", queued - done),
+            "queue_bytes": (
+                "Memory of the work queued or being written.",
+                max(0, writer.queued_bytes - writer.done_bytes),
+            ),
+            "stalled": ("1 while a batch is being tried again.", float(bool(writer.stalled))),
+            "page_bytes": ("Size of a page.", state.page_bytes),
+            "pages": ("Pages in the file.", state.page_count),
+            "free_pages": (
+                "Pages in the file that are free to be used again.",
+                state.free_page_count,
+            ),
+            "map_bytes": ("Size that the file may grow to.", state.map_bytes),
+            "entries": ("Pairs or log entries.", state.entry_count),
+            "depth": ("Pages from the root to an entry.", state.depth),
+            "readers": ("Open read transactions.", state.reader_count),
+            "reader_slots": ("Most read transactions at once since the start.", state.reader_slots),
+        }
+        for suffix, (text, value) in gauges.items():
+            store.gauge(suffix, text, name, value)
+    yield from store.families.values()
+
+
+def snapshot_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of long reads and of watchers."""
+    now = engine.snapshots.figures
+    gauges = {
+        "snapshots": ("Snapshots of clients, open or being opened.", now.open_count),
+        "snapshots_waiting": ("Calls that wait for a snapshot.", now.waiting_count),
+        "snapshot_oldest_age_seconds": ("Age of the oldest snapshot.", now.oldest_age_s),
+        "snapshot_kept_bytes": (
+            "Size of the pages that the oldest snapshot keeps from being used again.",
+            now.kept_bytes,
+        ),
+        "watchers": ("Watchers that wait for changes.", engine.watches.count),
+    }
+    for name, (text, value) in gauges.items():
+        yield GaugeMetricFamily(f"regatta_{name}", text, value=value)
+    yield CounterMetricFamily(
+        "regatta_snapshots_expired",
+        "Snapshots closed because they were too old or kept too much.",
+        value=now.expired_count,
+    )
+
+
+def expiry_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of pairs that expire."""
+    expirer = engine.expirer
+    yield CounterMetricFamily(
+        "regatta_expired_keys", "Pairs whose time to live has passed.", value=expirer.expired_count
+    )
+    yield GaugeMetricFamily(
+        "regatta_expiry_late_seconds",
+        "For how long the oldest pair has been due.",
+        value=expirer.late_ms / 1000,
+    )
+    yield GaugeMetricFamily(
+        "regatta_expiry_stopped",
+        "Whether no pair expires, as the machine's clock is wrong.",
+        value=int(expirer.decisions.check.is_wrong),
+    )
+
+
+def scrub_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of the scrub."""
+    now = engine.scrubber.figures
+    counters = {
+        "scrubbed_pages": ("Pages of the data that were looked at for damage.", now.pages),
+        "scrub_rounds": ("Rounds through all pages of the data.", now.rounds),
+        "scrub_findings": ("Kinds of damage found in the data.", now.findings),
+    }
+    for name, (text, value) in counters.items():
+        yield CounterMetricFamily(f"regatta_{name}", text, value=value)
+    yield GaugeMetricFamily(
+        "regatta_damaged_tables", "Tables that are refused.", value=len(engine.tables.damaged)
+    )
+
+
+def comparison_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of the comparison with other nodes."""
+    comparer = engine.peers.comparer
+    counters = {
+        "compared_parts": ("Parts of tables compared with other nodes.", comparer.compared_count),
+        "uncompared_parts": ("Those that this node could not read.", comparer.missed_count),
+    }
+    for name, (text, value) in counters.items():
+        yield CounterMetricFamily(f"regatta_{name}", text, value=value)
+    yield GaugeMetricFamily(
+        "regatta_differing_tables",
+        "Tables whose data here is not that of other nodes.",
+        value=len(comparer.differences),
+    )
+
+
+class StoreFamilies:
+    """Metric families with the label `environment`, created when first used."""
+
+    def __init__(self) -> None:
+        self.families: dict[str, Any] = {}
+
+    def count(self, suffix: str, text: str, environment: str, value: float) -> None:
+        """Add a counter."""
+        self._family(CounterMetricFamily, suffix, text).add_metric((environment,), value)
+
+    def gauge(self, suffix: str, text: str, environment: str, value: float) -> None:
+        """Add a gauge."""
+        self._family(GaugeMetricFamily, suffix, text).add_metric((environment,), value)
+
+    def time(self, suffix: str, text: str, environment: str, time: Histogram) -> None:
+        """Add a histogram."""
+        family = self._family(HistogramMetricFamily, suffix, text)
+        family.add_metric((environment,), buckets(time.bounds_s, time.cumulated()), time.total_s)
+
+    def _family(self, kind: type[Any], suffix: str, text: str) -> Any:
+        name = f"regatta_store_{suffix}"
+        if name not in self.families:
+            self.families[name] = kind(name, text, labels=("environment",))
+        return self.families[name]
+
+
+def table_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of groups and tables, of the first limits.metrics_tables_max of them."""
+    yield GaugeMetricFamily("regatta_tables", "Tables that there are.", value=len(engine.tables))
+    of_group, of_table = ("shardid", "replicaid"), ("table", "shard_id")
+    has_leader = GaugeMetricFamily(
+        "dragonboat_raftnode_has_leader", "1 if the group has a leader.", labels=of_group
+    )
+    term = GaugeMetricFamily("dragonboat_raftnode_term", "The group's term.", labels=of_group)
+    applied = GaugeMetricFamily("regatta_applied_index", "The last entry applied.", labels=of_table)
+    keys = GaugeMetricFamily("regatta_table_keys", "Pairs in the table.", labels=of_table)
+    size = GaugeMetricFamily("regatta_table_bytes", "Size of its keys and values.", labels=of_table)
+    counters = GroupCounters(engine, of_group)
+    with engine.snapshot() as snapshot:
+        groups = snapshot.groups(limits.metrics_tables_max + 1)
+    for number, group in enumerate(groups):
+        if number % limits.metrics_slice_tables == 0:
+            sleep(0)  # lets the event loop take the GIL
+        replica = (str(group.group), str(engine.node))
+        group_term, leader = engine.leaders.get(group.group)
+        has_leader.add_metric(replica, float(leader != 0 and not engine.status.failure))
+        term.add_metric(replica, group_term)
+        counters.add(group.group, replica)
+        if group.group == META_GROUP:
+            continue
+        table = (table_name(group.name), str(group.group))
+        applied.add_metric(table, group.applied_index)
+        keys.add_metric(table, group.key_count)
+        size.add_metric(table, group.byte_count)
+    yield from (has_leader, term, applied, keys, size, *counters.families)

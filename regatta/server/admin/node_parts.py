@@ -1,0 +1,38 @@
+"""The parts of a node that the operators' port reports on."""
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from regatta.base.measure import Lateness, NativeCalls
+from regatta.cluster.peer import Transport
+from regatta.server.api.replication import Replication
+from regatta.server.api.router import Router
+from regatta.server.net import Listener
+from regatta.server.net.certificate_expiry import Expiry
+from regatta.tables.engine import Engine, NodeHandler
+
+if TYPE_CHECKING:  # imported for types only: loading librdkafka takes long
+    from regatta.kafka.consumer import Consumer
+    from regatta.server.workers.supervisor import WorkerSupervisor
+
+
+@dataclass(frozen=True, slots=True)
+class NodeParts:
+    """The parts of a node that have metrics or a state to report."""
+
+    engine: Engine
+    router: Router
+    handler: NodeHandler
+    listener: Listener
+    lateness: Lateness
+    expiry: Expiry | None  # None without TLS
+    consumer: "Consumer | None"  # None if the node consumes no topics
+    workers: "WorkerSupervisor | None"  # None without reader processes
+    peers: Transport | None  # None without a cluster
+    peer_expiry: Expiry | None  # None if nodes don't use TLS among themselves
+    replication: Replication
+
+    @property
+    def native_calls(self) -> list[dict[str, NativeCalls]]:
+        """Return the counts of native calls, of the node and of each reader process."""
+        return [*self.handler.calls, *(self.workers.calls if self.workers else [])]

@@ -1,0 +1,199 @@
+"""The operators' port: metrics, health and the console over HTTP/1.1, and / that lists them.
+
+Each connection is closed after one request, so that idle connections can't accumulate.
+"""
+
+import asyncio
+import gzip
+import logging
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Sequence
+
+from aiohttp import web
+from aiohttp.web_protocol import RequestHandler
+
+from regatta.base import limits
+from regatta.server.net import Acceptor
+from regatta.server.net.acceptor import handshake_timeout_s
+from regatta.server.net.connection_limit import Slots
+from regatta.server.net.http1 import ClientFaults, Http1Protocol, check, refusal
+from regatta.server.net.origin import Guard, Hosts
+from regatta.server.net.wrong_protocol import WrongProtocol
+
+MENU = """\
+Regatta, for operators. Clients use the port of --api.address.
+
+/metrics   what Prometheus reads
+/healthz   200 while clients are served; else 503, with the reason
+/readyz    200 while they can also write and read what is newest; else 503, with the reason
+/console   pages for people: tables, keys, rates, and how the node is set
+"""
+
+logger = logging.getLogger("regatta.admin")
+
+# Handles the requests for some of the paths.
+Answer = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+
+connections_max = 256  # at once; a further one closes the oldest that has sent no request
+answer_s_max = 60.0  # for the client to read the response, from the end of the read timeout
+goodbye_s = 1.0  # for unfinished responses when the node stops
+
+
+class AdminPort:
+    """Serves the operators' port, also while the node starts and stops."""
+
+    def __init__(
+        self,
+        problem: Callable[[], str],
+        scrape: Callable[[str], tuple[bytes, str]],
+        read_timeout_s: float,
+        notice: Callable[[], str] = str,
+        hosts: Hosts | None = None,
+        health_problem: Callable[[], str] = str,
+        console: Answer | None = None,
+    ) -> None:
+        """*problem* returns why the node is not ready, or "".
+
+        *health_problem* returns why it is not healthy, or "", and *notice* what /readyz shows of a
+        node that is ready. *scrape* takes an Accept header and returns the metrics and their
+        content type; it is called in a thread. With *hosts*, requests from pages of other sites are
+        refused, as on the clients' port. *console* handles /console and below.
+        """
+        self._problem = problem
+        self._notice = notice
+        self._health_problem = health_problem
+        self._scrape = scrape
+        self._console = console
+        self._read_timeout_s = read_timeout_s
+        self._loop = asyncio.get_running_loop()
+        self._http = web.Server(self._answer)
+        self._faults = ClientFaults(logger)
+        self._servers: list[asyncio.Server | Acceptor] = []
+        self._hosts = hosts
+        self._guard: Guard | None = None
+        self._answering: set[object] = set()  # connections whose request was read
+        self._scraping = asyncio.Lock()
+        # Scrapes that have not begun, by Accept header and whether to compress the response.
+        self._scrapes: dict[tuple[str, bool], asyncio.Task[tuple[bytes, str]]] = {}
+
+    async def serve(
+        self, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None = None
+    ) -> None:
+        """Accept connections on *sockets*, which are bound."""
+        if self._hosts is not None:
+            self._guard = Guard.of(sockets, self._hosts)
+        if tls is not None:
+            self._read_timeout_s += handshake_timeout_s  # the timeout includes the handshake
+        slots, wrong_protocol = Slots(2 * limits.handshakes_max), WrongProtocol()
+        for bound in sockets:
+            if tls is None:
+                self._servers.append(await self._loop.create_server(self._connect, sock=bound))
+            else:
+                # Here Slots only limits handshakes; _connect limits the connections.
+                acceptor = Acceptor(bound, tls, slots, wrong_protocol, lambda _: self._connect(), 0)
+                self._servers.append(acceptor)
+
+    async def close(self) -> None:
+        """Accept no more requests, and finish those in progress."""
+        for server in self._servers:
+            server.close()
+        await self._http.shutdown(goodbye_s)
+
+    def _connect(self) -> RequestHandler:
+        others = self._http.connections  # in the order of their age
+        connection = Http1Protocol(self._http, self._loop, access_log=None, logger=self._faults)
+        self._loop.call_later(self._read_timeout_s, self._end_reading, connection)
+        if len(others) >= connections_max:
+            # Idle and slow clients must not keep new ones from connecting.
+            victim = next((other for other in others if other not in self._answering), connection)
+            self._loop.call_later(0, self._end_reading, victim)
+        return connection
+
+    def _end_reading(self, connection: RequestHandler) -> None:
+        """Close a connection that has sent no request; from others, only limit the time to read."""
+        if connection not in self._answering:
+            abort(connection)
+            return
+        self._answering.discard(connection)
+        if connection.transport is not None:
+            self._loop.call_later(answer_s_max, abort, connection)
+
+    async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
+        self._answering.add(request.protocol)
+        guard = None if is_page(request.path) else self._guard
+        problem = check(guard, request) if guard else ""
+        response = refusal(problem) if problem else await self._respond(request)
+        response.headers["Server"] = "regatta"
+        response.force_close()
+        return response
+
+    async def _respond(self, request: web.BaseRequest) -> web.StreamResponse:
+        path = request.path
+        if self._console is not None and f"{path}/".startswith("/console/"):
+            return await self._console(request)
+        if path not in ("/", "/metrics", "/healthz", "/readyz"):
+            return web.Response(status=404, text="Not Found\n")
+        if request.method not in ("GET", "HEAD"):
+            return web.Response(
+                status=405, text="Method Not Allowed\n", headers={"Allow": "GET, HEAD"}
+            )
+        if path == "/":
+            return web.Response(text=MENU)
+        if path == "/metrics":
+            return await self._metrics(request)
+        if path == "/healthz":
+            return state(self._health_problem())
+        return state(self._problem(), self._notice())
+
+    async def _metrics(self, request: web.BaseRequest) -> web.Response:
+        zipped = wants_gzip(request.headers.get("Accept-Encoding", ""))
+        variant = request.headers.get("Accept", ""), zipped
+        if variant not in self._scrapes:
+            self._scrapes[variant] = self._loop.create_task(self._make_metrics(*variant))
+        body, content_type = await asyncio.shield(self._scrapes[variant])
+        headers = {"Content-Type": content_type, "Vary": "Accept-Encoding"}
+        if zipped:
+            headers["Content-Encoding"] = "gzip"
+        return web.Response(body=body, headers=headers)
+
+    async def _make_metrics(self, accept: str, zipped: bool) -> tuple[bytes, str]:
+        def make() -> tuple[bytes, str]:
+            text, content_type = self._scrape(accept)
+            return gzip.compress(text, 6) if zipped else text, content_type
+
+        # One scrape at a time, since it is large with many tables. Requests that arrive before it
+        # begins share it.
+        async with self._scraping:
+            del self._scrapes[accept, zipped]
+            return await asyncio.to_thread(make)
+
+
+def is_page(path: str) -> bool:
+    """Return whether a path is a page of the console, one of its files, or the menu.
+
+    They have no data of the node, so other sites may link to them.
+    """
+    is_console = f"{path}/".startswith("/console/") and not path.startswith("/console/api/")
+    return is_console or path == "/"
+
+
+def state(problem: str, notice: str = "") -> web.Response:
+    """Return the response of a health check: 503 with the *problem*, or 200 with the *notice*."""
+    message = problem or notice
+    return web.Response(status=503 if problem else 200, text=f"{message}\n" if message else "")
+
+
+def abort(connection: RequestHandler) -> None:
+    """Close a connection at once, unless it is closed already."""
+    if connection.transport is not None:
+        connection.transport.abort()
+
+
+def wants_gzip(accept_encoding: str) -> bool:
+    """Return whether an Accept-Encoding header asks for gzip."""
+    for part in accept_encoding.lower().split(","):
+        coding, _, weight = part.partition(";")
+        if coding.strip() == "gzip":
+            return weight.replace(" ", "") not in ("q=0", "q=0.0", "q=0.00", "q=0.000")
+    return False

@@ -1,0 +1,126 @@
+"""Metrics of Raft groups and of connections between nodes, under names that alerts use."""
+
+from collections import Counter
+from collections.abc import Iterator
+
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from regatta.cluster.peer import Transport
+from regatta.tables.engine import Engine
+
+# In the order of the result of events().
+EVENTS = {
+    "campaign_launched": "Elections in which this node was a candidate.",
+    "campaign_skipped": "Elections that had to wait for a change of the members.",
+    "proposal_dropped": "Writes that the group's log did not take.",
+    "read_index_dropped": "Questions for linearizable reads that were not answered.",
+    "replication_rejected": "Entries of a leader that did not fit to the log here.",
+}
+
+
+class GroupCounters:
+    """A metric family for each of EVENTS."""
+
+    def __init__(self, engine: Engine, labels: tuple[str, ...]) -> None:
+        self._engine = engine
+        self.families = [
+            CounterMetricFamily(f"dragonboat_raftnode_{name}", text, labels=labels)
+            for name, text in EVENTS.items()
+        ]
+
+    def add(self, group: int, labels: tuple[str, ...]) -> None:
+        """Add the counts of a group, with the labels of its replica on this node."""
+        for family, count in zip(self.families, events(self._engine, group), strict=True):
+            family.add_metric(labels, count)
+
+
+def events(engine: Engine, group: int) -> tuple[int, int, int, int, int]:
+    """Return how often each of EVENTS has happened in a group since the start."""
+    replica = engine.status.replica(group)
+    if replica is None:
+        return 0, 0, 0, 0, 0
+    reads = replica.reads
+    return (
+        *replica.core.campaigns,
+        replica.dropped_proposal_count,
+        reads.repeated_count if reads is not None else 0,
+        replica.rejected_append_count,
+    )
+
+
+def transport_metrics(peers: Transport | None, engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of connections to other nodes; without a cluster they are 0."""
+    links = [*peers.links.values(), *peers.closed_links] if peers is not None else []
+    given, not_given, taken = engine.status.pieces
+    counters = {
+        "message_send_success": ("Messages sent.", sum(link.sent_count for link in links)),
+        "message_send_failure": (
+            "Messages that could not be sent: no connection, or no room.",
+            sum(link.lost_count for link in links),
+        ),
+        "received_message": ("Messages received.", peers.received_count if peers else 0),
+        "received_message_dropped": (
+            "Messages received that were not as they should be.",
+            peers.dropped_count if peers else 0,
+        ),
+        "failed_message_connection_attempt": (
+            "Calls to other nodes that came to nothing.",
+            sum(link.failed_count for link in links),
+        ),
+        "failed_snapshot_connection_attempt": (
+            "Calls to other nodes for a piece of a table that came to nothing.",
+            sum(link.failed_ask_count for link in links),
+        ),
+        "snapshot_send_success": ("Pieces of tables given to other nodes.", given),
+        "snapshot_send_failure": ("Pieces of tables that could not be given.", not_given),
+        "received_snapshot": ("Pieces of tables taken from other nodes.", taken),
+    }
+    for name, (text, count) in counters.items():
+        yield CounterMetricFamily(f"dragonboat_transport_{name}", text, value=count)
+    gauges = {
+        "message_connections": (
+            "Open connections to other nodes.",
+            sum(link.is_open for link in links),
+        ),
+        "snapshot_connections": (
+            "Connections on which other nodes ask for pieces of tables.",
+            peers.request_connection_count if peers else 0,
+        ),
+    }
+    for name, (text, value) in gauges.items():
+        yield GaugeMetricFamily(f"dragonboat_transport_{name}", text, value=value)
+
+
+def member_metrics(engine: Engine) -> Iterator[Metric]:
+    """Return the metrics of the cluster's members; without a cluster, the node is the only one."""
+    reconciler = engine.peers.reconciler
+    roles, unfinished = Counter(["voter"]), {engine.node: 0}
+    if reconciler is not None:
+        members = list(reconciler.members)
+        roles = Counter(member.Role.Name(member.role).lower() for member in members)
+        unfinished = {member.id: len(reconciler.unfinished(member.id)) for member in members}
+    by_role = GaugeMetricFamily("regatta_members", "Nodes of the cluster.", labels=("role",))
+    for role in ("voter", "learner", "leaving"):
+        by_role.add_metric((role,), roles[role])
+    yield by_role
+    late = GaugeMetricFamily(
+        "regatta_member_unfinished_tables",
+        "Tables that have yet to take in a node, or to let go of it.",
+        labels=("member",),
+    )
+    for node, count in unfinished.items():
+        late.add_metric((str(node),), count)
+    yield late
+    able = GaugeMetricFamily(
+        "regatta_member_can_lead",
+        "1 if a node can be given tables to lead, as far as this one knows.",
+        labels=("member",),
+    )
+    for node in unfinished:
+        able.add_metric((str(node),), float(reconciler is None or not reconciler.obstacle(node)))
+    yield able
+    yield GaugeMetricFamily(
+        "regatta_data_age_seconds",
+        "How long this node has not known that it has all of its tables, for the oldest of them.",
+        value=reconciler.age_s if reconciler is not None else 0.0,
+    )

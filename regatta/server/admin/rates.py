@@ -1,0 +1,121 @@
+"""Records the load of a node in the last hour, for the console."""
+
+import asyncio
+import re
+from collections import Counter, deque
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from regatta.base import clock
+from regatta.base.errors import Code
+from regatta.server.admin.node_parts import NodeParts
+from regatta.server.admin.totals import totals
+
+sample_interval_s = 10.0
+hour_samples, minute_samples = 360, 6
+KINDS = {
+    "read": re.compile(r"/(Range|IterateRange|range)$"),
+    "write": re.compile(r"/(Put|DeleteRange|Txn|put|deleterange)$"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class MethodTotals:
+    """Counts of the calls of a gRPC method or a REST path."""
+
+    count: int = 0
+    failed_count: int = 0
+    cumulated: tuple[int, ...] = ()  # by call_bounds_s; empty for REST, which is not timed
+
+    def since(self, before: "MethodTotals") -> "MethodTotals":
+        """Return the difference from the older counts *before*."""
+        old = before.cumulated or (0,) * len(self.cumulated)
+        return MethodTotals(
+            self.count - before.count,
+            self.failed_count - before.failed_count,
+            tuple(now - was for now, was in zip(self.cumulated, old, strict=True)),
+        )
+
+
+Counts = Mapping[str, MethodTotals]  # by method or path
+
+
+class Sample(NamedTuple):
+    """Calls per second since the sample before, and the connections at *at_s*."""
+
+    at_s: float
+    reads: float
+    writes: float
+    failed: float
+    connections: int
+
+
+class Rates:
+    """Samples a node's counters every few seconds."""
+
+    def __init__(self, node: NodeParts) -> None:
+        """Begin to sample, in the running loop."""
+        self._node = node
+        self._loop = asyncio.get_running_loop()
+        self.hour: deque[Sample] = deque(maxlen=hour_samples)
+        self._minute = deque([(clock.monotonic(), count_calls(node))], maxlen=minute_samples + 1)
+        self._timer = self._loop.call_later(sample_interval_s, self._sample)
+
+    def close(self) -> None:
+        """End the sampling."""
+        self._timer.cancel()
+
+    def last_minute(self, now: Counts) -> tuple[float, Counts]:
+        """Return how long ago the oldest sample of the last minute was taken, and the calls since.
+
+        Soon after the start that is less than a minute. Any thread may call this.
+        """
+        begin_s, before = self._minute[0]
+        return clock.monotonic() - begin_s, since(before, now)
+
+    def _sample(self) -> None:
+        self._timer = self._loop.call_later(sample_interval_s, self._sample)
+        now_s, now = clock.monotonic(), count_calls(self._node)
+        before_s, before = self._minute[-1]
+        elapsed_s, recent = now_s - before_s, since(before, now)
+        counts = Counter[str]()
+        for name, one in recent.items():
+            counts[kind_of(name)] += one.count
+            counts["failed"] += one.failed_count
+        reads, writes, failed = (counts[one] / elapsed_s for one in ("read", "write", "failed"))
+        self._minute.append((now_s, now))
+        self.hour.append(Sample(now_s, reads, writes, failed, self._node.listener.connection_count))
+
+
+def kind_of(call: str) -> str:
+    """Return "read" or "write" for a method or path, or "" if it is neither."""
+    return next((kind for kind, pattern in KINDS.items() if pattern.search(call)), "")
+
+
+def since(before: Counts, now: Counts) -> Counts:
+    """Return the difference between two counts of all calls."""
+    return {name: one.since(before.get(name, MethodTotals())) for name, one in now.items()}
+
+
+def count_calls(node: NodeParts) -> Counts:
+    """Return the counts of all calls since the node's start."""
+    found = {}
+    for method in node.router.methods.values():
+        total = totals(method, node.native_calls)
+        if total.started:
+            count = sum(total.handled)
+            found[method.path[1:]] = MethodTotals(
+                count, count - total.handled[Code.OK], tuple(total.cumulated)
+            )
+    return found | count_rest(node.router.rest.counts.copy().items())
+
+
+def count_rest(counts: Iterable[tuple[tuple[str, int], int]]) -> dict[str, MethodTotals]:
+    """Return the counts of REST by path, given those by path and status; 404 is no failure."""
+    found: dict[str, MethodTotals] = {}
+    for (path, status), count in counts:
+        old = found.get(path, MethodTotals())
+        failed_count = count if status >= 400 and status != 404 else 0
+        found[path] = MethodTotals(old.count + count, old.failed_count + failed_count)
+    return {path: one for path, one in found.items() if one.count}

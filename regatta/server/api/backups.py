@@ -1,0 +1,107 @@
+"""The service maintenance.v1.Maintenance, which backs up and restores tables."""
+
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, ClassVar
+
+from regatta.base import limits
+from regatta.base.errors import (
+    TABLE_NOT_FOUND,
+    TABLE_READ_ONLY,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    ResourceExhausted,
+)
+from regatta.pb.maintenance_pb2 import (
+    DESCRIPTOR,
+    BackupRequest,
+    ResetRequest,
+    ResetResponse,
+    RestoreMessage,
+    RestoreResponse,
+)
+from regatta.pb.replication_pb2 import SnapshotChunk
+from regatta.server.api.call_context import Context
+from regatta.server.api.service import Policy
+from regatta.tables.backups.restoring import restore
+from regatta.tables.backups.taking import take
+from regatta.tables.engine import Engine
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.replication.follower_node import Follower
+
+
+class Backups:
+    """Handlers of maintenance.v1.Maintenance."""
+
+    descriptor = DESCRIPTOR.services_by_name["Maintenance"]
+    # A backup or restore has no default timeout, since its duration depends on the table.
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "Backup": Policy(
+            None,
+            lambda request: limits.backup_chunk_bytes,
+            request_bytes_max=limits.short_request_bytes_max,
+        ),
+        "Restore": Policy(None, decode=RestoreMessage.FromString),
+        "Reset": Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max),
+    }
+
+    def __init__(
+        self,
+        engine: Engine,
+        read_only: frozenset[bytes] = frozenset(),
+        follower: "Follower | None" = None,
+    ) -> None:
+        """*read_only* names the tables that are filled from Kafka topics."""
+        self._engine, self._read_only, self._follower = engine, read_only, follower
+        self._count = 0
+
+    async def backup(
+        self, request: BackupRequest, context: Context
+    ) -> AsyncGenerator[SnapshotChunk]:
+        """Return a table in chunks."""
+        with self._slot():
+            async for chunk in take(self._engine, request):
+                yield chunk
+
+    async def restore(
+        self, requests: AsyncIterator[RestoreMessage], context: Context
+    ) -> RestoreResponse:
+        """Replace a table by a backup."""
+        first = await anext(requests, None)
+        if first is None or first.WhichOneof("data") != "info":
+            raise InvalidArgument("first message should contain info")
+        if first.info.table in self._read_only:
+            raise InvalidArgument(TABLE_READ_ONLY)
+        if self._follower is not None and not self._follower.is_local(first.info.table):
+            raise FailedPrecondition("this cluster follows another one: restore the table there")
+        context.proposed = not first.info.asks
+        with self._slot():
+            return await restore(self._engine, first.info, requests, context.peer)
+
+    async def reset(self, request: ResetRequest, context: Context) -> ResetResponse:
+        """Replace this node's copies of tables by copies from other nodes."""
+        if not (request.table or request.reset_all):
+            raise InvalidArgument("table must be set")
+        if not (request.reset_all or request.table in self._engine.tables):
+            raise NotFound(TABLE_NOT_FOUND)
+        if self._engine.peers.is_alone:
+            raise FailedPrecondition(
+                "no other node has the tables; regatta.v1.Maintenance/Reset deletes all pairs"
+            )
+        only = b"" if request.reset_all else request.table
+        await self._engine.peers.copy_tables(context.peer, only)
+        return ResetResponse()
+
+    @contextmanager
+    def _slot(self) -> Iterator[None]:
+        if self._count >= limits.backups_at_once_max:
+            raise ResourceExhausted(
+                f"{self._count} tables are being backed up or restored here: try again later"
+            )
+        self._count += 1
+        try:
+            yield
+        finally:
+            self._count -= 1

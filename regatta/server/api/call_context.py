@@ -1,0 +1,107 @@
+"""The data of a call that its handler may use."""
+
+from collections.abc import Hashable, Iterable
+
+from regatta.base import clock
+from regatta.base.errors import DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, DeadlineExceeded
+from regatta.base.http2 import Call
+from regatta.base.printable import client_name
+from regatta.server.net.client_identity import Peer
+from regatta.tables.kv._permissions import RIGHTS, Rights
+
+NOBODY = Peer()  # a client without address and certificate
+
+
+class Context:
+    """One call, of gRPC or REST."""
+
+    __slots__ = (
+        "_headers",
+        "begun_s",
+        "call",
+        "client",
+        "deadline_s",
+        "hint",
+        "is_handed_over",
+        "peer",
+        "proposed",
+        "rights",
+    )
+
+    def __init__(
+        self,
+        headers: Iterable[tuple[bytes, bytes]],
+        peer: Peer,
+        deadline_s: float | None,
+        client: Hashable = None,
+    ) -> None:
+        self._headers = headers
+        # Added to the error that the table does not exist if its name looks like a mistake; else
+        # "".
+        self.hint = ""
+        # Calls with the same *client* share its limits. None gives the call a client of its own.
+        self.client = object() if client is None else client
+        # The client's address and the name in its certificate.
+        self.peer = peer
+        # On the clock of the event loop; None for a call without a time limit. Handlers need not
+        # check it: the router cancels them.
+        self.deadline_s = deadline_s
+        # The clock of the event loop does not advance within an iteration.
+        self.begun_s = clock.monotonic()
+        # Set by handlers once they have proposed a write, which may then take effect after an
+        # error.
+        self.proposed = False
+        # The call itself, if it is a gRPC stream without a time limit. Its handler may hand the
+        # stream over to native code, which ends the call then.
+        self.call: Call | None = None
+        self.is_handed_over = False
+        # The caller's rights; None if the node has no access-control file.
+        self.rights: Rights | None = None
+
+    def metadata(self, name: str) -> str | None:
+        """Return the first value of the metadata *name*, which is in lower case, or None."""
+        wanted = name.encode()
+        for key, value in self._headers:
+            if key == wanted:
+                return value.decode("latin-1")
+        return None
+
+    @property
+    def is_administrator(self) -> bool:
+        """Whether the caller may administer the node."""
+        return self.rights is None or self.rights.allows_all(RIGHTS["admin"])
+
+    @property
+    def reads_everything(self) -> bool:
+        """Whether the caller may read all keys of all tables."""
+        return self.rights is None or self.rights.allows_all(RIGHTS["read"])
+
+    @property
+    def subject(self) -> str:
+        """The caller's name in the ACL file; empty if the node has none."""
+        return "" if self.rights is None else self.rights.subject
+
+    @property
+    def caller_name(self) -> str:
+        """The subject and address of an authorized caller, for the log."""
+        client = client_name(self.peer)
+        return f"{self.subject} ({client})" if self.subject else client
+
+    def may_see(self, table: bytes) -> bool:
+        """Return whether the caller may know that *table* exists."""
+        return self.rights is None or self.rights.concerns(table)
+
+    def may_read(self, table: bytes) -> bool:
+        """Return whether the caller may read all of *table*."""
+        return self.rights is None or self.rights.allows(RIGHTS["read"], table, b"\0", b"\0")
+
+    def may_measure(self, table: bytes) -> bool:
+        """Return whether the caller may know the size of *table* and the number of its keys."""
+        rights = self.rights
+        if rights is None or self.may_read(table):
+            return True
+        return rights.allows(RIGHTS["admin"], table, b"\0", b"\0")
+
+    def expired(self) -> DeadlineExceeded:
+        """Return the error for a passed deadline; it says if a write may still take effect."""
+        return DeadlineExceeded(DEADLINE_PASSED_IN_WRITE if self.proposed else DEADLINE_PASSED)

@@ -1,0 +1,117 @@
+"""The service regatta.v1.Cluster: members, and the state of each table on this node."""
+
+import asyncio
+from collections.abc import Mapping
+from typing import ClassVar
+
+from regatta import __version__
+from regatta.base import limits
+from regatta.base.errors import DataLoss, FailedPrecondition, ResourceExhausted, Unavailable
+from regatta.pb import members_pb2
+from regatta.pb.regatta_pb2 import (
+    DESCRIPTOR,
+    Member,
+    MemberListRequest,
+    MemberListResponse,
+    StatusRequest,
+    StatusResponse,
+    TableStatus,
+)
+from regatta.server.api.call_context import Context
+from regatta.server.api.service import Policy
+from regatta.tables.engine import Engine, TableFigures
+
+
+class ClusterService:
+    """Handlers of regatta.v1.Cluster."""
+
+    descriptor = DESCRIPTOR.services_by_name["Cluster"]
+    policies: ClassVar[Mapping[str, Policy]] = {
+        "MemberList": Policy(
+            limits.read_timeout_s, request_bytes_max=limits.short_request_bytes_max
+        ),
+        "Status": Policy(
+            limits.read_timeout_s,
+            lambda request: limits.page_bytes_max,
+            request_bytes_max=limits.short_request_bytes_max,
+        ),
+    }
+
+    def __init__(
+        self,
+        engine: Engine,
+        own: members_pb2.Member,
+        settings: Mapping[str, str],
+        cluster_name: str = "default",
+    ) -> None:
+        """*own* describes this node, and *settings* has its flags as text, without secrets."""
+        self._engine = engine
+        self._own = own
+        self._settings = settings
+        self._cluster_name = cluster_name
+
+    async def member_list(self, request: MemberListRequest, context: Context) -> MemberListResponse:
+        """Return all members."""
+        reconciler = self._engine.peers.reconciler
+        members = reconciler.members if reconciler is not None else [self._own]
+        return MemberListResponse(cluster=self._cluster_name, members=map(member_response, members))
+
+    async def status(self, request: StatusRequest, context: Context) -> StatusResponse:
+        """Return the state of the tables that the caller may see, on this node.
+
+        Clients expect only two errors: UNAVAILABLE, after which they try again, and
+        FAILED_PRECONDITION.
+        """
+        try:
+            figures = await asyncio.to_thread(self._engine.status.tables)
+            visible = visible_tables(figures, context)
+            answer = await asyncio.to_thread(status_response, visible)
+        except ResourceExhausted as error:
+            raise Unavailable(str(error)) from None
+        except DataLoss as error:
+            raise FailedPrecondition(str(error)) from None
+        answer.id, answer.version = str(self._engine.node), __version__
+        if request.config and context.is_administrator:
+            answer.config.update(self._settings)
+        return answer
+
+
+def member_response(member: members_pb2.Member) -> Member:
+    """Return a member in the format of etcd-like clients, as in the original Regatta."""
+    return Member(
+        id=str(member.id),
+        name=member.name or f"node-{member.id}",
+        peerURLs=[member.address] if member.address else [],
+        clientURLs=[member.client_url] if member.client_url else [],
+    )
+
+
+def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFigures]:
+    """Return the tables that the caller may see, with 0 for sizes that it may not know."""
+    return [
+        one
+        if context.may_measure(one.name)
+        else one._replace(log_bytes=0, data_bytes=0, key_count=0)
+        for one in tables
+        if context.may_see(one.name)
+    ]
+
+
+def status_response(tables: list[TableFigures]) -> StatusResponse:
+    """Return the response for *tables*. Called in a thread, since many tables take long."""
+    answer = StatusResponse()
+    for one in tables:
+        name = one.name.decode(errors="backslashreplace")
+        answer.tables[name].CopyFrom(
+            TableStatus(
+                logSize=one.log_bytes,
+                dbSize=one.data_bytes,
+                leader=str(one.leader),
+                raftIndex=one.committed,
+                raftTerm=one.term,
+                raftAppliedIndex=one.applied,
+            )
+        )
+        if one.failure:
+            answer.errors.append(f"table {name}: {one.failure}")
+    return answer

@@ -1,0 +1,577 @@
+"""Protobuf messages as JSON, as lenient on input as the clients of the REST routes expect.
+
+The mapping is protobuf's JSON mapping with these differences. Output has the field names of the
+schema, except for PRINTED_NAMES. Input may have either. Base64 may be URL-safe or unpadded. Unknown
+fields are skipped, unless one seems to be meant for a field that is missing, or `field_hints` lists
+it. Beside each field of bytes there is one for text: `key_text` for `key`.
+
+Only what the REST routes need is supported: no maps, no floating point and no well-known types but
+google.protobuf.Struct, an object whose content is ignored.
+"""
+
+import base64
+import difflib
+import functools
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Container, Mapping, Sequence
+from decimal import Decimal, InvalidOperation
+from operator import attrgetter
+from typing import Any, NamedTuple
+from urllib.parse import parse_qsl
+
+from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor
+from google.protobuf.message import Message
+from google.protobuf.struct_pb2 import Struct
+
+from regatta.base import limits
+from regatta.base.errors import InvalidArgument
+from regatta.base.wire._json import (
+    base64_decode,
+    changes_encode,
+    has_field,
+    is_text,
+    measure,
+    pairs_encode,
+    without_field,
+)
+from regatta.pb.mvcc_pb2 import KeyValue
+from regatta.pb.regatta_pb2 import Change
+from regatta.server.api import field_hints
+
+# Full field name to the name in output; input may have both.
+PRINTED_NAMES = {
+    "regatta.v1.ResponseHeader.shard_id": "cluster_id",
+    "regatta.v1.ResponseHeader.replica_id": "member_id",
+}
+
+# Type to its smallest and largest value.
+INTEGERS = {
+    FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
+    FieldDescriptor.CPPTYPE_INT64: (-(2**63), 2**63 - 1),
+    FieldDescriptor.CPPTYPE_UINT32: (0, 2**32 - 1),
+    FieldDescriptor.CPPTYPE_UINT64: (0, 2**64 - 1),
+}
+WIDE = {FieldDescriptor.CPPTYPE_INT64, FieldDescriptor.CPPTYPE_UINT64}
+
+shown_characters_max = 100  # of a client's text, in an error text
+TEXT = "_text"  # suffix of the text form of a field of bytes
+
+# Which unknown names are typos: `val` is one for `value`, `lease` is none. Checking a name takes up
+# to 0.3 ms, so only the first two are checked.
+typo_similarity = 0.7  # from 0 for any name to 1 for the exact name
+typo_names_max = 2
+typo_characters_max = 24
+query_names_max = 100  # parameters in the URL of a POST that are checked
+
+FORM_OPTIONS = ("text", "defaults")  # parameters of a URL that choose a Form
+BOOLEANS = {"true": True, "1": True, "false": False, "0": False}  # in a URL
+
+NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
+
+
+class Form(NamedTuple):
+    """The options that a client has for the JSON of responses."""
+
+    as_text: bool = False  # print bytes that are text as text, in fields with the suffix _text
+    defaults: bool = False  # also print fields with default values, such as 0 or false
+
+
+PLAIN = Form()
+
+
+def encode(message: Message, encoded: bytes = b"", form: Form = PLAIN) -> bytes:
+    """Return *message* as compact JSON, with fields in the order of their numbers.
+
+    If *encoded* is given, its list of pairs or changes is converted directly from this encoded form
+    of the message.
+    """
+    listed = list_in(type(message), encoded)
+    if listed is None:
+        return _dumped(_object_of(message, form))
+    head = tail = b""
+    for field, value in _printed_fields(message, form):
+        member = _dumped(dict([_member(field, value, form)]))[1:-1]
+        if field.number < listed.number:
+            head += member + b","
+        elif field.number > listed.number:
+            tail += b"," + member
+    head = b"{" + head + f'"{_printed_name(listed)}":['.encode()
+    convert = pairs_encode if listed.message_type is KeyValue.DESCRIPTOR else changes_encode
+    return convert(head, encoded, listed.number, b"]" + tail + b"}", *form)
+
+
+def without_list(message_class: type[Message], encoded: bytes) -> Any:
+    """Decode a message without its list of pairs or changes, which may be long."""
+    listed = list_in(message_class, encoded)
+    return message_class.FromString(
+        encoded if listed is None else without_field(encoded, listed.number)
+    )
+
+
+def list_in(message_class: type[Message], encoded: bytes) -> FieldDescriptor | None:
+    """Return the field of the list of pairs or changes that an encoded message has, or None."""
+    found = (
+        field for field in _lists_of(message_class.DESCRIPTOR) if has_field(encoded, field.number)
+    )
+    return next(found, None)
+
+
+@functools.cache
+def _lists_of(descriptor: Descriptor) -> tuple[FieldDescriptor, ...]:
+    """Return the fields that are lists of pairs or changes; no message has two of them at once."""
+    listed = (KeyValue.DESCRIPTOR, Change.DESCRIPTOR)
+    return tuple(
+        field for field in descriptor.fields if field.is_repeated and field.message_type in listed
+    )
+
+
+def decode(message: Message, body: bytes) -> str:
+    """Fill *message*, which is empty, from JSON; an empty *body* is an empty message.
+
+    Returns a hint for the error that the table does not exist, or "" if the table's name is UTF-8.
+    The hint is for clients that sent text where base64 belongs: many words are also valid base64.
+    Raises InvalidArgument, which names the invalid field.
+    """
+    value = _parsed(body)
+    return "" if value is None else _decode(message, value)
+
+
+def fields_of(query: str) -> dict[str, str]:
+    """Return the parameters of a URL's query, but for those of class Form."""
+    pairs = parse_qsl(query, keep_blank_values=True, errors="surrogateescape")
+    try:
+        return _object([pair for pair in pairs if pair[0] not in FORM_OPTIONS])
+    except ValueError as error:
+        raise InvalidArgument(f"illegal query: {error}") from None
+
+
+def decode_texts(message: Message, fields: dict[str, str]) -> str:
+    """Do the same as decode() for the parameters of a URL, in which each value is text."""
+    names = _names(message.DESCRIPTOR)
+    value: dict[str, Any] = dict(fields)
+    for name, text in fields.items():
+        if name not in names or names[name].as_text:
+            continue
+        if names[name].field.type == FieldDescriptor.TYPE_BOOL:
+            value[name] = BOOLEANS.get(text, text)
+        elif names[name].field.type == FieldDescriptor.TYPE_BYTES:
+            value[name] = text.replace(" ", "+")  # which an unescaped + stands for
+    return _decode(message, value)
+
+
+def check_query(message: Message, query: str) -> None:
+    """Raise InvalidArgument if the URL of a POST has a field that its body, *message*, lacks."""
+    names = _names(message.DESCRIPTOR)
+    given = {field.name: value for field, value in message.ListFields()}
+    first = "&".join(query.split("&")[:query_names_max])
+    for name, written in parse_qsl(first, keep_blank_values=True, errors="replace"):
+        text = written or "true"  # as in ?recurse
+        if name in FORM_OPTIONS:
+            continue
+        if name not in names:
+            problem = _problem_with(message.DESCRIPTOR, name, text, given)
+            problem = problem or _resemblance(message.DESCRIPTOR, name, text, given)
+        else:
+            is_lost = names[name].field.name not in given and text not in field_hints.UNSET
+            problem = f"{name} is in the URL" if is_lost else ""
+        if problem:
+            raise InvalidArgument(f"the fields of a POST belong in its JSON body; {problem}")
+
+
+def _decode(message: Message, value: Any) -> str:
+    _fill(message, value, "")
+    try:
+        getattr(message, "table", b"").decode()
+    except UnicodeDecodeError:
+        return _advice("table", value["table"])
+    return ""
+
+
+def _parsed(body: bytes) -> Any:
+    _check_measures(body)
+    try:
+        # json is slow with long whitespace at both ends.
+        text = body.strip().decode()
+    except UnicodeDecodeError as error:
+        position = len(body) - len(body.lstrip()) + error.start
+        raise _illegal(f"not UTF-8 at byte {position}") from None
+    if not text:
+        return None
+    try:
+        value = json.loads(
+            text,
+            parse_float=Decimal,
+            parse_constant=_refuse_constant,
+            object_pairs_hook=_object,
+        )
+    except (ValueError, InvalidOperation) as error:
+        raise InvalidArgument(f"illegal JSON: {error}") from None
+    return value
+
+
+def _check_measures(body: bytes) -> None:
+    """Raise InvalidArgument for a body that would take long to parse, which holds the GIL."""
+    values, depth, converted, number_bytes = measure(body)
+    if depth > limits.json_depth_max:
+        raise _illegal(f"nested deeper than {limits.json_depth_max} levels")
+    if values > limits.json_values_max:
+        raise _illegal(f"more than {limits.json_values_max} values")
+    if number_bytes > limits.json_number_bytes_max:
+        raise _illegal(f"a number of more than {limits.json_number_bytes_max} characters")
+    if converted > limits.json_converted_max:
+        raise _illegal(
+            f"more than {limits.json_converted_max} escapes and bytes that are not ASCII; "
+            "base64 has none"
+        )
+
+
+def _illegal(what: str) -> InvalidArgument:
+    return InvalidArgument(f"illegal JSON: {what}")
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not a number")
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Return an object, whose names must differ: parsers disagree on which of two values counts."""
+    found = dict(pairs)
+    if len(found) < len(pairs):
+        counts = Counter(name for name, _ in pairs)
+        raise ValueError(f"{_quoted(counts.most_common(1)[0][0])} is given twice")
+    return found
+
+
+class Named(NamedTuple):
+    """The field that a name in JSON refers to."""
+
+    field: FieldDescriptor
+    as_text: bool  # bytes given as text
+
+
+@functools.cache
+def _names(descriptor: Descriptor) -> dict[str, Named]:
+    """Return all accepted names, in snake case and camel case, with their fields."""
+    names = {}
+    for field in descriptor.fields:
+        for name in (field.name, _printed_name(field)):
+            names[name] = names[_camel_case(name)] = Named(field, as_text=False)
+            if field.type == FieldDescriptor.TYPE_BYTES:
+                text = name + TEXT
+                names[text] = names[_camel_case(text)] = Named(field, as_text=True)
+    return names
+
+
+def _printed_name(field: FieldDescriptor) -> str:
+    return PRINTED_NAMES.get(field.full_name, field.name)
+
+
+def _camel_case(name: str) -> str:
+    return re.sub(r"_([a-z])", lambda match: match[1].upper(), name)
+
+
+# Output
+
+
+def _dumped(value: Any) -> bytes:
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
+
+
+def _object_of(message: Message, form: Form) -> dict[str, Any]:
+    return dict(_member(field, value, form) for field, value in _printed_fields(message, form))
+
+
+def _printed_fields(message: Message, form: Form) -> Sequence[tuple[FieldDescriptor, Any]]:
+    """Return the fields to print; also with `defaults`, absent optional fields are left out."""
+    if not form.defaults:
+        return message.ListFields()
+    fields: list[Any] = sorted(message.DESCRIPTOR.fields, key=attrgetter("number"))
+    return [
+        (field, getattr(message, field.name))
+        for field in fields
+        if not field.has_presence or message.HasField(field.name)
+    ]
+
+
+def _member(field: FieldDescriptor, value: Any, form: Form) -> tuple[str, Any]:
+    """Return the name and value of a field in output."""
+    name, convert = _printed_name(field), _converter(field, form)
+    if field.is_repeated:
+        return name, [convert(item) for item in value]
+    if form.as_text and field.type == FieldDescriptor.TYPE_BYTES and is_text(value):
+        return name + TEXT, value.decode()
+    return name, convert(value)
+
+
+@functools.cache
+def _converter(field: FieldDescriptor, form: Form) -> Callable[[Any], Any]:
+    if field.type == FieldDescriptor.TYPE_MESSAGE:
+        return functools.partial(_object_of, form=form)
+    if field.type == FieldDescriptor.TYPE_BYTES:
+        return lambda value: base64.b64encode(value).decode()
+    if field.cpp_type in WIDE:
+        return str
+    if field.enum_type is not None:
+        return functools.partial(_enum_name, field.enum_type)
+    return lambda value: value
+
+
+def _enum_name(enum: EnumDescriptor, number: int) -> str | int:
+    value = enum.values_by_number.get(number)
+    return number if value is None else value.name
+
+
+# Input
+
+
+def _fill(message: Message, value: Any, where: str) -> None:
+    """Set the fields of *message* from *value*; *where* is its path, for errors."""
+    if not isinstance(value, dict):
+        raise _wrong(where, "not an object")
+    names = _names(message.DESCRIPTOR)
+    seen: dict[str, str] = {}  # field name to the name in the request
+    unknown = []
+    for name, item in value.items():
+        if item is None:
+            continue
+        named = names.get(name)
+        if named is None:
+            unknown.append(name)
+            continue
+        field = named.field
+        path = f"{where}.{field.name}" if where else field.name
+        if field.name in seen:
+            raise _wrong(path, f"given twice, as {seen[field.name]} and {name}")
+        seen[field.name] = name
+        _set(message, field, _text(item, path + TEXT) if named.as_text else item, path)
+    if unknown:
+        given = {field: value[name] for field, name in seen.items()}
+        _check_unknown(message.DESCRIPTOR, {name: value[name] for name in unknown}, given, where)
+
+
+def _check_unknown(
+    descriptor: Any, unknown: dict[str, Any], given: Mapping[str, Any], where: str
+) -> None:
+    """Raise InvalidArgument if an unknown field must not be ignored; the best advice is first."""
+    for check in (_problem_with, _resemblance, _lost_value):
+        for name, item in unknown.items():
+            if problem := check(descriptor, name, item, given):
+                raise InvalidArgument(f"{where}: {problem}" if where else problem)
+        if check is _problem_with and not where:
+            names = _names(descriptor)
+            left_out = [name for name, named in names.items() if named.field.name not in given]
+            _refuse_typos(list(unknown), [name for name in left_out if name.islower()])
+
+
+def _problem_with(descriptor: Any, name: str, item: Any, given: Mapping[str, Any]) -> str:
+    """Return why an unknown name must not be ignored beside the fields *given*, or ""."""
+    if len(name) > field_hints.name_characters_max:
+        return ""
+    hint = field_hints.hint_for(descriptor.full_name, name, item)
+    if hint is None:
+        # A field in another spelling, such as TTL-MS.
+        field = _spellings(descriptor).get(name.lower().replace("-", "").replace("_", ""))
+        if field is None or item in field_hints.UNSET:
+            return ""
+        hint = field_hints.Hint(name, field)
+    if hint.field in given:
+        if hint.is_bound and "range_end" in given and item != given[hint.field]:
+            return f"there is no field {_shown(name)}: only key and range_end bound a range"
+        return ""
+    return _no_field(descriptor, name, hint)
+
+
+def _resemblance(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+    """Return a problem if an unknown name has the words of a missing field, as value_json does."""
+    if len(name) > field_hints.name_characters_max:
+        return ""
+    words = _spaced(name)
+    for part, field in _worded(descriptor):
+        if part in words and field.name not in given and _could_set(field, item):
+            if field_hints.is_listed(descriptor.full_name, name):
+                break
+            return _no_field(descriptor, name, field_hints.Hint(name, field.name))
+    return ""
+
+
+def _lost_value(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
+    """Return a problem if a put has no value: any unknown field may be meant to hold it."""
+    request = descriptor.full_name
+    if field_hints.HINTS.get(request) is not field_hints.PUT or "value" in given:
+        return ""
+    if item in field_hints.EMPTY or field_hints.is_listed(request, name):
+        return ""
+    advice = 'the put has no value; give value (base64) or value_text, "" for an empty one'
+    return f"there is no field {_shown(name)}: {advice}"
+
+
+def _spaced(name: str) -> str:
+    return f" {' '.join(field_hints.words_of(name))} "
+
+
+@functools.cache
+def _worded(descriptor: Descriptor) -> tuple[tuple[str, FieldDescriptor], ...]:
+    """Return the fields with their words; those with the most specific names are first."""
+    fields: list[Any] = sorted(descriptor.fields, key=lambda field: -len(field.name))
+    return tuple((_spaced(field.name), field) for field in fields)
+
+
+def _could_set(field: FieldDescriptor, item: Any) -> bool:
+    """Tell whether *item* would change a field; `retry_count: 3` is not meant for a bool."""
+    if field.type == FieldDescriptor.TYPE_BOOL:
+        return item in (True, "true", "1")
+    if field.cpp_type in INTEGERS:
+        is_number = isinstance(item, int | Decimal) or (
+            isinstance(item, str) and NUMBER.fullmatch(item[: limits.json_number_bytes_max])
+        )
+        return bool(is_number) and item not in field_hints.UNSET
+    if field.type == FieldDescriptor.TYPE_BYTES:
+        return bool(item != "")
+    return item not in field_hints.EMPTY
+
+
+def _shown(name: str) -> str:
+    is_plain = name.isprintable() and 0 < len(name) <= shown_characters_max
+    return name if is_plain else _quoted(name)
+
+
+def _no_field(descriptor: Any, name: str, hint: field_hints.Hint) -> str:
+    """Return the text that refuses an unknown name."""
+    shown = _shown(name)
+    if hint.field and hint.field not in descriptor.fields_by_name:
+        return f"there is no field {shown}: an operation of a transaction has no {hint.field}"
+    as_text = f" (base64) or {hint.field}{TEXT}" if hint.field + TEXT in _names(descriptor) else ""
+    return f"there is no field {shown}: {hint.advice or f'do you mean {hint.field}{as_text}?'}"
+
+
+@functools.cache
+def _spellings(descriptor: Descriptor) -> dict[str, str]:
+    """Return the field of each accepted name, which is in lower case and without underscores."""
+    names = _names(descriptor)
+    return {name.lower().replace("_", ""): named.field.name for name, named in names.items()}
+
+
+def _refuse_typos(unknown: list[str], left_out: list[str]) -> None:
+    """Raise InvalidArgument if an unknown name is probably a typo for one in *left_out*."""
+    for name in unknown[:typo_names_max]:
+        if len(name) <= typo_characters_max:
+            near = difflib.get_close_matches(name.lower(), left_out, n=1, cutoff=typo_similarity)
+            if near:
+                as_text = f" (base64) or {near[0]}{TEXT}" if near[0] + TEXT in left_out else ""
+                raise InvalidArgument(f"there is no field {name}: do you mean {near[0]}{as_text}?")
+
+
+def _set(message: Message, field: FieldDescriptor, item: Any, where: str) -> None:
+    oneof = field.containing_oneof
+    if oneof is not None and message.WhichOneof(oneof.name) not in (None, field.name):
+        raise _wrong(where, f"another field of {oneof.name} is set")
+    if field.is_repeated:
+        if not isinstance(item, list):
+            raise _wrong(where, "not an array")
+        target = getattr(message, field.name)
+        for index, element in enumerate(item):
+            path = f"{where}[{index}]"
+            if field.message_type is not None:
+                _fill(target.add(), element, path)
+            else:
+                target.append(_scalar(field, element, path))
+    elif field.message_type is Struct.DESCRIPTOR:
+        if not isinstance(item, dict):
+            raise _wrong(where, "not an object")
+    elif field.message_type is not None:
+        target = getattr(message, field.name)
+        target.SetInParent()
+        _fill(target, item, where)
+    else:
+        setattr(message, field.name, _scalar(field, item, where))
+
+
+def _scalar(field: FieldDescriptor, item: Any, where: str) -> Any:
+    if field.type == FieldDescriptor.TYPE_BYTES:
+        return item if isinstance(item, bytes) else _bytes(item, where)
+    if field.enum_type is not None:
+        return _enum(field.enum_type, item, where)
+    if field.cpp_type in INTEGERS:
+        return _integer(item, *INTEGERS[field.cpp_type], where)
+    if field.type == FieldDescriptor.TYPE_BOOL and isinstance(item, bool):
+        return item
+    if field.type == FieldDescriptor.TYPE_STRING and isinstance(item, str):
+        return _string(item, where)
+    wanted = "true or false" if field.type == FieldDescriptor.TYPE_BOOL else "a string"
+    raise _wrong(where, f"not {wanted}")
+
+
+def _integer(item: Any, smallest: int, largest: int, where: str) -> int:
+    """Return an integer from a number or a string; 1.0 and 1e3 are integers, too."""
+    if isinstance(item, str) and NUMBER.fullmatch(item[: limits.json_number_bytes_max]):
+        if len(item) > limits.json_number_bytes_max:
+            raise _wrong(where, "out of range")
+        item = Decimal(item)
+    if isinstance(item, bool) or not isinstance(item, int | Decimal):
+        raise _wrong(where, "not an integer")
+    # The magnitude is checked first, since int() of 1e999999 would have a million digits.
+    if isinstance(item, Decimal) and item.adjusted() > 20:
+        raise _wrong(where, "out of range")
+    number = int(item)
+    if number != item:
+        raise _wrong(where, "not an integer")
+    if not smallest <= number <= largest:
+        raise _wrong(where, "out of range")
+    return number
+
+
+def _enum(enum: EnumDescriptor, item: Any, where: str) -> int:
+    """Return the number of an enum value. Unknown numbers are accepted, as from newer clients."""
+    if not isinstance(item, str):
+        return _integer(item, *INTEGERS[FieldDescriptor.CPPTYPE_INT32], where)
+    # protobuf's look-up fails for text that can't be encoded in UTF-8.
+    value = enum.values_by_name.get(_string(item, where))
+    if value is None:
+        raise _wrong(where, f"unknown value {_quoted(item)}")
+    return int(value.number)
+
+
+def _bytes(item: Any, where: str) -> bytes:
+    """Decode base64: standard or URL-safe, with or without padding and line breaks."""
+    if not isinstance(item, str):
+        raise _wrong(where, "not a base64 string")
+    found, letters = base64_decode(item)
+    if found is None:
+        advice = _advice(where.rpartition(".")[2], item)
+        raise _wrong(where, f"illegal base64 data at input byte {letters}: {advice}")
+    return found
+
+
+def _advice(name: str, sent: str) -> str:
+    """Return advice for a client that has *sent* text in the field *name*, which takes base64."""
+    example = ""
+    if len(sent) <= shown_characters_max and sent.isprintable():
+        example = f" ({base64.b64encode(sent.encode()).decode()} for {sent})"
+    return f"JSON carries bytes as base64{example}, and text as {name}{TEXT}"
+
+
+def _text(item: Any, where: str) -> bytes:
+    if not isinstance(item, str):
+        raise _wrong(where, "not a string")
+    return _string(item, where).encode()
+
+
+def _string(item: str, where: str) -> str:
+    try:
+        item.encode()
+    except UnicodeEncodeError:
+        raise _wrong(where, "a lone surrogate is no character") from None
+    return item
+
+
+def _quoted(item: str) -> str:
+    """Quote a client's text for an error text, cut to shown_characters_max."""
+    if len(item) > shown_characters_max:
+        item = f"{item[:shown_characters_max]}..."
+    return json.dumps(item)
+
+
+def _wrong(where: str, what: str) -> InvalidArgument:
+    return InvalidArgument(f"{where}: {what}" if where else f"the body is {what}")

@@ -1,0 +1,351 @@
+"""The service regatta.v1.KV: checks requests, reads from snapshots and proposes writes.
+
+The native handlers in `regatta.tables.kv` answer most calls before they get here.
+"""
+
+from collections.abc import AsyncGenerator, Mapping
+from dataclasses import replace
+from functools import partial
+
+from regatta.base import limits
+from regatta.base.errors import (
+    NO_TABLE_META,
+    TABLE_READ_ONLY,
+    FailedPrecondition,
+    InvalidArgument,
+    NotFound,
+    RegattaError,
+    error_of,
+    too_long,
+)
+from regatta.pb.members_pb2 import ADDED_TTLS, ANSWER_BOUNDS
+from regatta.pb.mvcc_pb2 import CommandResult
+from regatta.pb.regatta_pb2 import (
+    DESCRIPTOR,
+    DeleteRangeRequest,
+    DeleteRangeResponse,
+    IncrementRequest,
+    IncrementResponse,
+    PutRequest,
+    PutResponse,
+    RangeRequest,
+    RangeResponse,
+    ResponseHeader,
+    TouchRequest,
+    TouchResponse,
+    TxnResponse,
+)
+from regatta.server.api import response_sizes
+from regatta.server.api.call_context import Context
+from regatta.server.api.missing_tables import delete_nothing, txn_on_nothing
+from regatta.server.api.read_freshness import Recency
+from regatta.server.api.service import Policy
+from regatta.tables.engine import (
+    Applied,
+    Engine,
+    RangeScan,
+    ReadSnapshot,
+    ReadTxn,
+    Replica,
+    SingleWrite,
+    TxnBytes,
+    delete_answer,
+    readable,
+    txn_answer,
+)
+
+SingleRequest = PutRequest | DeleteRangeRequest | TouchRequest | IncrementRequest
+revision_filters = (
+    "min_mod_revision",
+    "max_mod_revision",
+    "min_create_revision",
+    "max_create_revision",
+)
+
+
+class KV:
+    """Handlers of regatta.v1.KV."""
+
+    descriptor = DESCRIPTOR.services_by_name["KV"]
+    policies: Mapping[str, Policy] = {
+        "Range": Policy(limits.read_timeout_s, response_sizes.of_range),
+        "IterateRange": Policy(
+            limits.read_timeout_s,
+            response_sizes.of_range,
+            idle_s_max=limits.scan_idle_s_max,
+            total_s_max=limits.scan_total_s_max,
+        ),
+        "Put": Policy(limits.write_timeout_s, response_sizes.of_put),
+        "DeleteRange": Policy(limits.write_timeout_s, response_sizes.of_delete_range),
+        "Txn": Policy(limits.write_timeout_s, response_sizes.of_txn, decode=TxnBytes),
+        "Touch": Policy(limits.write_timeout_s),
+        "Increment": Policy(limits.write_timeout_s),
+        "IncrementWithTtl": Policy(limits.write_timeout_s),
+    }
+
+    def __init__(
+        self, engine: Engine, read_only: frozenset[bytes] = frozenset(), age_s_max: float = 0.0
+    ) -> None:
+        """*read_only* names the tables that only Kafka writes to; for *age_s_max* see Recency."""
+        self._engine = engine
+        self._recency = Recency(engine, age_s_max)
+        decode = partial(TxnBytes, operations_max=engine.txn_operations_max)
+        txn = replace(KV.policies["Txn"], decode=decode)
+        self.policies: Mapping[str, Policy] = {**KV.policies, "Txn": txn}
+        self._read_only = read_only
+
+    # Reads.
+
+    async def range(self, request: RangeRequest, context: Context) -> bytes:
+        """Return the first page of the pairs in a range."""
+        check_range(request)
+        check_names(request)
+        await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
+        with self._engine.snapshot() as snapshot:
+            group, scan = self._scan(snapshot, request)
+            if scan.step():
+                return self._page(group, scan)
+        # The range is too long for the event loop: read it again from the beginning, in a thread.
+        async with self._engine.reading(context.client) as reading:
+            group, scan = await reading.begin(lambda snapshot: self._scan(snapshot, request))
+            return self._page(group, scan)
+
+    async def iterate_range(
+        self, request: RangeRequest, context: Context
+    ) -> AsyncGenerator[bytes, None]:
+        """Return all pages of the pairs in a range, from one snapshot."""
+        check_range(request)
+        check_names(request)
+        await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
+        page = self._only_page(request)
+        if page is not None:
+            yield page
+            return
+        async with self._engine.reading(context.client) as reading:
+            group, scan = await reading.begin(lambda snapshot: self._scan(snapshot, request))
+            while not scan.exhausted:
+                page = self._page(group, scan)
+                reading.pause()
+                yield page
+                reading.resume()
+                if not scan.step():
+                    await reading.run(scan)
+            page = self._page(group, scan, is_last=True)
+        yield page
+
+    def _only_page(self, request: RangeRequest) -> bytes | None:
+        """Return the page of a short range, read at once, or None if the range is longer."""
+        with self._engine.snapshot() as snapshot:
+            group, scan = self._scan(snapshot, request)
+            if scan.step() and scan.exhausted:
+                return self._page(group, scan, is_last=True)
+            return None
+
+    def _scan(self, snapshot: ReadSnapshot, request: RangeRequest) -> tuple[int, RangeScan]:
+        table = readable(snapshot.find(request.table))
+        check_lengths(request)
+        return table.group, snapshot.scan(table.table_id, request)
+
+    def _page(self, group: int, scan: RangeScan, *, is_last: bool = False) -> bytes:
+        """Return the pairs that a scan has read; *is_last* marks the last page of a stream."""
+        pairs, count, more = scan.take_page()
+        head = RangeResponse(header=self._header(group)).SerializeToString()
+        end = RangeResponse(more=more and not is_last, count=count).SerializeToString()
+        return head + pairs + end
+
+    # Writes.
+
+    async def put(self, request: PutRequest, context: Context) -> PutResponse:
+        """Store one pair."""
+        write = self._checked(request)
+        if context.hint and not self._engine.tables.has(request.table):
+            raise InvalidArgument(f"table: a new table's name must be UTF-8: {context.hint}")
+        group, applied = await self._write(request.table, write, context)
+        response = PutResponse(header=self._header(group.id, applied.revision))
+        if request.prev_kv:
+            result = CommandResult.FromString(applied.result).responses[0].response_put
+            if result.HasField("prev_kv"):
+                response.prev_kv.CopyFrom(result.prev_kv)
+        return response
+
+    async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
+        """Delete one pair or a range of them."""
+        write = self._checked(request)
+        try:
+            group, applied = await self._write(request.table, write, context, empties=write.empties)
+        except NotFound:
+            if not self._is_created_by_put(request.table, context):
+                raise
+            return delete_nothing(self._header(0))
+        head = DeleteRangeResponse(header=self._header(group.id, applied.revision))
+        if request.prev_kv:
+            return delete_answer(head.SerializeToString(), applied.result)
+        result = CommandResult.FromString(applied.result)
+        head.deleted = deleted_by(result)
+        while result.more:
+            applied = await self._next_step(group, write, "deleted")
+            result = CommandResult.FromString(applied.result)
+            head.deleted += deleted_by(result)
+            head.header.CopyFrom(self._header(group.id, applied.revision))
+        return head.SerializeToString()
+
+    async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
+        """Extend the TTL of a key or of those in a range, or add one."""
+        write = self._checked(request)
+        try:
+            group, applied = await self._write(request.table, write, context)
+        except NotFound:
+            if not self._is_created_by_put(request.table, context):
+                raise
+            return TouchResponse(header=self._header(0))
+        result = CommandResult.FromString(applied.result)
+        touched = result.number
+        while result.more:
+            request.key = result.rest
+            applied = await self._next_step(group, self._checked(request), "renewed")
+            result = CommandResult.FromString(applied.result)
+            touched += result.number
+        return TouchResponse(header=self._header(group.id, applied.revision), touched=touched)
+
+    async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
+        """Add to the number that a value is."""
+        write = self._checked(request)
+        group, applied = await self._write(request.table, write, context)
+        value = CommandResult.FromString(applied.result).number
+        return IncrementResponse(header=self._header(group.id, applied.revision), value=value)
+
+    async def increment_with_ttl(
+        self, request: IncrementRequest, context: Context
+    ) -> IncrementResponse:
+        """Do the same under a name that nodes which would ignore the TTL don't know."""
+        return await self.increment(request, context)
+
+    def _checked(self, request: SingleRequest) -> SingleWrite:
+        """Return *request* as a command for the log. Raises an error if it is invalid."""
+        method = type(request).__name__.removesuffix("Request")
+        write = SingleWrite(method, request.SerializeToString())
+        if request.key:  # write.check() first reports a missing key, and too long fields last
+            self._check_writable(request.table)
+        write.check()
+        if write.adds_ttl and not self._engine.peers.all_have(ADDED_TTLS):
+            raise FailedPrecondition(f"{ttl_field(request)}: {NO_TABLE_META}")
+        return write
+
+    async def _next_step(self, group: Replica, write: SingleWrite, done: str) -> Applied:
+        """Propose a write to what is left of a range; *done* says what happened to the rest."""
+        try:
+            return await self._engine.propose(group, self._command(write), adds_data=write.adds_ttl)
+        except RegattaError as error:
+            raise type(error)(f"{error}: a part of the range is {done}") from None
+
+    def _command(self, write: SingleWrite | TxnBytes) -> bytes:
+        """Return a write's command. Raises an error if some node wouldn't understand it."""
+        return write.command(self._engine.time_ms() if write.is_new else 0)
+
+    async def txn(self, request: TxnBytes, context: Context) -> bytes:
+        """Run comparisons, and then one of two lists of operations, atomically."""
+        if not request.reads_only:
+            self._check_writable(request.table)
+        request.check()
+        if request.reads_only:
+            return await self._read_only_txn(request, context)
+        if not response_sizes.accepts_large(context) and self._engine.peers.all_have(ANSWER_BOUNDS):
+            request.bound_answer(limits.page_bytes_max)
+        try:
+            group, applied = await self._write(request.table, request, context)
+        except NotFound:
+            if request.adds_data or not self._is_created_by_put(request.table, context):
+                raise
+            return txn_on_nothing(request.txn(), self._header(0))
+        head = TxnResponse(
+            header=self._header(group.id, applied.revision), succeeded=not applied.failure_branch
+        )
+        return txn_answer(head.SerializeToString(), applied.result)
+
+    async def _read_only_txn(self, request: TxnBytes, context: Context) -> bytes:
+        if request.serializable:
+            await self._recency.wait_for(request.table, context, linearizable=False)
+        else:
+            await self._engine.catch_up(request.table)
+
+        def start(snapshot: ReadSnapshot) -> tuple[int, ReadTxn]:
+            table = readable(snapshot.find(request.table))
+            return table.group, ReadTxn(snapshot, table.table_id, request.txn())
+
+        async with self._engine.reading(context.client) as reading:
+            group, read = await reading.begin(start)
+            code, failure_branch, payload = read.result()
+        if code:
+            raise error_of(code, payload.decode())
+        head = TxnResponse(header=self._header(group), succeeded=not failure_branch)
+        return txn_answer(head.SerializeToString(), payload)
+
+    def _is_created_by_put(self, table: bytes, context: Context) -> bool:
+        """Return whether a put of the same caller would make the table, which is missing."""
+        return not context.hint and self._engine.tables.is_created_by_put(table)
+
+    def _check_writable(self, table: bytes) -> None:
+        if table in self._read_only:
+            raise InvalidArgument(TABLE_READ_ONLY)
+
+    async def _write(
+        self,
+        table: bytes,
+        write: SingleWrite | TxnBytes,
+        context: Context,
+        *,
+        empties: bool = False,
+    ) -> tuple[Replica, Applied]:
+        group = await self._engine.tables.for_write(
+            table, adds_data=write.adds_data, empties=empties, client=context.peer
+        )
+        waiter = self._engine.propose(group, self._command(write), adds_data=write.adds_data)
+        context.proposed = True
+        return group, await waiter
+
+    def _header(self, group: int, revision: int = 0) -> ResponseHeader:
+        term, leader = self._engine.leaders.get(group)
+        return ResponseHeader(
+            shard_id=group,
+            replica_id=self._engine.node,
+            revision=revision,
+            raft_term=term,
+            raft_leader_id=leader,
+        )
+
+
+def ttl_field(request: SingleRequest) -> str:
+    """Return the name of the field by which a request adds a TTL."""
+    return "add_ttl_ms" if isinstance(request, TouchRequest) else "ttl_ms"
+
+
+def deleted_by(result: CommandResult) -> int:
+    """Return how many pairs a step has deleted, or 0 if they are not counted."""
+    return result.responses[0].response_delete_range.deleted
+
+
+def check_range(request: RangeRequest) -> None:
+    """Raise InvalidArgument for invalid options."""
+    if request.limit < 0:
+        raise InvalidArgument("limit must be a positive number")
+    if request.keys_only and request.count_only:
+        raise InvalidArgument("keys_only and count_only must not be set at the same time")
+    for field in revision_filters:
+        if getattr(request, field) < 0:
+            raise InvalidArgument(f"{field} must not be negative")
+
+
+def check_names(request: RangeRequest) -> None:
+    """Raise InvalidArgument unless table and key are set."""
+    if not request.table:
+        raise InvalidArgument("table must be set")
+    if not request.key:
+        raise InvalidArgument("key must be set")
+
+
+def check_lengths(request: RangeRequest) -> None:
+    """Raise FailedPrecondition for a key that is too long."""
+    for field in ("key", "range_end"):
+        size = len(getattr(request, field))
+        if size > limits.key_bytes_max:
+            raise too_long(field, size)

@@ -1,0 +1,167 @@
+"""The service regatta.v1.Members, which adds nodes to the cluster and removes them."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import ClassVar
+
+from regatta.base import limits
+from regatta.base.errors import TABLE_NOT_FOUND, FailedPrecondition, NotFound
+from regatta.cluster.members import Reconciler, member_changes
+from regatta.pb import members_pb2
+from regatta.pb.regatta_pb2 import (
+    DESCRIPTOR,
+    AddMemberRequest,
+    DrainMemberRequest,
+    ListMembersRequest,
+    MembersResponse,
+    MemberStatus,
+    PromoteMemberRequest,
+    RemoveMemberRequest,
+    ReplaceMemberRequest,
+    TransferRequest,
+    TransferResponse,
+)
+from regatta.server.api.call_context import Context
+from regatta.server.api.service import Policy
+from regatta.tables.engine import Engine
+
+unfinished_named_max = 10  # tables whose names are listed
+
+Change = Callable[[members_pb2.Members], members_pb2.Members]
+
+
+class Members:
+    """Handlers of regatta.v1.Members."""
+
+    descriptor = DESCRIPTOR.services_by_name["Members"]
+    policies: ClassVar[Mapping[str, Policy]] = {
+        method: Policy(limits.write_timeout_s, request_bytes_max=limits.short_request_bytes_max)
+        for method in ("List", "Add", "Remove", "Replace", "Promote", "Drain", "Transfer")
+    }
+
+    def __init__(self, engine: Engine, own: members_pb2.Member) -> None:
+        """*own* describes this node."""
+        self._engine = engine
+        self._own = own
+
+    async def list(self, request: ListMembersRequest, context: Context) -> MembersResponse:
+        """Return all members, and how many tables have adopted them."""
+        return self._listed()
+
+    async def add(self, request: AddMemberRequest, context: Context) -> MembersResponse:
+        """Add a node, which may be started before or after that."""
+        learns = bool(request.learner)
+        change = partial(
+            member_changes.add, node=request.id, address=request.address, learns=learns
+        )
+        return await self._change(change, context)
+
+    async def remove(self, request: RemoveMemberRequest, context: Context) -> MembersResponse:
+        """Remove a node for good."""
+        return await self._change(
+            partial(member_changes.remove, node=request.id), context, shrinks=True
+        )
+
+    async def replace(self, request: ReplaceMemberRequest, context: Context) -> MembersResponse:
+        """Add a node and remove another, whose votes it takes over."""
+        change = partial(
+            member_changes.replace, old=request.id, new=request.new_id, address=request.new_address
+        )
+        return await self._change(change, context)
+
+    async def promote(self, request: PromoteMemberRequest, context: Context) -> MembersResponse:
+        """Give a node a vote."""
+        return await self._change(partial(member_changes.promote, node=request.id), context)
+
+    async def drain(self, request: DrainMemberRequest, context: Context) -> MembersResponse:
+        """Move all leaders off a node, until this is undone."""
+        change = partial(member_changes.drain, node=request.id, undo=request.undo)
+        return await self._change(change, context)
+
+    async def transfer(self, request: TransferRequest, context: Context) -> TransferResponse:
+        """Make a node the leader of one table or of all."""
+        reconciler = self._reconciler()
+        member = next((one for one in reconciler.members if one.id == request.id), None)
+        if member is None:
+            raise NotFound(f"there is no node {request.id} in this cluster")
+        if member.role != members_pb2.Member.VOTER or not reconciler.is_reachable(request.id):
+            raise FailedPrecondition(
+                f"node {request.id} can't lead now: it doesn't vote, or is gone"
+            )
+        if obstacle := reconciler.obstacle(request.id):
+            raise FailedPrecondition(f"node {request.id} can't lead now: {obstacle}")
+        name = request.table.encode()
+        if name and name not in self._engine.tables:
+            raise NotFound(TABLE_NOT_FOUND)
+        return TransferResponse(table_count=self._engine.peers.transfer(request.id, name))
+
+    def _reconciler(self) -> Reconciler:
+        if self._engine.peers.reconciler is None:
+            raise FailedPrecondition(
+                "this node is alone: to let others join it, start it with "
+                f"--raft.initial-members={self._own.id}=<its address>"
+            )
+        return self._engine.peers.reconciler
+
+    async def _change(
+        self, change: Change, context: Context, *, shrinks: bool = False
+    ) -> MembersResponse:
+        reconciler = self._reconciler()
+
+        def checked(members: members_pb2.Members) -> members_pb2.Members:
+            changed = change(members)
+            if shrinks and changed != members:
+                member_changes.check_quorum(changed, reconciler.is_reachable)
+            return changed
+
+        context.proposed = True
+        await reconciler.change(checked)
+        return self._listed()
+
+    def _listed(self) -> MembersResponse:
+        reconciler, engine = self._engine.peers.reconciler, self._engine
+        members = reconciler.members if reconciler is not None else [self._own]
+        leaders = engine.status.leader_counts()
+        answer = MembersResponse()
+        for member in members:
+            groups = reconciler.unfinished(member.id) if reconciler is not None else []
+            is_there = reconciler is None or reconciler.is_reachable(member.id)
+            copied_bytes, copying_bytes = engine.status.copied_bytes(member.id)
+            status = MemberStatus(
+                id=member.id,
+                address=member.address,
+                client_url=member.client_url,
+                name=member.name,
+                version=member.version,
+                role=members_pb2.Member.Role.Name(member.role).lower(),
+                replaces=member.replaces,
+                is_there=is_there,
+                table_count=len(engine.tables),
+                unfinished_count=len(groups),
+                unfinished=engine.status.names_of(groups[:unfinished_named_max]),
+                led_count=leaders[member.id],
+                copied_bytes=copied_bytes,
+                copying_bytes=copying_bytes,
+                is_drained=member.is_drained,
+            )
+            if member.id == engine.node:
+                status.problem = problem_of(engine)
+                status.disk_free_bytes, status.disk_bytes = room_of(engine)
+            if reconciler is not None and groups:
+                status.waits_for = reconciler.waits_for(groups) if is_there else f"node {member.id}"
+            answer.members.append(status)
+        return answer
+
+
+def problem_of(engine: Engine) -> str:
+    """Return why a node that serves is not ready, in one line, or ""."""
+    if engine.status.failure:
+        return f"storage has failed: {engine.status.failure}"
+    if engine.status.stall:
+        return f"writes are waiting: {engine.status.stall}"
+    return engine.status.lag if engine.peers.reconciler is not None else ""
+
+
+def room_of(engine: Engine) -> tuple[int, int]:
+    """Return the free bytes and the size of the disk with less free space."""
+    return min(writer.environment.disk_bytes() for writer in engine.status.writers.values())

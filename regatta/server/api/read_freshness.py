@@ -1,0 +1,76 @@
+"""Makes sure that the data for a read is as new as the client or the node's settings require."""
+
+import asyncio
+import re
+
+from regatta.base import limits
+from regatta.base.errors import Internal, InvalidArgument, Unavailable
+from regatta.server.api.call_context import Context
+from regatta.tables.engine import Engine, patience_s
+
+min_revision_header = "regatta-min-revision"
+max_age_header = "regatta-max-age"
+revision_digits_max = 19  # of a 64-bit number
+SECONDS = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
+
+
+class Recency:
+    """Delays a read until this node's copy of the table is new enough."""
+
+    def __init__(self, engine: Engine, age_s_max: float = 0.0) -> None:
+        """*age_s_max* is the limit for all reads, 0 for none; a client may ask for a lower one."""
+        self._engine = engine
+        self._age_s_max = age_s_max or None
+
+    async def wait_for(self, table: bytes, context: Context, *, linearizable: bool) -> None:
+        """Wait until this node has all writes that the response must include."""
+        revision, age_s = min_revision(context), max_age_s(context)
+        if linearizable or age_s == 0:
+            await self._engine.catch_up(table)
+        elif bounds := [bound for bound in (age_s, self._age_s_max) if bound is not None]:
+            await self._catch_up(table, min(bounds), context)
+        elif table not in self._engine.tables:
+            await self._engine.tables.refresh(limits.learn_tables_s_max)
+        if revision:
+            await self._engine.wait_for_revision(table, revision, context.deadline_s)
+
+    async def _catch_up(self, table: bytes, age_s: float, context: Context) -> None:
+        """Wait until this node has all writes acknowledged *age_s* ago. Raises Unavailable."""
+        try:
+            async with asyncio.timeout(patience_s(context.deadline_s)):
+                await self._engine.catch_up(table, age_s)
+                return
+        except TimeoutError:
+            cause = "who leads it has not answered in time"
+        except (Internal, Unavailable) as error:
+            cause = str(error)
+        bound = max_age_header if age_s != self._age_s_max else "--api.max-read-age"
+        raise Unavailable(
+            f"this node may lack what was written to the table over {age_s:g} s ago: {cause}; "
+            f"ask another node, or allow for more with {bound}"
+        )
+
+
+def min_revision(context: Context) -> int:
+    """Return the revision that the response must include, 0 for any. Raises InvalidArgument."""
+    text = context.metadata(min_revision_header)
+    if text is None:
+        return 0
+    if not (text.isascii() and text.isdigit() and len(text) <= revision_digits_max):
+        raise InvalidArgument(f"{min_revision_header} must be a revision, got {text!r:.40}")
+    return int(text)
+
+
+def max_age_s(context: Context) -> float | None:
+    """Return how old the data may be by the client's request, None for any age.
+
+    Raises InvalidArgument.
+    """
+    text = context.metadata(max_age_header)
+    if text is None:
+        return None
+    if not SECONDS.fullmatch(text):
+        raise InvalidArgument(
+            f"{max_age_header} must be seconds, such as 5 or 0.5, got {text!r:.40}"
+        )
+    return float(text)

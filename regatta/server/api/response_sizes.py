@@ -1,0 +1,72 @@
+"""The largest possible size of a response, computed from its request; see Policy.answer_bytes_max.
+
+0 means that the response has only a header and some numbers. Otherwise the header is not counted.
+"""
+
+from regatta.base import limits
+from regatta.base.errors import InvalidArgument
+from regatta.pb import regatta_pb2
+from regatta.server.api.call_context import Context
+from regatta.tables.engine import TxnBytes
+
+pair_bytes_max = limits.key_bytes_max + limits.value_bytes_max
+max_response_header = "regatta-max-response-bytes"
+size_digits_max = 19
+
+
+def accepts_large(context: Context) -> bool:
+    """Return whether the caller can receive the largest response to a transaction.
+
+    Raises InvalidArgument.
+    """
+    text = context.metadata(max_response_header)
+    if text is None:
+        # Released versions of our client accept 32 MiB without saying so. They always set a
+        # deadline, and have the user agent of gRPC for Python, or none.
+        agent = context.metadata("user-agent")
+        has_deadline = context.metadata("grpc-timeout") is not None
+        return has_deadline and (agent is None or agent.startswith("grpc-python"))
+    if not (text.isascii() and text.isdigit() and len(text) <= size_digits_max):
+        raise InvalidArgument(f"{max_response_header} must be a number of bytes, got {text!r:.40}")
+    return int(text) > limits.txn_answer_bytes_max
+
+
+def forwarded_limit(context: Context) -> tuple[str, str]:
+    """Return the metadata that tells the leader's cluster what a follower's caller can receive."""
+    size = 2 * limits.txn_answer_bytes_max if accepts_large(context) else limits.page_bytes_max
+    return max_response_header, str(size)
+
+
+def of_range(request: regatta_pb2.RangeRequest) -> int:
+    """Return the size of a page, or of a pair for a read of one key."""
+    if request.count_only:
+        return 0
+    return limits.page_bytes_max if request.range_end else pair_bytes_max
+
+
+def of_tables(request: regatta_pb2.ListTablesRequest) -> int:
+    """Return the size of a page, for the names of very many tables."""
+    return limits.page_bytes_max
+
+
+def of_put(request: regatta_pb2.PutRequest) -> int:
+    """Return the size of the previous pair, if it is requested."""
+    return pair_bytes_max if request.prev_kv else 0
+
+
+def of_delete_range(request: regatta_pb2.DeleteRangeRequest) -> int:
+    """Return the size of the deleted pairs, if they are requested."""
+    if not request.prev_kv:
+        return 0
+    return limits.page_bytes_max if request.range_end else pair_bytes_max
+
+
+def of_txn(request: TxnBytes) -> int:
+    """Return the size of the responses to all operations, for the branch with the larger ones.
+
+    A large read-only transaction counts with at least its own size, since it is kept while it waits
+    for a snapshot.
+    """
+    if request.reads_only and request.size > limits.slice_bytes_max:
+        return max(request.answer_bytes_max, request.size)
+    return request.answer_bytes_max

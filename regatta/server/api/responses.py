@@ -1,0 +1,50 @@
+"""Response helpers shared by the router, REST and the reader processes."""
+
+import asyncio
+import logging
+from collections.abc import Collection
+
+from regatta.base import limits
+from regatta.base.errors import Code, RegattaError
+from regatta.base.http2 import Call, compress
+
+log = logging.getLogger("server.api")
+
+stopping = "the server is stopping"
+
+
+def explain(error: Exception, name: str) -> tuple[Code, str]:
+    """Return the code and text with which the call *name* ends after an *error*.
+
+    Damaged data and unexpected exceptions are also logged.
+    """
+    if not isinstance(error, RegattaError):
+        log.error("handling a call failed: %s", name, exc_info=error)
+        return Code.INTERNAL, "internal error"
+    if error.code is Code.DATA_LOSS:
+        log.error("DATA_LOSS in %s: %s", name, error)
+    return error.code, str(error)
+
+
+def why_unknown(path: bytes, methods: Collection[bytes]) -> str:
+    """Return the text for a *path* that is not one of the *methods* served."""
+    root, _, rest = path.partition(b"/")
+    service, slash, method = rest.rpartition(b"/")
+    if root or not slash:
+        return f"malformed method name: {text_of(path)}"
+    if any(served.split(b"/")[1] == service for served in methods):
+        return f"unknown method {text_of(method)} for service {text_of(service)}"
+    return f"unknown service {text_of(service)}"
+
+
+async def send(call: Call, message: bytes) -> None:
+    """Send a response message; a long one is compressed in a thread, if the client accepts that."""
+    packed = None
+    if call.answer_encoding != "identity" and len(message) > limits.slice_bytes_max:
+        packed = await asyncio.to_thread(compress, call.answer_encoding, message)
+    call.send_message(packed or message, compressed=packed is not None)
+
+
+def text_of(data: bytes) -> str:
+    """Decode bytes that should be ASCII."""
+    return data.decode("utf-8", "replace")

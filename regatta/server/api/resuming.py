@@ -1,0 +1,87 @@
+"""Delays a watch that resumes at a position which this node lacks, so that it never goes back."""
+
+import asyncio
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from regatta.base import clock, limits
+from regatta.base.errors import Unavailable
+from regatta.pb.regatta_pb2 import WatchRequest
+from regatta.tables.engine import Engine, WatchPosition, patience_s
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.replication.follower_node import Follower
+
+first_pause_s, pause_s_max = 0.005, 0.2  # between two checks; each is twice the one before
+
+
+class Resuming:
+    """Distinguishes a node that is behind from a position that the table's history lacks."""
+
+    def __init__(self, engine: Engine, follower: "Follower | None") -> None:
+        """*follower* is None unless the settings name a leader."""
+        self._engine, self._follower = engine, follower
+
+    async def wait_for(
+        self, request: WatchRequest, position: WatchPosition, deadline_s: float | None
+    ) -> None:
+        """Return once this node has *position*, or knows that the table does not.
+
+        Raises Unavailable if that takes too long. *deadline_s* is on the event loop's clock.
+        """
+        asked_s, pause_s = clock.monotonic(), first_pause_s
+        try:
+            async with asyncio.timeout(min(limits.watch_resume_wait_s, patience_s(deadline_s))):
+                while self._lack(request.table, position):
+                    if await self._is_current(request, position, asked_s):
+                        break
+                    await asyncio.sleep(pause_s)
+                    pause_s = min(2 * pause_s, pause_s_max)
+                if request.linearizable:
+                    await self._engine.catch_up(request.table)
+        except TimeoutError:
+            problem = self._lack(request.table, position) or "the table's leader has not answered"
+            raise Unavailable(f"{problem}: retry, or resume the watch at another node") from None
+
+    def _lack(self, name: bytes, position: WatchPosition) -> str:
+        """Return what this node lacks for a position, or "" if it has it."""
+        revision, incarnation = self._engine.revision_of(name)
+        if not revision:
+            return "this node does not have the table yet"
+        if position.incarnation not in (b"", incarnation):
+            return "this node has another incarnation of the table, and may be behind"
+        if revision < position.revision:
+            return (
+                f"this node has revision {revision} of the table, and {position.revision} is "
+                "asked for"
+            )
+        return ""
+
+    def _is_superseded(self, name: bytes, position: WatchPosition) -> bool:
+        """Return whether a position comes from a cluster that was promoted in this one's place."""
+        revision, incarnation = self._engine.revision_of(name)
+        is_far_ahead = position.revision > revision + limits.lost_writes_max
+        return is_far_ahead and revision > 0 and position.incarnation == incarnation
+
+    async def _is_current(
+        self, request: WatchRequest, position: WatchPosition, asked_s: float
+    ) -> bool:
+        """Return whether this node has all that the table's origin had at *asked_s*."""
+        engine, follower, name = self._engine, self._follower, request.table
+        if name in engine.tables and not (position.incarnation or request.linearizable):
+            return False  # a bare revision needn't come from a response: it may be about to exist
+        if self._is_superseded(name, position):
+            return False
+        if follower is not None and not follower.is_local(name):
+            table = follower.tables.get(name)
+            if table is None:
+                return follower.heard_s >= asked_s
+            return not table.is_stopped and follower.as_of(table) >= asked_s
+        if engine.tables.is_followed(name):
+            return False  # this node was started without the address of its leader
+        with suppress(Unavailable, TimeoutError):
+            async with asyncio.timeout(limits.watch_progress_wait_s):
+                await engine.tables.refresh()  # the table may have been deleted and created again
+                await engine.catch_up(name)
+                return True
+        return False

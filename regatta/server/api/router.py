@@ -1,0 +1,387 @@
+"""Passes gRPC and REST calls to their handlers, and sends the responses and errors."""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager, aclosing
+from typing import TYPE_CHECKING, Any
+
+from google.protobuf.message import Message
+
+from regatta.base import clock, limits
+from regatta.base.errors import (
+    Code,
+    DeadlineExceeded,
+    RegattaError,
+    ResourceExhausted,
+    Unimplemented,
+)
+from regatta.base.http2 import decompress
+from regatta.server.api.call_context import NOBODY, Context
+from regatta.server.api.fair_queue import FairQueue
+from regatta.server.api.memory_budget import MemoryBudget
+from regatta.server.api.responses import explain, send, stopping, text_of, why_unknown
+from regatta.server.api.service import Method
+from regatta.server.api.timeouts import TimerWheel
+from regatta.server.net.client_identity import Peer
+from regatta.server.net.events import last_event
+
+if TYPE_CHECKING:
+    from regatta.base.http2 import Call
+    from regatta.server.api.rest import Rest
+
+
+class Router:
+    """All methods of the node, and all calls in flight."""
+
+    def __init__(self, methods: Mapping[str, Method], wheel: TimerWheel, rest: "Rest") -> None:
+        self.methods = {path.encode(): method for path, method in methods.items()}
+        self.wheel = wheel
+        self.rest = rest
+        self.stopped = False
+        self.exchanges: set[Exchange] = set()
+        self.scheduler = FairQueue()
+        # Large messages are decompressed in a thread, one at a time, since few bytes may become
+        # many.
+        self.decompressing = asyncio.Lock()
+
+    def connection(self, peer: Peer = NOBODY) -> "CallDispatcher":
+        """Return the handler for the calls of a new HTTP/2 connection of *peer*."""
+        return CallDispatcher(self, peer)
+
+    def end_endless_calls(self) -> None:
+        """Cancel the calls without a time limit, since a graceful stop can't wait for them."""
+        for exchange in list(self.exchanges):
+            if exchange.endless:
+                exchange.task.cancel()
+
+    async def close(self) -> None:
+        """Cancel all calls in flight, refuse new ones, and wait for the end of all tasks."""
+        self.stopped = True
+        tasks = [exchange.task for exchange in self.exchanges]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+class CallDispatcher:
+    """Starts an Exchange for each call of one HTTP/2 connection; the session calls it."""
+
+    def __init__(self, router: Router, peer: Peer) -> None:
+        self.router = router
+        self.peer = peer
+        self.memory = MemoryBudget(shared=router.rest.response_memory)
+        self.scheduler = router.scheduler
+        self.decompressing = asyncio.Lock()
+        self.admitting = asyncio.Lock()
+
+    def __call__(self, call: "Call") -> None:
+        """Start a task that answers *call*, or refuse it if its method does not exist."""
+        if not call.is_grpc:
+            RestExchange(self, call).start()
+            return
+        method = self.router.methods.get(call.path)
+        if method is None:
+            call.finish(Code.UNIMPLEMENTED, why_unknown(call.path, self.router.methods))
+        else:
+            method.counts.started += 1
+            GrpcExchange(self, call, method).start()
+
+
+class Exchange:
+    """One call and the task that answers it."""
+
+    endless = False
+
+    def __init__(self, connection: CallDispatcher, call: "Call") -> None:
+        self.connection = connection
+        self.call = call
+        self._changed: asyncio.Future[None] | None = None
+
+    def start(self) -> None:
+        """Start the task."""
+        router = self.connection.router
+        if router.stopped:
+            self.refuse(Code.UNAVAILABLE, stopping)
+            return
+        self.task = asyncio.get_running_loop().create_task(self._run())
+        router.exchanges.add(self)
+        self.task.add_done_callback(self._done)
+        self.call.listener = self._on_change
+
+    async def answer(self) -> None:
+        """Read the request, run the handler and send the response."""
+        raise NotImplementedError
+
+    def refuse(self, code: Code, text: str) -> None:
+        """End the call with an error."""
+        raise NotImplementedError
+
+    def reserve(
+        self, answer_bytes_max: int, request_bytes: int
+    ) -> AbstractAsyncContextManager[None]:
+        """Reserve memory for a large response; see MemoryBudget.reserve."""
+        return self.connection.memory.reserve(answer_bytes_max, request_bytes, self)
+
+    @property
+    def writable(self) -> bool:
+        """Whether the session accepts the next part of the response now."""
+        return self.call.writable
+
+    async def until_writable(self) -> None:
+        """Wait until *writable* is true. Raises ResourceExhausted if that takes too long."""
+        wait_s = None if self.call.writable else limits.answer_idle_s_max
+        async with self.connection.router.wheel.limit(wait_s, _unread):
+            while not self.call.writable:
+                await self._change()
+
+    async def until_complete(self) -> None:
+        """Wait for the end of the request, or for a second message, which is an error."""
+        if self.call.ended or self.call.has_second_message:
+            return
+        while not self.call.ended and not self.call.has_second_message:
+            await self._change()
+        async with self.connection.admitting:
+            await self.connection.scheduler.until_admitted(self.call.unread_bytes)
+
+    async def _change(self) -> None:
+        """Wait for the next change of the call's state. Only one task may wait."""
+        self._changed = asyncio.get_running_loop().create_future()
+        await self._changed
+
+    def _on_change(self) -> None:
+        if self.call.cancelled:
+            self.call.listener = None  # cancel the task only once
+            self.task.cancel()
+        elif self._changed is not None and not self._changed.done():
+            self._changed.set_result(None)
+
+    async def _run(self) -> None:
+        try:
+            await self.answer()
+        except Exception as error:
+            self.refuse(*explain(error, text_of(self.call.path)))
+
+    def _done(self, task: "asyncio.Task[None]") -> None:
+        self.connection.router.exchanges.discard(self)
+        self.call.listener = None
+        # A cancelled task keeps its frames, which refer to this object and to snapshots: avoid a
+        # cycle.
+        del self.task
+        if task.cancelled() and self.call.cancelled:
+            self.on_cancelled()
+        elif task.cancelled():
+            self.refuse(Code.UNAVAILABLE, self.stopped_text())
+
+    def on_cancelled(self) -> None:
+        """Called when the client has cancelled the call."""
+
+    def stopped_text(self) -> str:
+        """Return the error text for calls that a stop of the node ends."""
+        return stopping
+
+
+class GrpcExchange(Exchange):
+    """A gRPC call with unary or streaming requests and responses."""
+
+    def __init__(self, connection: CallDispatcher, call: "Call", method: Method) -> None:
+        super().__init__(connection, call)
+        self.method = method
+        self.endless = method.policy.timeout_s is None
+        if self.endless:
+            call.set_endless()
+        client_timeout_s = None if call.timeout_ns is None else call.timeout_ns / 1e9
+        if client_timeout_s is not None and not self.endless:
+            client_timeout_s = min(client_timeout_s, limits.call_s_max)
+        if method.streams_requests:
+            call.allow_silence()
+        self.timeout_s = method.policy.timeout_s if client_timeout_s is None else client_timeout_s
+        # The default timeout of a stream is for its first response only.
+        self.timeout_is_for_opening = client_timeout_s is None and method.streams_answers
+        deadline_s = None
+        if self.timeout_s is not None and not self.timeout_is_for_opening:
+            deadline_s = asyncio.get_running_loop().time() + self.timeout_s
+        self.context = Context(call.headers, connection.peer, deadline_s, connection)
+        if method.streams_answers and self.timeout_s is None:
+            self.context.call = call
+
+    async def answer(self) -> None:
+        """Read the requests, run the handler and send its responses."""
+        if self.method.streams_answers:
+            await self._stream()
+        else:
+            async with self.connection.router.wheel.limit(self.timeout_s, self.context.expired):
+                await self._answer_once()
+        if not self.context.is_handed_over:
+            self._end(Code.OK)
+
+    def refuse(self, code: Code, text: str) -> None:
+        """End the call with *code*."""
+        self._end(code, text)
+
+    def on_cancelled(self) -> None:
+        """Count the call as cancelled."""
+        self._end(Code.CANCELLED)
+
+    def _end(self, code: Code, text: str = "") -> None:
+        # For a cancelled call this sends nothing.
+        self.call.finish(code, text)
+        self.method.counts.finish(code, clock.monotonic() - self.context.begun_s)
+
+    def stopped_text(self) -> str:
+        """Return the error text for calls that a stop of the node ends."""
+        return f"{stopping}: the write may still take effect" if self.context.proposed else stopping
+
+    async def _answer_once(self) -> None:
+        request, reserved_bytes, request_bytes = await self._request()
+        if reserved_bytes == 0:
+            await self._send(await self.method.handler(request, self.context))
+            return
+        async with self.reserve(reserved_bytes, request_bytes):
+            await self._send(await self.method.handler(request, self.context))
+
+    async def _stream(self) -> None:
+        policy, wheel = self.method.policy, self.connection.router.wheel
+        async with (
+            wheel.limit(policy.total_s_max, _snapshot_expired),
+            wheel.limit(self.timeout_s, self.context.expired) as opening,
+        ):
+            request, reserved_bytes, request_bytes = await self._request()
+            async with aclosing(self.method.handler(request, self.context)) as answers:
+                while True:
+                    async with (
+                        wheel.limit(policy.idle_s_max, _snapshot_expired),
+                        self.reserve(reserved_bytes, request_bytes),
+                    ):
+                        answer = await anext(answers, None)
+                        if answer is None:
+                            return
+                        await self._send(answer)
+                    if self.timeout_is_for_opening:
+                        opening.cancel()
+
+    async def _request(self) -> tuple[Any, int, int]:
+        """Return the request, the largest size of its response, and the request's size."""
+        if self.method.streams_requests:
+            return self._requests(), 0, 0
+        # Incomplete requests stay in the session, which counts their memory and limits their time.
+        await self.until_complete()
+        first = await self._next_message()
+        if first is None or await self._next_message() is not None:
+            found = "none" if first is None else "more"
+            raise Unimplemented(f"{self.method.path} takes one request message, got {found}")
+        request = self.method.decode(first)
+        return request, self.method.policy.answer_bytes_max(request), len(first)
+
+    async def _requests(self) -> AsyncIterator[Message]:
+        while (message := await self._next_message()) is not None:
+            yield self.method.decode(message)
+
+    async def _next_message(self) -> bytes | None:
+        """Return the next request message, or None at the end."""
+        while (message := await self._take_message()) is None and not self.call.ended:
+            await self._change()
+        if message is not None:
+            self.method.counts.received += 1
+        return message
+
+    async def _take_message(self) -> bytes | None:
+        """Return the next message, or None if it is not complete; decompress it if necessary."""
+        if not self.call.next_is_compressed:
+            return self.call.next_message()
+        # One message at a time, and connections take turns. Waiting messages stay in the session,
+        # which counts their memory.
+        async with self.connection.decompressing, self.connection.router.decompressing:
+            packed = self.call.take_compressed()
+            return await asyncio.to_thread(decompress, self.call.encoding, packed)
+
+    async def _send(self, answer: Message | bytes) -> None:
+        message = answer if isinstance(answer, bytes) else answer.SerializeToString()
+        await send(self.call, message)
+        self.method.counts.sent += 1
+
+
+class RestExchange(Exchange):
+    """A REST request over HTTP/2."""
+
+    has_begun = False  # a part of the response was sent
+
+    async def answer(self) -> None:
+        """Read the body, pass the request to Rest, and send the response."""
+        router = self.connection.router
+        async with router.wheel.limit(limits.write_timeout_s, _too_slow):
+            await self.until_complete()
+        rest = router.rest
+        status, headers, body = await rest.handle(
+            text_of(self.call.method),
+            text_of(self.call.path),
+            {text_of(name): text_of(value) for name, value in self.call.headers},
+            self.call.take_body(),
+            peer=self.connection.peer,
+            client=self.connection,
+            reserve=self.reserve,
+        )
+        if not isinstance(body, bytes):
+            await self._respond_with_events(status, headers, body)
+        elif len(body) <= limits.answer_piece_bytes:
+            self._respond(status, headers, body)
+        else:
+            await self._respond_in_pieces(status, headers, body)
+
+    async def _respond_with_events(
+        self, status: int, headers: Iterable[tuple[str, str]], events: AsyncGenerator[bytes]
+    ) -> None:
+        """Send each event once the client has read those before it."""
+        self.has_begun = self.endless = True
+        self.call.set_endless()
+        self.call.send_head(status, encoded(headers))
+        async with aclosing(events):
+            async for event in events:
+                self.call.send_data(event, encoded=False)
+                await self.until_writable()
+        self.call.end_response()
+
+    async def _respond_in_pieces(
+        self, status: int, headers: Iterable[tuple[str, str]], body: bytes
+    ) -> None:
+        """Send a large body in pieces, one in each iteration of the event loop."""
+        self.has_begun, is_complete = True, False
+        self.call.send_head(status, encoded(headers))
+        try:
+            for start in range(0, len(body), limits.answer_piece_bytes):
+                self.call.send_data(body[start : start + limits.answer_piece_bytes], encoded=False)
+                await asyncio.sleep(0)
+            is_complete = True
+        finally:
+            self.call.end_response(complete=is_complete)
+
+    def refuse(self, code: Code, text: str) -> None:
+        """Respond with an error; of a response that has begun, only events can tell it."""
+        if self.endless:
+            self.call.send_data(last_event(code, text), encoded=False)
+            self.call.end_response()
+        if self.has_begun:
+            return
+        rest = self.connection.router.rest
+        response = rest.error(code, text)
+        rest.count(text_of(self.call.path), response[0])
+        self._respond(*response)
+
+    def _respond(self, status: int, headers: Iterable[tuple[str, str]], body: bytes) -> None:
+        self.call.respond(status, encoded(headers), body)
+
+
+def encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
+    """Encode headers for HTTP/2, with names in lower case."""
+    return [(name.lower().encode(), value.encode()) for name, value in headers]
+
+
+def _too_slow() -> RegattaError:
+    return DeadlineExceeded("the request body did not arrive in time")
+
+
+def _unread() -> RegattaError:
+    return ResourceExhausted("the answers before this one are not read")
+
+
+def _snapshot_expired() -> RegattaError:
+    return ResourceExhausted("snapshot expired")

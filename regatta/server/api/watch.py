@@ -1,0 +1,192 @@
+"""The service regatta.v1.Watch: sends the changes of a table as they happen."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from regatta.base import clock, limits
+from regatta.base.errors import InvalidArgument, too_long
+from regatta.base.http2 import Call
+from regatta.base.measure import CallCounts
+from regatta.pb.regatta_pb2 import DESCRIPTOR, WatchRequest
+from regatta.server.api.call_context import Context
+from regatta.server.api.resuming import Resuming
+from regatta.server.api.router import CallDispatcher, GrpcExchange
+from regatta.server.api.service import Method, Policy
+from regatta.tables.engine import Engine, ProgressTimer, TableWatch, position_of
+
+if TYPE_CHECKING:  # only followers load gRPC's client
+    from regatta.replication.follower_node import Follower
+
+EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
+
+
+class WatchOptions(NamedTuple):
+    """What many waiting watchers of a table have in common."""
+
+    request: bytes  # without the selected keys and the revision
+    authorization: bytes
+
+
+class Watch:
+    """Handlers of regatta.v1.Watch."""
+
+    descriptor = DESCRIPTOR.services_by_name["Watch"]
+    policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None)}
+
+    def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
+        """*follower* is None unless the settings name a leader."""
+        self._engine, self._resuming = engine, Resuming(engine, follower)
+
+    async def watch(self, request: WatchRequest, context: Context) -> AsyncGenerator[bytes]:
+        """Send the selected pairs if they are wanted, and then their changes.
+
+        A call that has everything waits in native code, see `regatta.tables.watch.watches`. If it is a gRPC
+        stream without a time limit, it is handed over as a whole.
+        """
+        check(request)
+        request.key, request.range_end = selected(request)
+        if isinstance(context, ContinuedContext):
+            watch, told_s = await self._engine.watch(request), context.told_s
+        else:
+            await self._catch_up(request, context)
+            watch, told_s = await self._engine.watch(request), clock.monotonic()
+            for response in await watch.first():
+                yield response
+        table = self._engine.watches.of(watch.replica)
+        timer = ProgressTimer(watch, table.confirmer, request.progress_interval_ms, told_s)
+        while True:
+            found = await watch.next()
+            for response in found:
+                yield response
+            if progress := timer.take(has_changes=bool(found)):
+                yield progress
+            elif not watch.is_current:
+                await asyncio.sleep(0)
+            elif context.call is None:
+                await table.sleep(watch, selected(request), timer)
+            elif self._hand_over(watch, request, context, timer.told_s):
+                return
+            else:
+                await asyncio.sleep(0)  # the node has newer data than it has told yet
+
+    async def _catch_up(self, request: WatchRequest, context: Context) -> None:
+        """Wait until this node's data is new enough for the start of a watch."""
+        position = position_of(request)
+        if position.revision:
+            await self._resuming.wait_for(request, position, context.deadline_s)
+        elif request.linearizable:
+            await self._engine.catch_up(request.table)
+        elif request.table not in self._engine.tables:
+            await self._engine.tables.refresh(limits.learn_tables_s_max)
+
+    def _hand_over(
+        self, watch: TableWatch, request: WatchRequest, context: Context, told_s: float
+    ) -> bool:
+        """Have a watcher that has everything wait for changes. Returns False if it can't."""
+        assert context.call is not None
+        table = self._engine.watches.of(watch.replica)
+        if not table.join(watch):
+            return False
+        common = WatchRequest()
+        common.CopyFrom(request)
+        common.incarnation = watch.incarnation
+        for field in ("key", "range_end", "since_revision", "resume_token", "linearizable"):
+            common.ClearField(field)
+        authorization = (context.metadata("authorization") or "").encode("latin-1")
+        context.is_handed_over = table.native.add(
+            *(context.call, WatchOptions(common.SerializeToString(), authorization)),
+            *(request.key, request.range_end),
+            keys_only=request.keys_only,
+            interval_ms=request.progress_interval_ms,
+            begun_ns=int(context.begun_s * 1e9),
+            told_ns=int(told_s * 1e9),
+        )
+        if context.is_handed_over and request.progress_interval_ms:
+            table.tell_progress()
+        return context.is_handed_over
+
+
+class ContinuedContext(Context):
+    """The context of a watcher that native code has given back."""
+
+    told_s: float  # when it was last sent the progress
+
+
+class ContinuedWatch(GrpcExchange):
+    """Continues the call of such a watcher."""
+
+    def __init__(
+        self,
+        connection: CallDispatcher,
+        call: Call,
+        method: Method,
+        request: WatchRequest,
+        authorization: bytes,
+        begun_s: float,
+        told_s: float,
+    ) -> None:
+        super().__init__(connection, call, method)
+        self._request_message = request
+        headers = [(b"authorization", authorization)] if authorization else []
+        self.context = context = ContinuedContext(headers, connection.peer, None, connection)
+        context.call, context.begun_s, context.told_s = call, begun_s, told_s
+
+    async def _request(self) -> tuple[Any, int, int]:
+        return self._request_message, 0, 0
+
+
+class WatchContinuer:
+    """Continues watchers that are behind, with the rights that they have now."""
+
+    def __init__(self, method: Method) -> None:
+        """*method* is Watch, as the router calls it."""
+        self._method = method
+
+    def resume(
+        self,
+        call: Call,
+        options: object,
+        selected: tuple[bytes, bytes],
+        revision: int,
+        begun_ns: int,
+        told_ns: int,
+    ) -> asyncio.Future[None] | None:
+        """Continue a call after *revision*, and return its task."""
+        assert isinstance(options, WatchOptions)
+        connection = call.connection
+        if not isinstance(connection, CallDispatcher):
+            return None  # it is being closed
+        request = WatchRequest.FromString(options.request)
+        request.key, request.range_end = selected
+        request.since_revision = revision
+        exchange = ContinuedWatch(
+            *(connection, call, self._method, request, options.authorization),
+            *(begun_ns / 1e9, told_ns / 1e9),
+        )
+        exchange.start()
+        return getattr(exchange, "task", None)
+
+    @property
+    def counts(self) -> CallCounts:
+        """The counts of the method."""
+        return self._method.counts
+
+
+def selected(request: WatchRequest) -> tuple[bytes, bytes]:
+    """Return the key and range_end that a request selects, as in a RangeRequest."""
+    return (request.key, request.range_end) if request.key else EVERY_KEY
+
+
+def check(request: WatchRequest) -> None:
+    """Raise the error for an invalid request."""
+    if not request.table:
+        raise InvalidArgument("table must be set")
+    if request.range_end and not request.key:
+        raise InvalidArgument("key must be set if range_end is")
+    if len(request.incarnation) not in (0, 16):
+        raise InvalidArgument("incarnation must be that of an earlier response, with 16 bytes")
+    for field in ("key", "range_end"):
+        size = len(getattr(request, field))
+        if size > limits.key_bytes_max:
+            raise too_long(field, size)

@@ -1,0 +1,292 @@
+"""Checks the token and the rights of each call before its method runs.
+
+It logs every administrative call, and a limited number of denied ones.
+"""
+
+import hmac
+import logging
+from collections.abc import AsyncGenerator, Callable, Mapping
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from google.protobuf.message import Message
+
+from regatta.base import limits
+from regatta.base.errors import PermissionDenied, RegattaError, Unauthenticated
+from regatta.base.paced_log import PacedLog
+from regatta.base.printable import client_name, printable, table_name
+from regatta.server.api.call_context import Context
+from regatta.server.api.service import Method
+from regatta.server.api.watch import selected
+from regatta.tables.kv._permissions import RIGHTS, Access, Rights
+
+READ, WRITE, ADMIN = RIGHTS["read"], RIGHTS["write"], RIGHTS["admin"]
+ALL_KEYS = (b"\0", b"\0")  # key and range_end that select all keys
+NO_TOKEN = "Request unauthenticated with bearer"  # clients compare these error texts
+open_services = ("grpc.health.v1.Health",)  # open to all, since orchestrators have no token
+
+log = logging.getLogger("regatta.access")
+
+
+def call_unchanged(method: Method, request: Any, context: Context) -> Any:
+    """Call a method whose response reveals nothing beyond the permission that it requires."""
+    return method.handler(request, context)
+
+
+class Rule(NamedTuple):
+    """The rights that a method requires."""
+
+    allows: Callable[[Rights, Any], bool]  # takes the caller's rights and the request
+    what: str  # what the caller may not do, for the error text
+    is_act: bool = False  # administrative, so that each call is logged
+    # Calls the method, and withholds what the caller may not learn from the response.
+    call: Callable[[Method, Any, Context], Any] = call_unchanged
+
+
+def may_read(rights: Rights, request: Any) -> bool:
+    """Check a Range."""
+    return rights.allows(READ, request.table, request.key, request.range_end)
+
+
+def may_put(rights: Rights, request: Any) -> bool:
+    """Check a Put, which with prev_kv also returns the previous pair."""
+    allowed = rights.allows(WRITE, request.table, request.key)
+    return allowed and (not request.prev_kv or rights.allows(READ, request.table, request.key))
+
+
+def may_delete(rights: Rights, request: Any) -> bool:
+    """Check a DeleteRange, which with prev_kv also returns the previous pairs."""
+    allowed = rights.allows(WRITE, request.table, request.key, request.range_end)
+    return allowed and (not request.prev_kv or may_read(rights, request))
+
+
+def may_touch(rights: Rights, request: Any) -> bool:
+    """Check a Touch. Adding a TTL needs no more than deleting the keys does."""
+    return rights.allows(WRITE, request.table, request.key, request.range_end)
+
+
+def may_increment(rights: Rights, request: Any) -> bool:
+    """Check an Increment, which returns the new value."""
+    key = request.table, request.key
+    return rights.allows(WRITE, *key) and rights.allows(READ, *key)
+
+
+def may_run(rights: Rights, request: Any) -> bool:
+    """Check a Txn."""
+    return rights.allows_txn(request.table, request.message)
+
+
+def may_administer(rights: Rights, request: Any) -> bool:
+    """Check a call that creates or deletes a table."""
+    return rights.allows(ADMIN, request.name.encode(), *ALL_KEYS)
+
+
+def may_watch(rights: Rights, request: Any) -> bool:
+    """Check a Watch, which needs the rights of a Range over the same keys."""
+    return rights.allows(READ, request.table, *selected(request))
+
+
+def may_back_up(rights: Rights, request: Any) -> bool:
+    """Check a call that returns a whole table."""
+    return rights.allows(READ, request.table, *ALL_KEYS)
+
+
+def is_known(rights: Rights, request: Any) -> bool:
+    """Allow a call that every subject may make."""
+    return True
+
+
+def may_follow(rights: Rights, request: Any) -> bool:
+    """Check a call that only a follower has a reason to make."""
+    return rights.allows_any_table(READ)
+
+
+# The count of a range would let a caller without read permission list keys by bisection. The write
+# itself is allowed, since clients ask for the count whether or not their caller needs it.
+
+
+def is_unreadable_range(request: Any, context: Context) -> bool:
+    """Return whether a write selects a range of keys that the caller may not read."""
+    rights = context.rights
+    return bool(request.range_end) and rights is not None and not may_read(rights, request)
+
+
+def call_delete(method: Method, request: Any, context: Context) -> Any:
+    """Call DeleteRange, without counting an unreadable range."""
+    if is_unreadable_range(request, context):
+        request.count = False
+    return method.handler(request, context)
+
+
+async def call_touch(method: Method, request: Any, context: Context) -> Any:
+    """Call Touch, and withhold the count of an unreadable range."""
+    is_withheld = is_unreadable_range(request, context)  # first: the handler changes the request
+    response = await method.handler(request, context)
+    if is_withheld:
+        response.touched = 0
+    return response
+
+
+def call_txn(method: Method, request: Any, context: Context) -> Any:
+    """Call Txn, without counting the unreadable ranges that it deletes."""
+    if context.rights is not None:
+        message = context.rights.without_unreadable_counts(request.table, request.message)
+        if message is not request.message:
+            request = method.decode(message)
+    return method.handler(request, context)
+
+
+READS = Rule(may_read, "read these keys")
+INCREMENTS = Rule(may_increment, "read and write this key")
+WHOLE_TABLE = Rule(may_back_up, "read the whole table")
+WHOLE_AT_POSITION = Rule(
+    lambda rights, request: may_back_up(rights, request.position), "read the whole table"
+)
+KNOWN = Rule(is_known, "do this")
+FOLLOWER = Rule(may_follow, "follow, which needs read permission on a whole table")
+TABLES = Rule(may_administer, "administer this table", is_act=True)
+NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
+
+# By the method's path. All other methods have the rule NODE. docs/security.md lists them all.
+RULES = {
+    "/regatta.v1.KV/Range": READS,
+    "/regatta.v1.KV/IterateRange": READS,
+    "/regatta.v1.KV/Put": Rule(may_put, "write this key, or not with prev_kv"),
+    "/regatta.v1.KV/DeleteRange": Rule(
+        may_delete, "delete these keys, or not with prev_kv", call=call_delete
+    ),
+    "/regatta.v1.KV/Touch": Rule(may_touch, "write these keys", call=call_touch),
+    "/regatta.v1.KV/Increment": INCREMENTS,
+    "/regatta.v1.KV/IncrementWithTtl": INCREMENTS,
+    "/regatta.v1.KV/Txn": Rule(
+        may_run, "read or write all that the transaction does", call=call_txn
+    ),
+    "/regatta.v1.Watch/Watch": Rule(may_watch, "read these keys"),
+    "/regatta.v1.Tables/Create": TABLES,
+    "/regatta.v1.Tables/Delete": TABLES,
+    # Their responses leave out tables on which the caller has no rights.
+    "/regatta.v1.Tables/List": KNOWN,
+    "/regatta.v1.Cluster/Status": KNOWN,
+    "/replication.v1.Metadata/Get": KNOWN,
+    "/regatta.v1.Replication/Status": KNOWN,
+    "/regatta.v1.Cluster/MemberList": KNOWN,
+    "/regatta.v1.Members/List": NODE._replace(is_act=False),
+    "/regatta.v1.Maintenance/Hash": Rule(
+        lambda rights, _: rights.allows_all(READ), "read all tables"
+    ),
+    "/maintenance.v1.Maintenance/Backup": WHOLE_TABLE,
+    "/replication.v1.Log/Replicate": WHOLE_TABLE,
+    "/replication.v1.Snapshot/Stream": WHOLE_TABLE,
+    "/regatta.following.v1.Leader/Follow": FOLLOWER,
+    "/regatta.following.v1.Leader/Report": FOLLOWER,
+    "/regatta.following.v1.Leader/Copy": WHOLE_AT_POSITION,
+    "/regatta.following.v1.Leader/Digests": WHOLE_AT_POSITION,
+    "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo": KNOWN,
+    "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo": KNOWN,
+}
+
+
+class Authorizer:
+    """Wraps the methods of a node so that they refuse calls without the necessary rights."""
+
+    def __init__(self, access: Access | None, tokens: Mapping[str, str]) -> None:
+        """*access* has the rights of all subjects, or is None if all calls are allowed.
+
+        *tokens* are by service.
+        """
+        self._access = access
+        self._tokens = {service: token for service, token in tokens.items() if token}
+        self._denials = PacedLog(log, limits.denied_lines_max, limits.denied_lines_s)
+
+    def guarded(self, methods: Mapping[str, Method]) -> dict[str, Method]:
+        """Return *methods* with handlers that check the caller's rights first."""
+        return {path: self._guarded(method) for path, method in methods.items()}
+
+    def _guarded(self, method: Method) -> Method:
+        service = method.path.split("/")[1]
+        token = self._tokens.get(service)
+        if service in open_services or (self._access is None and token is None):
+            return method
+        rule = RULES.get(method.path, NODE)
+        what = method.path[1:]
+        is_endless = method.streams_answers and method.policy.timeout_s is None
+
+        def check(request: Any, context: Context) -> None:
+            try:
+                self._admit(rule, token, request, context)
+            except RegattaError as error:
+                caller = client_name(context.peer)
+                self._denials.info("%s is denied %s%s: %s", caller, what, table_in(request), error)
+                raise
+
+        async def checked(answers: Any, request: Any, context: Context) -> AsyncGenerator[Any]:
+            """Check the rights again before each answer, since they may be withdrawn meanwhile."""
+            async with aclosing(answers):
+                async for answer in answers:
+                    check(request, context)
+                    yield answer
+
+        def handler(request: Any, context: Context) -> Any:
+            check(request, context)
+            if rule.is_act:
+                log.info("%s calls %s%s", context.caller_name, what, request_text(request))
+            answers = rule.call(method, request, context)
+            return checked(answers, request, context) if is_endless else answers
+
+        return replace(method, handler=handler)
+
+    def _admit(self, rule: Rule, token: str | None, request: Any, context: Context) -> None:
+        """Raise Unauthenticated or PermissionDenied if the call is not allowed."""
+        if token is not None:
+            check_token(token, context)
+        if self._access is not None:
+            context.rights = self._authorize(rule, request, context)
+
+    def _authorize(self, rule: Rule, request: Any, context: Context) -> Rights:
+        """Return the caller's rights, or raise the error if they don't allow the call."""
+        assert self._access is not None
+        header = context.metadata("authorization") or ""
+        rights = self._access.find(context.peer.common_name.encode(), header.encode("latin-1"))
+        if rights is None:
+            if context.peer.common_name and not header:
+                raise PermissionDenied(
+                    f"no rights are granted to the certificate's name {context.peer.common_name}"
+                )
+            token_in(header)
+            raise Unauthenticated("Invalid token")
+        if not rule.allows(rights, request):
+            raise PermissionDenied(
+                f"{rights.subject} may not {rule.what}: the node's file of rights doesn't grant it"
+            )
+        return rights
+
+
+def check_token(token: str, context: Context) -> None:
+    """Raise Unauthenticated unless the call has the *token* of its service."""
+    found = token_in(context.metadata("authorization") or "")
+    if not hmac.compare_digest(found.encode("latin-1"), token.encode()):
+        raise Unauthenticated("Invalid token")
+
+
+def token_in(header: str) -> str:
+    """Return the token of an authorization header. Raises Unauthenticated if there is none."""
+    scheme, space, token = header.partition(" ")
+    if header and not space:
+        raise Unauthenticated("Bad authorization string")
+    if scheme.lower() != "bearer":
+        raise Unauthenticated(NO_TOKEN)
+    return token
+
+
+def table_in(request: Any) -> str:
+    """Return the table of a request for the log, which must not have keys."""
+    name = getattr(request, "table", b"") or getattr(request, "name", b"")
+    data = name.encode() if isinstance(name, str) else name
+    return f" on table {table_name(data[: limits.table_name_bytes_max])}" if data else ""
+
+
+def request_text(request: Any) -> str:
+    """Return the fields of an administrative request for the log."""
+    text = " ".join(str(request).split()) if isinstance(request, Message) else ""
+    return f" {printable(text)}" if text else ""

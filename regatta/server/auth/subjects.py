@@ -1,0 +1,166 @@
+"""Parses the access-control file: subjects, their certificates and tokens, and their grants."""
+
+import re
+from base64 import b64decode
+from collections.abc import Iterator, Mapping, Sequence
+from hashlib import sha256
+from typing import Any, NamedTuple
+
+from regatta.base import limits
+from regatta.config.file_formats import FormatError, parse
+from regatta.config.flags import nearest, quoted, split_list
+from regatta.config.stray_characters import slip_in, slip_on
+from regatta.tables.kv._permissions import RIGHTS, Rights
+
+name_bytes_max = 64  # of a common name (RFC 5280); reader processes can't forward longer ones
+HASH = re.compile(r"([0-9a-fA-F]{64})(?:\s+\*?-)?")  # sha256sum adds a hyphen
+NO_TOKEN = sha256(b"").digest()
+SUBJECT_KEYS = ("cn", "token-sha256", "grants")
+GRANT_KEYS = ("rights", "table", "table-prefix", "key-prefix", "key-prefix-base64")
+
+Grant = tuple[int, bytes, bool, bytes]  # as Rights takes it
+
+
+class Subjects(NamedTuple):
+    """The rights of all subjects, by certificate name and by token."""
+
+    names: dict[bytes, Rights]  # by the name in their certificates
+    tokens: dict[bytes, Rights]  # by the SHA-256 of their tokens
+    warnings: list[str]  # about values that are probably mistakes
+
+
+def subjects_in(text: str) -> Subjects:
+    """Parse the text of a file. Raises FormatError, which names the fault and its where."""
+    found = Subjects({}, {}, [])
+    for subject, entry in parse("yaml", text).items():
+        fields = checked(entry, SUBJECT_KEYS, subject)
+        names, hashes = texts(fields, "cn", subject), texts(fields, "token-sha256", subject)
+        if not names and not hashes:
+            raise FormatError(f"{subject}: cn or token-sha256 must say how it is known")
+        rights = Rights(subject, grants_of(fields, subject))
+        for name in names:
+            add(found.names, name_of(name, subject), rights, f"cn {quoted(name)}")
+        for one in hashes:
+            add(found.tokens, hash_of(one, subject), rights, f"token-sha256 {one}")
+        found.warnings.extend(warnings_about(fields, subject))
+    if not found.names and not found.tokens:
+        raise FormatError("it names nobody")  # the file may be half written
+    return found
+
+
+def warnings_about(fields: Mapping[str, Any], subject: str) -> Iterator[str]:
+    """Yield a warning for each value that is valid but probably a mistake."""
+    for name in texts(fields, "cn", subject):
+        if warning := warning_about("cn", name):
+            yield f"{subject}: {warning}"
+    for number, grant in enumerate(fields["grants"], 1):
+        for key in ("table", "table-prefix", "key-prefix"):
+            if warning := warning_about(key, grant.get(key, "")):
+                yield f"{subject}, grant {number}: {warning}"
+
+
+def warning_about(key: str, text: str) -> str:
+    """Return why the value of *key* is probably a mistake, or "" if it looks right."""
+    stem = text.rstrip("*")
+    if "*" not in text:
+        slip = slip_in(text)
+        return f"{key} {quoted(text)} is taken as it is, and has {slip}" if slip else ""
+    hint = "name each"
+    if key != "cn" and "*" not in stem:
+        prefix = key if key.endswith("-prefix") else f"{key}-prefix"
+        hint = f"write {prefix}: {stem}" if stem else f"leave out {key} for all"
+    return f"{key} {quoted(text)} stands for that very text, star included: {hint}"
+
+
+def checked(entry: Any, known: Sequence[str], where: str) -> Mapping[str, Any]:
+    """Return *entry*, which must be a map with no other keys than *known*, and no empty values."""
+    if not isinstance(entry, Mapping):
+        reason = slip_on(entry) if isinstance(entry, str) else ""
+        problem = f"{where}: there must be a map of {', '.join(known)}"
+        raise FormatError(f"{problem}: {reason}" if reason else problem)
+    for key, value in entry.items():
+        if key not in known:
+            near = nearest(key, known)
+            hint = f"did you mean {near}?" if near else f"there are {', '.join(known)}"
+            raise FormatError(f"{where}: {quoted(key)} is unknown: {hint}")
+        if value in (None, ""):  # an empty prefix would match everything
+            raise FormatError(f"{where}: {key} must not be empty")
+    return entry
+
+
+def texts(fields: Mapping[str, Any], key: str, where: str) -> list[str]:
+    """Return the value of *key* as a list of texts; it is a text, a list of texts, or missing."""
+    value = fields.get(key, [])
+    found = value if isinstance(value, list) else [value]
+    if not all(isinstance(text, str) and text for text in found):
+        raise FormatError(f"{where}: {key} must be a text or a list of texts")
+    return found
+
+
+def name_of(name: str, subject: str) -> bytes:
+    """Return a certificate's common name as bytes, which must not be too long."""
+    if len(name.encode()) > name_bytes_max:
+        raise FormatError(f"{subject}: cn has more than {name_bytes_max} bytes")
+    return name.encode()
+
+
+def hash_of(text: str, subject: str) -> bytes:
+    """Decode a SHA-256 in hexadecimal."""
+    found = HASH.fullmatch(text)
+    if not found:
+        raise FormatError(f"{subject}: token-sha256 must be 64 hexadecimal digits")
+    if bytes.fromhex(found[1]) == NO_TOKEN:
+        raise FormatError(f"{subject}: token-sha256 is the hash of nothing, not of a token")
+    return bytes.fromhex(found[1])
+
+
+def add(known: dict[bytes, Rights], key: bytes, rights: Rights, what: str) -> None:
+    """Store the rights of a name or hash, which must not belong to another subject already."""
+    if key in known:
+        raise FormatError(f"{what} belongs to {known[key].subject} and {rights.subject}")
+    known[key] = rights
+
+
+def grants_of(fields: Mapping[str, Any], subject: str) -> list[Grant]:
+    """Return the grants of a subject."""
+    grants = fields.get("grants")
+    if not isinstance(grants, list):
+        raise FormatError(f"{subject}: grants must be a list")
+    if len(grants) > limits.access_grants_max:
+        raise FormatError(
+            f"{subject} has more than {limits.access_grants_max} grants: table-prefix may join some"
+        )
+    return [grant_of(one, f"{subject}, grant {number}") for number, one in enumerate(grants, 1)]
+
+
+def grant_of(entry: Any, where: str) -> Grant:
+    """Parse one grant. Without a table it is for all tables, without a key prefix for all keys."""
+    fields = checked(entry, GRANT_KEYS, where)
+    names = [name for text in texts(fields, "rights", where) for name in split_list(text)]
+    if not names or not RIGHTS.keys() >= set(names):
+        raise FormatError(f"{where}: rights must be some of {', '.join(RIGHTS)}")
+    for one, other in (("table", "table-prefix"), ("key-prefix", "key-prefix-base64")):
+        if one in fields and other in fields:
+            raise FormatError(f"{where}: only one of {one} and {other} can be there")
+    key_prefix = key_prefix_of(fields, where)
+    if key_prefix and "admin" in names:
+        raise FormatError(f"{where}: the right admin is for whole tables, without a key's prefix")
+    table = text_of(fields, "table", where) or text_of(fields, "table-prefix", where)
+    return sum(RIGHTS[name] for name in set(names)), table, "table" not in fields, key_prefix
+
+
+def key_prefix_of(fields: Mapping[str, Any], where: str) -> bytes:
+    """Return the key prefix of a grant, "" if it has none."""
+    encoded = text_of(fields, "key-prefix-base64", where)
+    try:
+        return b64decode(encoded, validate=True) or text_of(fields, "key-prefix", where)
+    except ValueError:
+        raise FormatError(f"{where}: key-prefix-base64 is not base64") from None
+
+
+def text_of(fields: Mapping[str, Any], key: str, where: str) -> bytes:
+    """Return the value of *key*, which must be a text, or "" if it is missing."""
+    text = fields.get(key, "")
+    if not isinstance(text, str):
+        raise FormatError(f"{where}: {key} must be a text")
+    return text.encode()

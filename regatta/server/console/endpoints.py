@@ -1,0 +1,445 @@
+"""The calls of the pages; a caller has the same rights as at the clients' port."""
+
+import asyncio
+from base64 import b64decode, b64encode
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict
+from functools import partial
+from typing import Any
+
+from google.protobuf.message import Message
+
+from regatta.base import clock, limits
+from regatta.base.errors import (
+    TABLE_NOT_FOUND,
+    Aborted,
+    InvalidArgument,
+    NotFound,
+    PermissionDenied,
+    Unauthenticated,
+    Unavailable,
+)
+from regatta.base.http2 import memory_state
+from regatta.base.measure.call_counters import call_bounds_s
+from regatta.config import FLAGS, Settings
+from regatta.kafka.catch_up import unknown
+from regatta.kafka.metrics import TopicMetrics
+from regatta.pb.mvcc_pb2 import Compare, KeyValue, RequestOp
+from regatta.pb.regatta_pb2 import (
+    ListMembersRequest,
+    MemberListRequest,
+    RangeRequest,
+    RangeResponse,
+    ReplicationStatusRequest,
+    TxnRequest,
+    TxnResponse,
+    WatchRequest,
+)
+from regatta.server.admin import NodeParts, NodeStatus
+from regatta.server.admin.rates import Counts, count_calls, kind_of
+from regatta.server.api import event_stream
+from regatta.server.api.call_context import Context
+from regatta.server.api.cluster import visible_tables
+from regatta.server.api.event_stream import end_of_prefix
+from regatta.server.api.json_codec import PLAIN
+from regatta.server.console import health, key_browser as keys
+from regatta.tables.engine import TableFigures
+
+value_bytes_max = 256 * limits.KIB  # that are shown, and that can be edited
+tables_max = 1_000  # of an answer
+partitions_max = 1_000  # of a topic
+CHANGED = "somebody else has changed this key: look at it again"
+EXISTS = "there is such a key already: choose it in the list to change it"
+READ_ONLY = "the console only reads: start the node with --console.write to change data here"
+
+Json = dict[str, Any]
+Events = AsyncGenerator[bytes]
+Fields = Mapping[str, Any]
+
+# How tables can be sorted.
+ORDERS: dict[str, Callable[[TableFigures], Any]] = {
+    "name": lambda table: table.name,
+    "size": lambda table: (-table.data_bytes, table.name),
+    "trouble": lambda table: (
+        not table.failure,
+        table.leader != 0,
+        table.applied - table.committed,
+        table.name,
+    ),
+}
+
+
+class Endpoints:
+    """Answers the routes below /console/api, each by the method of its name."""
+
+    routes = (
+        *("health", "overview", "rates", "tables", "revision"),
+        *("keys", "search", "pair", "changes", "members", "topics", "replication", "settings"),
+        *("put", "delete"),
+    )
+
+    def __init__(self, status: NodeStatus, settings: Settings) -> None:
+        self._status = status
+        self._settings = settings
+        self._all_tables = asyncio.Lock()  # one call at a time reads them, for the sake of clients
+
+    async def identify(self, context: Context) -> None:
+        """Find the caller's rights. Raises Unauthenticated, PermissionDenied or Unavailable."""
+        await self._call("Cluster/MemberList", MemberListRequest(), context)
+
+    async def answer(self, route: str, fields: Fields, context: Context) -> Json | Events:
+        """Answer a call of who was identified. Raises RegattaError."""
+        if route not in self.routes:
+            raise NotFound(f"no such path; there are {', '.join(self.routes)}")
+        handler: Callable[[Fields, Context], Awaitable[Json | Events]] = getattr(self, route)
+        return await handler(fields, context)
+
+    # The node.
+
+    async def health(self, fields: Fields, context: Context) -> Json:
+        """Answer which node this is, and what is wrong with it or with others."""
+        return await asyncio.to_thread(health.describe, self._status, self._node, self._settings)
+
+    async def overview(self, fields: Fields, context: Context) -> Json:
+        """Answer what the node has, and what it does."""
+        return await asyncio.to_thread(self._describe, self._node)
+
+    def _describe(self, node: NodeParts) -> Json:
+        engine, writers = node.engine, node.engine.status.writers
+        pending_count, _ = engine.status.pending
+        memory = memory_state()
+        free_bytes, disk_bytes = writers["data"].environment.disk_bytes()
+        return {
+            "connection_count": node.listener.connection_count,
+            "pending_write_count": pending_count,
+            "memory_bytes": sum(memory[kind] for kind in ("received", "making", "unsent")),
+            "memory_bytes_max": memory["max"],
+            "stored_bytes": {name: used_bytes(one.environment) for name, one in writers.items()},
+            "disk_free_bytes": free_bytes,
+            "disk_bytes": disk_bytes,
+            "calls": self._calls_by_period(node),
+            "bounds_s": call_bounds_s,
+            "client": self._client(node),
+            "can_write": self._settings.console.write,
+            "writes_make_tables": self._settings.tables.auto_create,
+        }
+
+    def _calls_by_period(self, node: NodeParts) -> Json:
+        now, rates = count_calls(node), self._status.rates
+        found = {"start": period(clock.monotonic() - self._status.begun_s, now)}
+        return found | {"minute": period(*rates.last_minute(now))} if rates else found
+
+    async def rates(self, fields: Fields, context: Context) -> Json:
+        """Answer how busy the node was in the last hour, the oldest first."""
+        now_s, rates = clock.monotonic(), self._status.rates
+        looks = rates.hour if rates else ()
+        return {"looks": [one._asdict() | {"age_s": now_s - one.at_s} for one in looks]}
+
+    def _client(self, node: NodeParts) -> Json:
+        """Return what commands need to reach the clients' port."""
+        api = self._settings.api
+        addresses = node.listener.addresses
+        return {
+            "address": str(api.address),
+            "port": addresses[0][1] if addresses else 0,
+            "is_self_signed": self._settings.dev_mode,
+            "wants_certificate": api.ca_filename is not None,
+            "wants_token": api.access_filename is not None,
+            "has_reflection": api.reflection_api,
+        }
+
+    async def settings(self, fields: Fields, context: Context) -> Json:
+        """Answer every flag: its value, without secrets, and where that is from."""
+        if not context.is_administrator:
+            raise PermissionDenied("only those may see the settings who administer all tables")
+        given, shown = self._settings.given, self._settings.shown
+        return {
+            "groups": [
+                {
+                    "title": FLAGS.titles[group],
+                    "flags": [
+                        {
+                            "name": flag.name,
+                            "value": shown[flag.name],
+                            "default": flag.default,
+                            "place": given.get(flag.name, ""),
+                            "help": flag.help,
+                        }
+                        for flag in flags
+                    ],
+                }
+                for group, flags in FLAGS.groups().items()
+            ]
+        }
+
+    async def members(self, fields: Fields, context: Context) -> Json:
+        """Answer the nodes; only their names and addresses to who may not administer them."""
+        found = await self._call("Cluster/MemberList", MemberListRequest(), context)
+        if context.is_administrator:
+            with suppress(Unauthenticated):  # --maintenance.token may ask for another token
+                found = await self._call("Members/List", ListMembersRequest(), context)
+        own = self._node.engine.node
+        return {"own": own, "members": [as_json(member) for member in found.members]}
+
+    async def topics(self, fields: Fields, context: Context) -> Json:
+        """Answer how far this node has consumed its topics."""
+        consumer = self._node.consumer
+        if consumer is None:
+            return {"topics": []}
+        known = {topic.topic: topic for topic in consumer.metrics.topics}
+        found = []
+        for name in filter(lambda name: context.may_see(name.encode()), consumer.topics):
+            stored = await asyncio.to_thread(self._node.engine.positions, name.encode())
+            partitions = [
+                {
+                    "partition": one.partition,
+                    "position": one.next,
+                    "applied_count": one.applied,
+                    "skipped_count": one.skipped,
+                }
+                for one in stored[:partitions_max]
+            ]
+            metrics = known.get(name) or TopicMetrics(name, 0, 0, 0, 0, 0, unknown, 0)
+            found.append({**asdict(metrics), "partitions": partitions})
+        is_connected = consumer.metrics.broker_count > 0
+        return {"group": consumer.group_id, "is_connected": is_connected, "topics": found}
+
+    async def replication(self, fields: Fields, context: Context) -> Json:
+        """Answer whom this node follows, with the tables that wait or lag most, and who follows."""
+        found = await self._call("Replication/Status", ReplicationStatusRequest(), context)
+        tables = sorted(found.tables, key=lambda one: (not one.waits_for, -(one.lag_ms // 5000)))
+        return {
+            "leader": found.leader,
+            "problem": found.problem,
+            "is_promoted": found.is_promoted,
+            "lag_ms": found.lag_ms,
+            "count": len(tables),
+            "tables": [as_json(one) for one in tables[:tables_max]],
+            "followers": [as_json(one) for one in found.followers],
+        }
+
+    # Tables.
+
+    async def tables(self, fields: Fields, context: Context) -> Json:
+        """Answer how tables are on this node, the first *limit* in an order, or after a name.
+
+        With a *text* these are the tables that have it in their names.
+        """
+        engine, limit = self._node.engine, number_in(fields, "limit", tables_max)
+        after, order = bytes_in(fields, "after"), str(fields.get("order", "name"))
+        if order not in ORDERS:
+            raise InvalidArgument(f"order must be one of {', '.join(ORDERS)}")
+
+        text = keys.folded(str(fields.get("text", "")))
+
+        def is_wanted(name: bytes) -> bool:
+            return name > after and text in keys.folded(name.decode(errors="replace"))
+
+        def find() -> list[TableFigures]:
+            seen = visible_tables(engine.status.tables(), context)
+            return sorted((one for one in seen if is_wanted(one.name)), key=ORDERS[order])
+
+        async with self._all_tables:
+            found = await asyncio.to_thread(find)
+        rows = []
+        for number, one in enumerate(found[:limit], 1):
+            rows.append(self._describe_table(one) | {"has_sizes": context.may_measure(one.name)})
+            if number % limits.metrics_slice_tables == 0:
+                await asyncio.sleep(0)
+        return {"count": len(found), "tables": rows}
+
+    def _describe_table(self, table: TableFigures) -> Json:
+        return {
+            "name": encoded(table.name),
+            "key_count": table.key_count,
+            "data_bytes": table.data_bytes,
+            "log_bytes": table.log_bytes,
+            "leader": table.leader,
+            "term": table.term,
+            "committed": table.committed,
+            "applied": table.applied,
+            "failure": table.failure,
+            "is_read_only": table.name.decode(errors="replace") in self._settings.kafka.topics,
+            "behind": self._node.engine.status.followers(table.name),
+        }
+
+    async def keys(self, fields: Fields, context: Context) -> Json:
+        """Answer a page of keys and folders directly below a prefix."""
+        found = await keys.page(
+            partial(self._range, context=context),
+            bytes_in(fields, "table"),
+            bytes_in(fields, "prefix"),
+            bytes_in(fields, "separator"),
+            bytes_in(fields, "after"),
+            number_in(fields, "limit", keys.entries_max),
+        )
+        return {
+            "entries": [
+                [encoded(one.name), one.revision, one.key_count, one.has_more]
+                for one in found.entries
+            ],
+            "after": encoded(found.after),
+        }
+
+    async def search(self, fields: Fields, context: Context) -> Json:
+        """Answer some of the keys that have a text in them, and how many were looked at."""
+        text = fields.get("text")
+        if not isinstance(text, str) or not text:
+            raise InvalidArgument("text must be set, and be a string")
+        found = await keys.search(
+            partial(self._range, context=context),
+            bytes_in(fields, "table"),
+            bytes_in(fields, "prefix"),
+            text,
+            bytes_in(fields, "after"),
+        )
+        return {
+            "keys": list(map(encoded, found.keys)),
+            "searched_count": found.searched_count,
+            "after": encoded(found.after),
+        }
+
+    async def revision(self, fields: Fields, context: Context) -> Json:
+        """Answer how far a table is, by which pages know whether it has changed."""
+        return {"revision": self._applied(bytes_in(fields, "table"), context)}
+
+    def _applied(self, table: bytes, context: Context) -> int:
+        replica = self._node.engine.tables.intact.get(table) if context.may_see(table) else None
+        if replica is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        return replica.applied
+
+    async def pair(self, fields: Fields, context: Context) -> Json:
+        """Answer one key with its value, of a long one with a part from *offset* on."""
+        offset = number_in({"offset": 0} | dict(fields), "offset", limits.value_bytes_max, 0)
+        request = RangeRequest(table=bytes_in(fields, "table"), key=bytes_in(fields, "key"))
+        response = await self._range(request, context)
+        if not response.kvs:
+            raise NotFound("key not found")
+        (pair,) = response.kvs
+        return {
+            "value": encoded(pair.value[offset : offset + value_bytes_max]),
+            "size": len(pair.value),
+            "create_revision": pair.create_revision,
+            "mod_revision": pair.mod_revision,
+            "table_revision": self._applied(request.table, context),
+            "deadline_ms": pair.deadline_ms,
+        }
+
+    async def changes(self, fields: Fields, context: Context) -> Events:
+        """Answer the changes of keys that begin with a prefix as server-sent events."""
+        if self._status.phase:
+            raise Unavailable(self._status.phase)
+        prefix = bytes_in(fields, "prefix")
+        request = WatchRequest(
+            table=bytes_in(fields, "table"),
+            key=prefix,
+            range_end=end_of_prefix(prefix) if prefix else b"",
+            keys_only=True,
+            newest_only=True,
+            progress_interval_ms=event_stream.quiet_ms_max,
+        )
+        if after := fields.get("after"):
+            event_stream.continue_after(request, str(after))
+        responses = self._node.router.methods[b"/regatta.v1.Watch/Watch"].handler(request, context)
+        return event_stream.events(responses, await anext(responses), PLAIN)
+
+    async def put(self, fields: Fields, context: Context) -> Json:
+        """Store one pair, if the key still has the *revision* that the caller knows, 0 for none.
+
+        It keeps the deadline that it has.
+        """
+        put = RequestOp.Put(key=bytes_in(fields, "key"), value=bytes_in(fields, "value"))
+        answer = await self._change(RequestOp(request_put=put), fields, context)
+        return {"revision": answer.header.revision}
+
+    async def delete(self, fields: Fields, context: Context) -> Json:
+        """Delete one key, if it still has the *revision* that the caller knows."""
+        deletion = RequestOp.DeleteRange(key=bytes_in(fields, "key"))
+        await self._change(RequestOp(request_delete_range=deletion), fields, context)
+        return {}
+
+    async def _change(self, operation: RequestOp, fields: Fields, context: Context) -> TxnResponse:
+        """Do it if the key is as the caller knows it. Raises Aborted."""
+        if not self._settings.console.write:
+            raise PermissionDenied(READ_ONLY)
+        table, key = bytes_in(fields, "table"), bytes_in(fields, "key")
+        known = fields.get("revision")
+        old: KeyValue | None = None
+        with suppress(NotFound):  # then this makes the table
+            response = await self._range(RangeRequest(table=table, key=key), context)
+            old = next(iter(response.kvs), None)
+        if old is None and operation.HasField("request_delete_range"):
+            raise NotFound("key not found")
+        if known != (old.mod_revision if old else 0):
+            raise Aborted(EXISTS if known == 0 else CHANGED)
+        # Without a value the comparison is true if there is such a key.
+        request = TxnRequest(table=table, compare=[Compare(key=key)])
+        if old is not None:
+            request.compare[0].value = old.value
+            if old.deadline_ms and operation.HasField("request_put"):
+                operation.request_put.keep_ttl = True
+        (request.failure if old is None else request.success).append(operation)
+        answer = TxnResponse.FromString(await self._call("KV/Txn", request, context))
+        if answer.succeeded != (old is not None):
+            raise Aborted(EXISTS if known == 0 else CHANGED)
+        return answer
+
+    # How they are answered.
+
+    @property
+    def _node(self) -> NodeParts:
+        if self._status.node is None:
+            raise Unavailable(self._status.phase or "the node is stopping")
+        return self._status.node
+
+    async def _range(self, request: RangeRequest, context: Context) -> RangeResponse:
+        return RangeResponse.FromString(await self._call("KV/Range", request, context))
+
+    async def _call(self, name: str, request: Message, context: Context) -> Any:
+        """Call a method as a client would, who is judged there."""
+        method = self._node.router.methods[f"/regatta.v1.{name}".encode()]
+        return await method.handler(method.decode(request.SerializeToString()), context)
+
+
+def period(elapsed_s: float, calls: Counts) -> Json:
+    """Return what became of calls in some time."""
+    named = [{"name": name, "kind": kind_of(name), **asdict(one)} for name, one in calls.items()]
+    return {"elapsed_s": elapsed_s, "calls": named}
+
+
+def used_bytes(environment: Any) -> int:
+    """Return how much of an environment's file is in use."""
+    state = environment.state()
+    return int((state.page_count - state.free_page_count) * state.page_bytes)
+
+
+def as_json(message: Message) -> Json:
+    """Return the fields of a message that has no other messages in it."""
+    return {
+        field.name: list(value) if field.is_repeated else value
+        for field in message.DESCRIPTOR.fields
+        for value in [getattr(message, field.name)]
+    }
+
+
+def encoded(data: bytes) -> str:
+    """Return bytes as JSON has them here."""
+    return b64encode(data).decode()
+
+
+def bytes_in(fields: Fields, name: str) -> bytes:
+    """Return a field of bytes, empty if it is not there. Raises InvalidArgument."""
+    try:
+        return b64decode(fields.get(name, ""), validate=True)
+    except (TypeError, ValueError):
+        raise InvalidArgument(f"{name} must be base64") from None
+
+
+def number_in(fields: Fields, name: str, most: int, least: int = 1) -> int:
+    """Return a number between *least* and *most*, which it is if it is not there."""
+    value = fields.get(name, most)
+    if type(value) is not int or value < least:
+        raise InvalidArgument(f"{name} must be a number from {least} on")
+    return min(value, most)

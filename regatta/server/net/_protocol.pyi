@@ -1,0 +1,59 @@
+import asyncio
+from collections.abc import Callable
+from typing import Self, final
+
+from regatta.base.http2 import Call, NativeHandler
+from regatta.server.net._sweep import Swept
+from regatta.server.net.client_identity import Peer
+from regatta.server.net.connection_limit import Slot
+from regatta.server.net.http1 import Http1Protocol
+from regatta.server.net.listener import Listener
+
+@final
+class Connection(Swept, asyncio.BufferedProtocol):
+    """An accepted connection, with HTTP/2 or HTTP/1.1."""
+
+    def __new__(
+        cls,
+        loop: asyncio.AbstractEventLoop,
+        listener: Listener,
+        handler: NativeHandler | None,
+        connect: Callable[[Peer], Callable[[Call], None]],
+        make_http1: Callable[[], Http1Protocol],
+        slot: Slot,
+    ) -> Self: ...
+    @property
+    def stream_count(self) -> int:
+        """The number of open HTTP/2 streams; 0 for HTTP/1.1."""
+    @property
+    def held_bytes(self) -> int:
+        """The memory of its requests and responses."""
+    slot: Slot
+    """Its slot in the connection limit."""
+    used_s: float
+    """When the peer connected or last sent something, on the monotonic clock."""
+
+    @property
+    def idle(self) -> bool:
+        """Whether all complete requests are answered."""
+    def displace(self) -> None:
+        """Close it in favour of another connection, over HTTP/2 with a GOAWAY."""
+    def start_drain(self) -> None:
+        """Ask the peer to use another connection, and close this one after the last response."""
+    def report_drained(self, task: object = None) -> None:
+        """Report to the listener that all requests are answered."""
+    def abort(self) -> None:
+        """Close at once, and discard unsent data."""
+    def close_if_silent(self) -> None:
+        """Close at once if the peer has sent nothing yet."""
+    def flush(self) -> None:
+        """Send the session's output."""
+    def flush_soon(self) -> None:
+        """Call flush() in the next iteration of the event loop."""
+    peer: Peer
+    """The identity of the client, None until it is known."""
+
+    def read_soon(self) -> None:
+        """Read data that has already arrived in the next iteration."""
+    def read_on(self) -> None:
+        """Resume reading, unless it is paused for another reason."""

@@ -1,0 +1,210 @@
+"""Refuses requests that browsers send for pages of other sites.
+
+A page of any site can make the browser send requests to any port that the browser reaches, some of
+them without a preflight request. Browsers name the site of the page in `Origin` (RFC 6454) and
+`Sec-Fetch-Site` (W3C Fetch Metadata); other clients send neither.
+
+With DNS rebinding, a site changes its own name to a loopback address after its page was loaded, so
+that its requests look like those of this host. So a node on a loopback address also checks the host
+name of requests.
+"""
+
+import os
+import re
+import socket
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any, Self
+
+from regatta.base.errors import HTTP_STATUS, Code, as_json
+from regatta.base.http2 import Call
+from regatta.base.pem import PemFile
+from regatta.base.printable import printable
+from regatta.server.net.client_certificates import ANY, RequiredNames
+
+shown_chars_max = 100  # of a header, in an error text
+own_sites = ("none", "same-origin")
+OLD_ADDRESS = re.compile(r"[0-9][0-9a-fx.]*", re.ASCII)
+standard_ports = {"http": ":80", "https": ":443"}
+
+
+class Hosts:
+    """The host names that a node on a loopback address accepts in requests."""
+
+    def __init__(self, allowed: Sequence[str], cert_file: Path | None) -> None:
+        """Accept addresses, `localhost`, the names in *allowed*, and those in the certificate."""
+        self._allowed = frozenset(name.lower().rstrip(".") for name in allowed)
+        self._cert_file = cert_file
+
+    def __contains__(self, host: str) -> bool:
+        """Return whether *host*, which may have a port, is accepted."""
+        name = name_of(host)
+        if name in self._allowed or name == "localhost" or name.endswith(".localhost"):
+            return True
+        return is_address(name) or self._is_certified(name)
+
+    def _is_certified(self, name: str) -> bool:
+        if self._cert_file is None:
+            return False
+        # The status is part of the cache key, since the file may be replaced.
+        try:
+            found = os.stat(self._cert_file)
+        except OSError:
+            return False
+        names = certified_names(self._cert_file, found.st_mtime_ns, found.st_size)
+        return name in names or f"*.{name.partition('.')[2]}" in names
+
+
+class Guard:
+    """Checks the requests of one port."""
+
+    def __init__(self, hosts: Hosts | None = None, required_names: RequiredNames = ANY) -> None:
+        """Without *hosts*, requests may have any host name."""
+        self._hosts = hosts
+        self._required_names = required_names
+
+    @classmethod
+    def of(
+        cls,
+        sockets: Iterable[socket.socket],
+        hosts: Hosts | None,
+        required_names: RequiredNames = ANY,
+    ) -> Self:
+        """Return the guard for a port; it checks host names if all *sockets* are on loopback."""
+        return cls(hosts if all(map(is_loopback, sockets)) else None, required_names)
+
+    def certificate_problem(self, certificate: Mapping[str, Any] | None) -> str:
+        """Return why all requests of a client with this certificate are refused, or ""."""
+        return self._required_names.problem(certificate)
+
+    @property
+    def checks_hosts(self) -> bool:
+        """Whether the host names of requests are checked."""
+        return self._hosts is not None
+
+    def problem(
+        self, hosts: Iterable[str], origins: Iterable[str], fetch_sites: Iterable[str]
+    ) -> str:
+        """Return why a request with these headers is refused, or ""."""
+        hosts = list(hosts)
+        for site in fetch_sites:
+            if site.strip().lower() not in own_sites:
+                return refusal("Sec-Fetch-Site", site)
+        for origin in origins:
+            if not any(is_same_host(origin, host) for host in hosts):
+                return refusal("Origin", origin)
+        for host in hosts:
+            if self._hosts is not None and host and host not in self._hosts:
+                return (
+                    f"Host: {shown(host)} is none of this node's names: call it localhost, by its "
+                    "address or by a name in its certificate, or add it to --api.allowed-hosts"
+                )
+        return ""
+
+    def checked_calls(self, on_call: Callable[[Call], None]) -> Callable[[Call], None]:
+        """Return a handler for calls over HTTP/2 that refuses them or passes them to *on_call*."""
+
+        def check(call: Call) -> None:
+            if call.needs_check:
+                problem = self.problem(
+                    [call.authority.decode("latin-1")],
+                    values(call, b"origin"),
+                    values(call, b"sec-fetch-site"),
+                )
+                if problem:
+                    refuse(call, problem)
+                    return
+                call.trust_authority()
+            on_call(call)
+
+        check.scheduler = getattr(on_call, "scheduler", None)  # type: ignore[attr-defined]
+        return check
+
+
+def refuse_all(problem: str) -> Callable[[Call], None]:
+    """Return a handler that refuses all calls of a connection."""
+    return partial(refuse, problem=problem)
+
+
+def refusal(header: str, value: str) -> str:
+    """Return the error text for a request from a page of another site."""
+    return (
+        f"{header}: {shown(value)} means a page of another site: browsers may send requests of "
+        "this host's own pages only. If you have followed a link, paste its address instead; "
+        "programs leave this header out"
+    )
+
+
+def refuse(call: Call, problem: str) -> None:
+    """End a call with PERMISSION_DENIED."""
+    if call.is_grpc:
+        call.finish(Code.PERMISSION_DENIED, problem)
+    else:
+        headers = ((b"content-type", b"application/json"),)
+        body = as_json(Code.PERMISSION_DENIED, problem)
+        call.respond(HTTP_STATUS[Code.PERMISSION_DENIED], headers, body)
+
+
+def values(call: Call, name: bytes) -> list[str]:
+    """Return the values of a call's headers *name*."""
+    return [value.decode("latin-1") for header, value in call.headers if header == name]
+
+
+def shown(text: str) -> str:
+    """Return a header's value for an error text."""
+    return printable(text[:shown_chars_max])
+
+
+def is_same_host(origin: str, host: str) -> bool:
+    """Return whether an origin, scheme://host[:port], has the host and port of the request.
+
+    The schemes may differ, since a proxy may have removed TLS.
+    """
+    scheme, found, netloc = origin.strip().lower().partition("://")
+    standard = standard_ports.get(scheme, "")
+    host = host.strip().lower()
+    return bool(found and host) and netloc.removesuffix(standard) == host.removesuffix(standard)
+
+
+def name_of(host: str) -> str:
+    """Return a host in lower case without port, and an IPv6 address without brackets."""
+    host = host.strip().lower()
+    if host.startswith("["):
+        return host[1:].partition("]")[0]
+    return host.rpartition(":")[0].rstrip(".") if ":" in host else host.rstrip(".")
+
+
+def is_loopback(listening: socket.socket) -> bool:
+    """Return whether a socket listens on a loopback address; a Unix socket does not."""
+    name = listening.getsockname()
+    return isinstance(name, tuple) and ip_address(name[0].partition("%")[0]).is_loopback
+
+
+def is_address(name: str) -> bool:
+    """Return whether *name* is an IP address, which can't be used for DNS rebinding.
+
+    Some programs send an address as it was typed: 127.1, or a single number.
+    """
+    try:
+        return bool(socket.inet_aton(name) if OLD_ADDRESS.fullmatch(name) else ip_address(name))
+    except (ValueError, OSError):
+        return False
+
+
+@lru_cache(maxsize=1)
+def certified_names(cert_file: Path, _changed_ns: int, _size: int) -> frozenset[str]:
+    """Return the DNS names in a file's certificates; empty if it can't be read."""
+    # Imported here, since it is rarely needed.
+    from cryptography import x509
+
+    found = set[str]()
+    with suppress(OSError, ValueError):
+        for text in PemFile(cert_file).certificates:  # CA certificates have no names
+            with suppress(x509.ExtensionNotFound):
+                extensions = x509.load_pem_x509_certificate(text.encode()).extensions
+                names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+                found.update(name.lower() for name in names.get_values_for_type(x509.DNSName))
+    return frozenset(found)

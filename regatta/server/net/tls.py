@@ -1,0 +1,266 @@
+"""TLS contexts that reload their certificates when the files are replaced."""
+
+import logging
+import ssl
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from regatta.base import clock
+from regatta.base.errors import StartError
+from regatta.base.files import Stamp, hint_on_missing, stamp
+from regatta.base.paced_log import PacedLog
+from regatta.base.pem import PemFile, in_memory
+from regatta.server.net._tls_records import PacedTls
+from regatta.server.net.served_certificate import NO_CHECK_TIME, shake_hands
+
+check_interval_s = 1.0  # between checks of the files, which only new connections cause
+BOTH = ("h2", "http/1.1")
+
+# Identifies a version of a file: device, inode, size, and the times of its last changes in ns.
+Made = TypeVar("Made")
+
+logger = logging.getLogger("regatta.cert")
+refusals = PacedLog(logger, 10, 60.0)  # clients can cause these lines
+
+
+def tls_context(
+    cert_file: Path, key_file: Path, ca_file: Path | None = None, protocols: Sequence[str] = BOTH
+) -> ssl.SSLContext:
+    """Return a server's context, which uses the current content of the files for each handshake.
+
+    With *ca_file*, clients need a certificate signed by that CA. A new certificate and key that
+    don't belong together are ignored until they do. Raises StartError, which names the file, if one
+    is missing, unreadable or no PEM file, or if the key does not belong to the certificate.
+    """
+
+    def make() -> ssl.SSLContext:
+        context = load(cert_file, key_file, protocols)
+        if ca_file is not None:
+            require_certificate(context, ca_file)
+        return context
+
+    return listening(Reloaded(make, cert_file, key_file, ca_file).newest)
+
+
+def mutual_tls(
+    cert_file: Path, key_file: Path, ca_file: Path
+) -> tuple[Callable[[], ssl.SSLContext], ssl.SSLContext]:
+    """Return the contexts between nodes: a function for outgoing ones, and one for incoming ones.
+
+    Each side sends its certificate, and accepts any that the CA has signed, whatever its name: only
+    nodes have one. Raises StartError as tls_context() does, and for a certificate that the other
+    nodes would refuse.
+    """
+
+    def make() -> tuple[ssl.SSLContext, ssl.SSLContext]:
+        outgoing = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        incoming = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        for context in (outgoing, incoming):
+            context.check_hostname = False
+            load_pair(context, cert_file, key_file)
+            require_certificate(context, ca_file)
+        check_own_certificate(outgoing, incoming, cert_file, ca_file)
+        incoming.sslobject_class = LoggedHandshake
+        return outgoing, incoming
+
+    files = Reloaded(make, cert_file, key_file, ca_file)
+    return lambda: files.newest()[0], listening(lambda: files.newest()[1])
+
+
+def listening(newest: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
+    """Return a context for a listener that uses the *newest* context for each handshake.
+
+    A new certificate can't be loaded into the existing context: with another type of key it would
+    only be added to the old one, and a key that does not belong to it would break the context.
+    """
+    first = newest()
+
+    def use_newest(connection: ssl.SSLObject, _name: str | None, _context: ssl.SSLContext) -> None:
+        found = newest()
+        if found is not first:
+            connection.context = found
+
+    first.sni_callback = use_newest  # also called if the client sends no server name
+    return first
+
+
+class Reloaded(Generic[Made]):
+    """An object that is created from files, and again when they have changed."""
+
+    def __init__(self, make: Callable[[], Made], *files: Path | None) -> None:
+        """Call *make*, which may raise StartError. After later failures the old object stays."""
+        self._make = make
+        self._files = [path for path in files if path is not None]
+        self._stamps = self._read_stamps()
+        self._newest = make()
+        self._logged_problem: str | None = None  # the last logged problem with changed files
+        self._checked_s = clock.monotonic()
+
+    def newest(self) -> Made:
+        """Return the object for the files as they were within check_interval_s."""
+        now_s = clock.monotonic()
+        if now_s - self._checked_s >= check_interval_s:
+            self._checked_s = now_s
+            self._refresh()
+        return self._newest
+
+    def _refresh(self) -> None:
+        """Create the object again if the files have changed, or if that failed the last time."""
+        # Taken before the files are read, so that a change meanwhile is noticed the next time.
+        stamps = self._read_stamps()
+        if stamps == self._stamps and self._logged_problem is None:
+            return
+        try:
+            self._newest = self._make()
+        except StartError as error:
+            self._log_problem(str(error))
+            return
+        except Exception as error:
+            # Whatever is wrong, the old certificate stays in use.
+            self._log_problem(f"{', '.join(map(str, self._files))}: {error}")
+            return
+        before, self._stamps, self._logged_problem = self._stamps, stamps, None
+        states = zip(self._files, before, stamps, strict=True)
+        changed = [path for path, old, new in states if old != new]
+        logger.info("the certificate was replaced: %s", (changed or self._files)[0])
+
+    def _log_problem(self, reason: str) -> None:
+        if reason != self._logged_problem:
+            logger.warning("the old certificate stays in use: %s", reason)
+        self._logged_problem = reason
+
+    def _read_stamps(self) -> list[Stamp | None]:
+        return [stamp(path) for path in self._files]
+
+
+class LoggedHandshake(ssl.SSLObject):
+    """The server side of a handshake, which logs why it refuses a client and sends it an alert."""
+
+    refusal: ssl.SSLError | None = None
+
+    def do_handshake(self) -> None:
+        """Continue the handshake. Raises ssl.SSLError."""
+        if self.refusal is not None:
+            raise self.refusal
+        try:
+            super().do_handshake()
+        except ssl.SSLWantReadError:
+            raise
+        except ssl.SSLError as error:
+            self.refusal = error
+            refusals.warning("a connection of another node is refused: %s", reason_of(error))
+            # After this error the event loop sends the alert; after others it only closes the
+            # socket.
+            raise ssl.SSLWantReadError from None
+
+
+def load(cert_file: Path, key_file: Path, protocols: Sequence[str] = BOTH) -> ssl.SSLContext:
+    """Return a new server context with the certificate and key. Raises StartError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.sslobject_class = PacedTls  # type: ignore[assignment]  # it has the methods in use
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.set_alpn_protocols(protocols)
+    load_pair(context, cert_file, key_file)
+    return context
+
+
+def require_certificate(context: ssl.SSLContext, ca_file: Path) -> None:
+    """Require a certificate of the other side, signed by the CA. Raises StartError."""
+    context.verify_mode = ssl.CERT_REQUIRED
+    # Session resumption is off: it sends no certificate, so it would still work after the CA was
+    # replaced.
+    context.minimum_version = ssl.TLSVersion.TLSv1_3  # TLS 1.2 can't refuse it
+    if context.protocol == ssl.PROTOCOL_TLS_SERVER:
+        context.num_tickets = 0
+    found = read(ca_file, "certificate")
+    try:
+        with found.file_with(found.certificates) as file:
+            context.load_verify_locations(file)
+    except ssl.SSLError:
+        raise StartError(f"{ca_file} has a certificate that is damaged") from None
+
+
+def check_own_certificate(
+    outgoing: ssl.SSLContext, incoming: ssl.SSLContext, cert_file: Path, ca_file: Path
+) -> None:
+    """Raise StartError if the node refuses its own certificate, since the others would, too."""
+    for context in (outgoing, incoming):  # an expired certificate only causes a warning
+        context.verify_flags |= NO_CHECK_TIME
+    try:
+        _, answering = shake_hands(outgoing, incoming)
+        answering.do_handshake()
+    except ssl.SSLError as error:
+        raise StartError(
+            f"{ca_file} does not vouch for {cert_file}: {reason_of(error)}",
+            "Nodes need certificates of one CA, for servers and clients: see `regatta cert`.",
+        ) from None
+    for context in (outgoing, incoming):
+        context.verify_flags &= ~NO_CHECK_TIME
+
+
+def reason_of(error: ssl.SSLError) -> str:
+    """Return OpenSSL's reason for a failed handshake."""
+    return getattr(error, "verify_message", "") or error.reason or str(error)
+
+
+def load_pair(context: ssl.SSLContext, cert_file: Path, key_file: Path) -> None:
+    """Load a certificate and its key. Raises StartError, which names the wrong file."""
+    certificates, keys = read(cert_file, "certificate"), read(key_file, "private key")
+    try:
+        with (
+            keys.file_with(keys.keys[:1]) as key,
+            certificates.file_with(own_first(certificates.certificates, key)) as chain,
+        ):
+            context.load_cert_chain(chain, key, password=refuse_password)
+    except ssl.SSLError as error:
+        raise StartError(describe(error, certificates, keys)) from None
+    except EncryptedKeyError:
+        raise StartError(
+            f"{key_file} is encrypted", "Give a private key without a passphrase."
+        ) from None
+
+
+def own_first(certificates: Sequence[str], key: Path) -> list[str]:
+    """Return the certificates with that of *key* first, as clients expect."""
+    for one in certificates[1:] and certificates:
+        # A new context each time, since a key that does not belong to the certificate breaks it.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        with suppress(ssl.SSLError), in_memory([one]) as certificate:
+            context.load_cert_chain(certificate, key, password=refuse_password)
+            return [one, *(other for other in certificates if other != one)]
+    return list(certificates)
+
+
+def read(path: Path, wanted: str) -> PemFile:
+    """Read a PEM file. Raises StartError if it has no *wanted*, "certificate" or "private key"."""
+    try:
+        found = PemFile(path)
+    except OSError as error:
+        hint = hint_on_missing(path)
+        raise StartError(f"can't read {path}: {error.strerror}{hint}") from None
+    if fault := found.fault(wanted):
+        raise StartError(f"{path} {fault}")
+    return found
+
+
+class EncryptedKeyError(Exception):
+    """The private key needs a passphrase."""
+
+
+def refuse_password() -> str:
+    """Raise an error, in place of OpenSSL's prompt on the terminal."""
+    raise EncryptedKeyError
+
+
+def describe(error: ssl.SSLError, certificates: PemFile, keys: PemFile) -> str:
+    """Return which of the two files is wrong, which OpenSSL does not report."""
+    if error.reason == "KEY_VALUES_MISMATCH":
+        return f"the key {keys.path} does not belong to the certificate {certificates.path}"
+    try:
+        known = "".join(certificates.certificates)
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=known)
+    except ssl.SSLError:
+        return f"{certificates.path} has a certificate that is damaged"
+    return f"{keys.path} has a private key that can't be used: {error.reason or 'it is damaged'}"

@@ -1,0 +1,78 @@
+"""Answers clients that use plain HTTP on a TLS port, or TLS on a plain one."""
+
+import asyncio
+import logging
+import socket
+import ssl
+from contextlib import suppress
+
+from regatta.base.paced_log import PacedLog
+from regatta.base.printable import client_name
+from regatta.server.net.tls import reason_of
+
+lines_max, interval_s = 10, 10.0  # for log lines that clients can cause
+close_s = 2.0  # for a peer to close the connection
+READ_BYTES = 64 * 1024
+READS_MAX = 64  # of data that it sends meanwhile
+
+USE_HTTPS = "This port speaks HTTPS: the address has to begin with https://"
+USE_HTTP = "This port speaks plain HTTP: the address has to begin with http://"
+
+
+def answer(text: str) -> bytes:
+    """Return the response to a request that is not parsed."""
+    body = f"{text}\n".encode()
+    return (
+        b"HTTP/1.1 400 Bad Request\r\nServer: regatta\r\nConnection: close\r\n"
+        b"Content-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\n\r\n" % len(body) + body
+    )
+
+
+class WrongProtocol:
+    """Responds to clients with the wrong protocol, and logs them, for one port."""
+
+    # TLS clients that get this plain response report a "wrong version number", which people can
+    # search for.
+    use_http_answer = answer(USE_HTTP)
+
+    def __init__(self) -> None:
+        self._log = PacedLog(logging.getLogger("regatta.server"), lines_max, interval_s)
+
+    async def answer_http(self, accepted: socket.socket, peer: str) -> bool:
+        """Tell a peer that speaks plain HTTP to use TLS; return False if it does not speak HTTP.
+
+        Called once the peer has sent something.
+        """
+        if not accepted.recv(1, socket.MSG_PEEK).isalpha():  # TLS begins with the byte 22
+            return False
+        self._log.debug(
+            "%s speaks HTTP without TLS, to a port that speaks HTTPS", client_name(peer)
+        )
+        await send_and_close(accepted, answer(USE_HTTPS))
+        return True
+
+    def log_tls(self, peer: str) -> None:
+        """Log a peer that speaks TLS to a plain port."""
+        self._log.debug("%s speaks TLS, to a port that speaks plain HTTP", client_name(peer))
+
+    def log_failure(self, error: OSError, peer: str) -> None:
+        """Log a failed handshake, unless the peer has just disconnected."""
+        if isinstance(error, ssl.SSLError):
+            self._log.debug("no TLS with %s: %s", client_name(peer), reason_of(error))
+
+
+async def send_and_close(accepted: socket.socket, data: bytes) -> None:
+    """Send *data*, close our side, and wait for the peer to close its own."""
+    with suppress(OSError):  # such as TimeoutError
+        accepted.send(data)
+        accepted.shutdown(socket.SHUT_WR)
+        async with asyncio.timeout(close_s):
+            await discard_input(accepted)
+
+
+async def discard_input(accepted: socket.socket) -> None:
+    """Read until the peer closes: closing earlier could lose the response by a reset."""
+    loop = asyncio.get_running_loop()
+    for _ in range(READS_MAX):
+        if not await loop.sock_recv(accepted, READ_BYTES):
+            return

@@ -1,0 +1,129 @@
+"""The operators' port: bound first, and served together with clients or after 0.3 s."""
+
+import asyncio
+import importlib
+import logging
+import socket
+import ssl
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from regatta.base.errors import StartError
+from regatta.config import Settings
+from regatta.config.endpoint import Endpoint
+from regatta.config.flags import Address
+from regatta.server.admin import NodeStatus
+from regatta.server.net import tls_context
+from regatta.server.net.listener import bind
+from regatta.server.net.origin import is_loopback
+from regatta.server.node.ports import own_hosts, required_names_of, suggesting_address
+
+if TYPE_CHECKING:
+    from aiohttp import web
+
+    from regatta.server.admin.port import AdminPort
+    from regatta.server.console.site import Site
+
+quick_start_s = 0.3
+
+
+class OperatorsPort:
+    """Answers operators from early in the node's start until after it has stopped serving.
+
+    aiohttp takes as long to load as the rest of a node. So it is loaded once clients are served, or
+    if the start takes longer than `quick_start_s`. Until then connections wait in the socket's
+    queue.
+    """
+
+    def __init__(self, settings: Settings, view: NodeStatus) -> None:
+        """Read the certificates, if there are any. Raises StartError."""
+        self._settings = settings
+        self._view = view
+        self.tls = operators_tls(settings)
+        self._sockets: list[socket.socket] = []
+        self._clients_are_served = asyncio.Event()
+        self._opening: asyncio.Task[AdminPort] | None = None
+        self._console: asyncio.Task[Site] | None = None
+
+    async def bind(self, log: logging.Logger) -> Address | None:
+        """Bind the port and return its address, None if there is none.
+
+        If the default port is taken, the node runs without. Raises StartError if a configured one
+        can't be bound.
+        """
+        address = self._settings.operators.address
+        example = "--rest.address=http://127.0.0.1:9079"
+        try:
+            if address is not None:
+                with suggesting_address(example):
+                    self._sockets = await bind(*address)
+                address = address._replace(port=self._sockets[0].getsockname()[1])
+                log.info("serving metrics and health on %s", operators_url(self._settings, address))
+        except StartError as error:
+            if self._settings.operators.address_given:
+                raise
+            log.warning("no metrics: %s; choose another address, such as %s", error, example)
+            address = None
+        self._opening = asyncio.create_task(self._open())
+        return address
+
+    async def _open(self) -> "AdminPort":
+        with suppress(TimeoutError):
+            async with asyncio.timeout(quick_start_s):
+                await self._clients_are_served.wait()
+        module = await asyncio.to_thread(importlib.import_module, "regatta.server.admin.port")
+        view, timeout_s = self._view, self._settings.operators.read_timeout_s
+        hosts = own_hosts(self._settings.api)
+        admin: AdminPort = module.Admin(
+            *(view.problem, view.scrape, timeout_s, view.notice, hosts, view.health_problem),
+            self._answer_console,
+        )
+        await admin.serve(self._sockets, self.tls)
+        return admin
+
+    async def _answer_console(self, request: "web.BaseRequest") -> "web.StreamResponse":
+        """Answer a request for the console, which is loaded by the first one."""
+        if self._console is None:
+            self._console = asyncio.create_task(asyncio.to_thread(self._load_console))
+        console = await asyncio.shield(self._console)
+        return await console.answer(request)
+
+    def _load_console(self) -> "Site":
+        from regatta.server.console.authorization import ConsoleAuthorizer
+        from regatta.server.console.site import Site
+
+        is_local = all(map(is_loopback, self._sockets))
+        admission = ConsoleAuthorizer(
+            self._settings, required_names_of(self._settings.api), is_local=is_local
+        )
+        return Site(self._view, self._settings, admission)
+
+    async def answer(self) -> None:
+        """Note that clients are served, and wait until operators are, too."""
+        self._clients_are_served.set()
+        if self._opening is not None:
+            await self._opening
+
+    async def close(self) -> None:
+        """Take no more requests and end those under way."""
+        if self._opening is None:
+            return
+        if self._opening.done():
+            await self._opening.result().close()
+            return
+        self._opening.cancel()
+        for bound in self._sockets:
+            bound.close()
+
+
+def operators_tls(settings: Settings) -> ssl.SSLContext | None:
+    """Return the TLS settings of the operators' port, None if it speaks plain text."""
+    api, operators = settings.api, settings.operators
+    if not operators.encrypted:
+        return None
+    return tls_context(api.cert_filename, api.key_filename, operators.ca_filename, ["http/1.1"])
+
+
+def operators_url(settings: Settings, address: Address) -> str:
+    """Return the URL of the operators' port, without a path."""
+    return str(Endpoint(address, settings.operators.encrypted))

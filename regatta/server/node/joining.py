@@ -1,0 +1,155 @@
+"""Connects a node to its cluster, after asking the other nodes whether it may take part."""
+
+import asyncio
+import secrets
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, replace
+from socket import socket
+
+from regatta.base import limits
+from regatta.base.errors import DataLoss, StartError
+from regatta.cluster.members.members_record import Record, read as read_members
+from regatta.cluster.peer import Identity, KnownPeers, PeerTls, Transport, identity
+from regatta.cluster.peer.join_check import Directories, InactiveReceiver, PermissionCheck
+from regatta.cluster.peer.runs import OwnRuns
+from regatta.config import Settings
+from regatta.config.flags import Address
+from regatta.pb.members_pb2 import MEMBERS
+from regatta.server.net.listener import bind
+from regatta.server.node.peer_addresses import addresses, own_member
+from regatta.server.node.ports import suggesting_address
+from regatta.storage import ReadSnapshot
+from regatta.storage.opening import Stores, lock_name
+from regatta.tables.engine import Engine
+
+
+@dataclass(slots=True)
+class Joining:
+    """What a node knows before it joins, and the sockets for other nodes."""
+
+    own: Identity
+    known: KnownPeers
+    configured_addresses: dict[int, Address]  # of the other nodes, from the flags
+    sockets: list[socket]  # that other nodes connect to
+    runs: OwnRuns
+    joins: bool = False  # an existing cluster: the node must not bootstrap one
+
+
+async def wait_for_permission(
+    settings: Settings, stores: Stores, tls: PeerTls | None, report: Callable[[str], None]
+) -> Joining:
+    """Return once this node may take part in its cluster; *report* is called with obstacles.
+
+    Raises StartError if the port is taken, or if a file about this node or its peers can't be read
+    or written.
+    """
+    raft, said = settings.raft, own_member(settings, stores)
+    with suggesting_address("--raft.address=<this host>:5022"):
+        sockets = await bind(*raft.listen_address)
+    runs = await asyncio.to_thread(OwnRuns, raft.log_dir, raft.log_dir / lock_name)
+    own = Identity(
+        *(raft.cluster_id, raft.node_id, stores.node_id, secrets.token_bytes(identity.id_bytes)),
+        *(said.address, said.client_url, said.name),
+        run=runs.next_number,
+        earlier_runs=runs.ids,
+    )
+    configured_addresses = {
+        node: at for node, at in raft.initial_members.items() if node != own.node_id
+    }
+    known = await asyncio.to_thread(KnownPeers, raft.log_dir, configured_addresses)
+    joining = Joining(own, known, configured_addresses, sockets, runs)
+    await ask_for_permission(joining, stores, tls, report)
+    try:
+        await asyncio.to_thread(runs.begin, own.boot_id)
+    except OSError as error:
+        raise StartError(
+            f"can't write to {raft.log_dir}: {error.strerror}", "Make room on the disk."
+        ) from None
+    return joining
+
+
+async def ask_for_permission(
+    joining: Joining, stores: Stores, tls: PeerTls | None, report: Callable[[str], None]
+) -> None:
+    """Ask the other nodes whether this one may take part, and whether the cluster exists."""
+    with ReadSnapshot(stores.data) as snapshot:
+        is_empty = not snapshot.groups()
+        record = Record()
+        with suppress(DataLoss):  # the engine reports it
+            record = read_members(snapshot.members())
+    state = (
+        Directories.EMPTY
+        if is_empty
+        else Directories.COPIED
+        if joining.runs.are_copied
+        else Directories.KEPT
+    )
+    own = replace(joining.own, asks_permission=True)
+    joining.known.update_members(own, record.index, record.members)
+    check = PermissionCheck(own, lambda: addresses_to_ask(joining), joining.known, tls, state)
+    async with answering(own, joining, tls):
+        await check.run(report)
+    joining.own.members_as_of = own.members_as_of
+    joining.joins = is_empty and check.cluster_exists
+
+
+@asynccontextmanager
+async def answering(own: Identity, joining: Joining, tls: PeerTls | None) -> AsyncIterator[None]:
+    """Answer the same question of other nodes meanwhile: all may start at the same time."""
+    transport = Transport(own, {}, joining.known, InactiveReceiver(), tls)
+    await transport.listen([bound.dup() for bound in joining.sockets])
+    try:
+        yield
+    finally:
+        await transport.close()
+
+
+async def join_cluster(
+    settings: Settings, engine: Engine, stores: Stores, joining: Joining, tls: PeerTls | None
+) -> Transport:
+    """Connect the engine to the other nodes."""
+    queue_bytes_max = settings.raft.send_queue_bytes_max or limits.peer_queue_bytes_max
+    peers = Transport(
+        joining.own, member_addresses(joining), joining.known, engine.peers, tls, queue_bytes_max
+    )
+
+    def connect(record: Record) -> list[int]:
+        joining.known.update_members(joining.own, record.index, record.members)
+        peers.set_addresses(member_addresses(joining))
+        return [member.id for member in joining.known.members.members]
+
+    engine.peers.join(*(peers.send, peers.ask, connect, own_member(settings, stores), MEMBERS))
+    engine.peers.comparer.begin(settings.raft.compare_interval_s)
+    await peers.listen(joining.sockets)
+    return peers
+
+
+def member_addresses(joining: Joining) -> dict[int, list[tuple[str, int]]]:
+    """Return the addresses of the other members; those in the flags while they are unknown."""
+    members = joining.known.members.members
+    if not members:
+        return flag_addresses(joining)
+    return {
+        member.id: addresses(member, joining.configured_addresses)
+        for member in members
+        if member.id != joining.own.node_id
+    }
+
+
+def addresses_to_ask(joining: Joining) -> dict[int, list[tuple[str, int]]]:
+    """Return the addresses of all nodes that may know the current members.
+
+    While a node is down for long, all members that it knows may be replaced: the flags can name new
+    ones.
+    """
+    found, removed = member_addresses(joining), joining.known.removed
+    named = {
+        node: address for node, address in flag_addresses(joining).items() if node not in removed
+    }
+    return named | found
+
+
+def flag_addresses(joining: Joining) -> dict[int, list[tuple[str, int]]]:
+    """Return the addresses of the other nodes in the flags."""
+    return {node: [(at.host, at.port)] for node, at in joining.configured_addresses.items()}

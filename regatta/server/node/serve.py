@@ -1,0 +1,423 @@
+"""Starts the parts of a node in order, runs them until a signal, and stops them."""
+
+import asyncio
+import gc
+import logging
+import os
+import sys
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from regatta.base import limits
+from regatta.base.errors import Code
+from regatta.base.http2 import set_memory_max
+from regatta.base.measure import Lateness
+from regatta.cluster.peer import PeerTls, Transport
+from regatta.cluster.peer.run_rotation import renew
+from regatta.cluster.replica.retention import LogBounds
+from regatta.config import KafkaSettings, RaftSettings, Settings
+from regatta.config.settings import ReplicationSettings
+from regatta.pb.members_pb2 import Member
+from regatta.server.admin import NodeParts, NodeStatus
+from regatta.server.api.backups import Backups
+from regatta.server.api.cluster import ClusterService
+from regatta.server.api.follower_kv import FollowerKV
+from regatta.server.api.go_replication import original_services
+from regatta.server.api.health import HealthService
+from regatta.server.api.kv import KV
+from regatta.server.api.maintenance import Maintenance
+from regatta.server.api.members import Members
+from regatta.server.api.replication import Replication
+from regatta.server.api.responses import stopping
+from regatta.server.api.rest import Rest
+from regatta.server.api.router import Router
+from regatta.server.api.service import Service, methods_of
+from regatta.server.api.standard import with_standard_services
+from regatta.server.api.tables import TablesService
+from regatta.server.api.timeouts import TimerWheel
+from regatta.server.api.watch import Watch, WatchContinuer
+from regatta.server.auth.authorizer import Authorizer
+from regatta.server.net.certificate_expiry import Expiry
+from regatta.server.node import banner, configured_tables, leaving
+from regatta.server.node.admin_port import OperatorsPort
+from regatta.server.node.joining import Joining, join_cluster, wait_for_permission
+from regatta.server.node.memory_limit import memory_max
+from regatta.server.node.peer_addresses import cluster_config, own_member, peer_tls
+from regatta.server.node.ports import (
+    PortHandlers,
+    api_tls,
+    connection_bounds,
+    open_ports,
+    raise_descriptor_limit,
+    suggesting_address,
+    with_port_of,
+)
+from regatta.server.node.service_manager import notify
+from regatta.server.node.shutdown import FAILED, Shutdown
+from regatta.storage.opening import Stores, open_stores
+from regatta.storage.recovery_mark import check_ended
+from regatta.tables.engine import Engine
+from regatta.tables.kv.table_limit import TableLimit
+
+if TYPE_CHECKING:
+    from regatta.replication.leader_connection import LeaderConnection
+    from regatta.server.auth.acl_file import AccessFile
+    from regatta.server.node.topics import Topics
+
+
+async def serve(settings: Settings, log: logging.Logger) -> int:
+    """Run a node and return its exit code. Raises StartError when it can't start."""
+    sys.setswitchinterval(limits.switch_interval_s)
+    set_memory_max(memory_max(settings.memory.max_bytes, 1 + settings.api.workers))
+    exit_code = await Node(settings, log).run()
+    log.info("stopped")
+    return exit_code
+
+
+class Node:
+    """All parts of a node, in the order in which they start."""
+
+    def __init__(self, settings: Settings, log: logging.Logger) -> None:
+        """Read the files that *settings* name, before anything is opened. Raises StartError."""
+        self._settings, self._log = settings, log
+        self._bounds = connection_bounds(settings.api, raise_descriptor_limit())
+        # A certificate that can't be read is the commonest mistake.
+        self._clients_tls, self._nodes_tls = api_tls(settings.api), peer_tls(settings.raft)
+        self._rights = read_rights(settings.api.access_filename)
+        self._topics = topics_of(settings.kafka)
+        self._link = link_of(settings.replication)
+        self._stop = Shutdown(asyncio.get_running_loop(), log)
+        self._view = NodeStatus()
+        self._operators = OperatorsPort(settings, self._view)
+        self._joining: Joining | None = None  # set in a cluster
+        self._exit_stack = AsyncExitStack()  # stops the started parts, the last one first
+
+    async def run(self) -> int:
+        """Serve until there is a reason to stop, and return the exit code."""
+        address = await self._operators.bind(self._log)
+        # The configured port may be 0, or taken by another process.
+        operators = replace(self._settings.operators, address=address)
+        self._settings = replace(self._settings, operators=operators)
+        try:
+            stores = await open_directories(self._settings.raft)
+            may_begin = not self._settings.raft.takes_part
+            if not (may_begin or await self._stop.finishes(self._wait_for_permission(stores))):
+                stores.close()
+                return self._stop.exit_code
+            joins = self._joining is not None and self._joining.joins
+            engine = await open_engine(self._settings, stores, self._stop, self._view, joins=joins)
+            async with running_engine(stores, engine, self._log), self._exit_stack:
+                await self._serve(stores, engine)
+        finally:
+            await self._operators.close()
+        return self._stop.exit_code
+
+    async def _wait_for_permission(self, stores: Stores) -> None:
+        """Wait until this node may take part in its cluster."""
+        report = partial(self._view.wait, self._log, level=logging.WARNING)
+        self._joining = await wait_for_permission(self._settings, stores, self._nodes_tls, report)
+
+    async def _serve(self, stores: Stores, engine: Engine) -> None:
+        peers: Transport | None = None
+        if self._joining is not None:
+            tls = self._nodes_tls
+            peers = await join_cluster(self._settings, engine, stores, self._joining, tls)
+            self._exit_stack.push_async_callback(peers.close)
+            renewing = asyncio.create_task(renew(self._joining.own, self._joining.runs, peers))
+            self._exit_stack.callback(renewing.cancel)
+        if not await self._stop.finishes(self._catch_up(engine, peers)):
+            return
+        arranging = await configured_tables.begin(engine, self._settings.tables)
+        self._exit_stack.callback(arranging.cancel)
+        parts, health = await self._open_services(engine, peers, own_member(self._settings, stores))
+        self._exit_stack.callback(self._view.close)
+        self._view.serving(parts)
+        await self._operators.answer()
+        hosts = [host for host, _ in parts.listener.addresses]
+        endpoint = with_port_of(self._settings.api.address, parts.listener)
+        banner.announce(self._settings, endpoint, hosts, self._log)
+        notify("READY=1")
+        if not await self._stop.finishes(leaving.until_released(engine)):
+            notify("STOPPING=1")
+        self._view.stopping()
+        health.set_serving(False)
+        await asyncio.sleep(0.0 if self._stop.failed else self._settings.api.drain_s)
+        await engine.hand_over()
+        await stop_services(parts, 0.0 if self._stop.failed else limits.stop_grace_s)
+        leaving.end_service(engine)
+        await self._stop.wait()  # the groups of a node that leaves may need its vote until then
+
+    async def _catch_up(self, engine: Engine, peers: Transport | None) -> None:
+        """Wait for copies, other nodes and topics, so that clients find current data."""
+        if peers is not None:
+            await engine.peers.wait_for_copies(partial(self._view.wait, self._log))
+            self._view.wait_for_others()
+            if await engine.peers.catch_up():
+                engine.expirer.note_caught_up()
+            else:
+                lacks = engine.status.lag
+                self._log.warning("serving although this node may lack what others have: %s", lacks)
+        if self._topics is not None:
+            await self._topics.wait(self._log, self._view)
+
+    async def _open_services(
+        self, engine: Engine, peers: Transport | None, own: Member
+    ) -> tuple[NodeParts, HealthService]:
+        """Open the clients' port, and start what runs beside it; *own* describes this node."""
+        settings, rights = self._settings, self._rights
+        access, token = (rights.access, rights.own_token) if rights else (None, "")
+        replication = self._replicate(engine)
+        if rights:
+            rights.listeners += [engine.watches.release, replication.leader.offers.renew]
+        router, health = build_router(
+            engine, settings, own, Authorizer(access, guarding_tokens(settings)), replication
+        )
+        handler = engine.handler(read_only_tables(settings.kafka), access)
+        methods = tuple(path.decode() for path in router.methods)
+        handlers = PortHandlers(handler, router.connection, router.rest.handle, methods, token)
+        with suggesting_address("--api.address=localhost:9443"):
+            listener, workers = await open_ports(
+                settings, self._clients_tls, self._bounds, handlers, engine
+            )
+        # All objects of now live long: garbage collection needn't scan them.
+        gc.freeze()
+        health.set_serving(True)
+        consumer = self._topics.consume(engine) if self._topics else None
+        lateness = Lateness()
+        lateness.start()
+        self._exit_stack.callback(lateness.stop)
+        expiry, peer_expiry = self._watch_files()
+        parts = NodeParts(
+            *(engine, router, handler, listener, lateness, expiry, consumer, workers, peers),
+            *(peer_expiry, replication),
+        )
+        return parts, health
+
+    def _replicate(self, engine: Engine) -> Replication:
+        """Begin to follow the leader's cluster, if the settings name one; serve followers."""
+        settings = self._settings
+        if self._link is None or (following := settings.replication) is None:
+            return Replication(engine, None, settings.followers_bytes_per_s)
+        from regatta.replication.follower_node import Follower
+        from regatta.replication.periodic import Checks
+
+        follower = Follower(
+            engine,
+            self._link,
+            local_tables=following.local_tables,
+            copies_max=following.copies_max,
+            copy_bytes_per_s=following.copy_bytes_per_s,
+        )
+        self._exit_stack.push_async_callback(follower.close)
+        replication = Replication(engine, follower, settings.followers_bytes_per_s)
+        checks = Checks(
+            engine, follower, replication.leader.reports, settings.raft.compare_interval_s
+        )
+        self._exit_stack.push_async_callback(checks.close)
+        return replication
+
+    def _watch_files(self) -> tuple[Expiry | None, Expiry | None]:
+        """Reload changed certificates and rights from now on; return the certificates' watchers."""
+        api, raft = self._settings.api, self._settings.raft
+        shown = self._clients_tls or self._operators.tls  # both have the same certificate
+        expiry = Expiry(shown, api.cert_filename, self._log) if shown else None
+        peer_expiry = peer_expiry_of(raft, self._nodes_tls, self._log)
+        for watched in (expiry, peer_expiry, self._rights):
+            if watched is not None:
+                self._exit_stack.callback(asyncio.create_task(watched.watch()).cancel)
+        return expiry, peer_expiry
+
+
+@asynccontextmanager
+async def running_engine(
+    stores: Stores, engine: Engine, log: logging.Logger
+) -> AsyncIterator[None]:
+    """Run the engine during the block, then close the storage."""
+    try:
+        engine.attach(asyncio.get_running_loop())
+        yield
+    finally:
+        if not await engine.close():
+            log.error("the disk does not answer: leaving at once; acknowledged writes are safe")
+            logging.shutdown()
+            os._exit(FAILED)
+        stores.close()
+
+
+async def open_directories(raft: RaftSettings) -> Stores:
+    """Open the node's directories, in a thread, so that operators are answered meanwhile."""
+    check_ended(raft.log_dir)
+    return await asyncio.to_thread(open_stores, raft.log_dir, raft.data_dir, report_signals=True)
+
+
+async def open_engine(
+    settings: Settings, stores: Stores, stop: Shutdown, view: NodeStatus, *, joins: bool
+) -> Engine:
+    """Open the engine, in a thread, too. A node that *joins* doesn't bootstrap a cluster."""
+    view.phase = "the log is being replayed"
+    made = settings.tables
+    table_limit = TableLimit(made.max, made.max_made_per_second, by_writes=made.auto_create)
+    cluster = replace(cluster_config(settings.raft), age_s_max=settings.api.max_read_age_s)
+    with without_gc():
+        return await asyncio.to_thread(
+            Engine,
+            stores,
+            settings.raft.node_id,
+            stop.fail,
+            table_limit,
+            settings.txn.max_operations,
+            settings.scrub.max_bytes_per_second,
+            log_bounds_of(settings.raft),
+            replace(cluster, joins=True) if joins else cluster,
+            stop.retire,
+        )
+
+
+def peer_expiry_of(raft: RaftSettings, tls: PeerTls | None, log: logging.Logger) -> Expiry | None:
+    """Return the watcher of the certificate for other nodes, if there is one."""
+    if raft.tls is None or tls is None:
+        return None
+    return Expiry(tls[1], raft.tls.cert_filename, log, "other nodes")
+
+
+def log_bounds_of(raft: RaftSettings) -> LogBounds:
+    """Return how much of the logs is kept."""
+    return LogBounds(
+        raft.log_kept_bytes,
+        raft.log_max_bytes,
+        raft.snapshot_entries or sys.maxsize,
+        raft.compaction_overhead,
+    )
+
+
+@contextmanager
+def without_gc() -> Iterator[None]:
+    """Disable garbage collection in the block, and exempt its objects from it afterwards.
+
+    With very many tables it would take longer than opening them.
+    """
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def topics_of(kafka: KafkaSettings) -> "Topics | None":
+    """Return the topics to consume, None if there are none. Raises StartError for wrong settings.
+
+    librdkafka takes a while to load, and only these nodes need it.
+    """
+    if not kafka.topics:
+        return None
+    from regatta.server.node.topics import Topics
+
+    return Topics(kafka)
+
+
+def link_of(replication: ReplicationSettings | None) -> "LeaderConnection | None":
+    """Return the way to the leader's cluster, if there is one. Raises StartError for wrong files.
+
+    gRPC's client takes a while to load, and only followers need it.
+    """
+    if replication is None:
+        return None
+    from regatta.replication.leader_connection import ConnectionOptions, LeaderConnection
+
+    options = ConnectionOptions(
+        addresses=tuple(map(str, replication.leaders)),
+        ca_filename=replication.ca_filename,
+        cert_filename=replication.cert_filename,
+        key_filename=replication.key_filename,
+        server_name=replication.server_name,
+        skips_verification=replication.skips_verification,
+        token=replication.token,
+    )
+    return LeaderConnection(options)
+
+
+def read_rights(path: Path | None) -> "AccessFile | None":
+    """Return the access-control file, if there is one. Raises StartError if it is invalid."""
+    if path is None:
+        return None
+    # Only nodes that have such a file need wait for YAML.
+    from regatta.server.auth.acl_file import AccessFile
+
+    file = AccessFile(path)
+    file.read()
+    return file
+
+
+def guarding_tokens(settings: Settings) -> dict[str, str]:
+    """Return the token that each service requires, empty for none."""
+    return {
+        "regatta.v1.Tables": settings.tables.token,
+        "regatta.v1.Maintenance": settings.maintenance.token,
+        "regatta.v1.Members": settings.maintenance.token,
+        "maintenance.v1.Maintenance": settings.maintenance.token,
+    }
+
+
+def build_router(
+    engine: Engine,
+    settings: Settings,
+    own: Member,
+    authorizer: Authorizer,
+    replication: Replication,
+) -> tuple[Router, HealthService]:
+    """Return a router for all services, guarded by *authorizer*; *own* describes this node."""
+    read_only = read_only_tables(settings.kafka)
+    cluster_name = settings.memberlist.cluster_name
+    follower, age_s_max = replication.follower, settings.api.max_read_age_s
+    own_services: list[Service] = [
+        FollowerKV(engine, follower, read_only, age_s_max)
+        if follower
+        else KV(engine, read_only, age_s_max),
+        ClusterService(engine, own, settings.shown, cluster_name),
+        Members(engine, own),
+        Watch(engine, follower),
+        replication,
+        replication.leader,
+        *original_services(engine, replication.leader.offers),
+    ]
+    if settings.tables.enabled:
+        own_services.append(TablesService(engine, read_only, follower))
+    if settings.maintenance.enabled:
+        own_services += [Maintenance(engine, follower), Backups(engine, read_only, follower)]
+    services, health = with_standard_services(own_services, reflection=settings.api.reflection_api)
+    methods = authorizer.guarded(methods_of(services))
+    engine.watches.continuer = WatchContinuer(methods["/regatta.v1.Watch/Watch"])
+    wheel = TimerWheel()
+    return Router(methods, wheel, Rest(methods, wheel)), health
+
+
+def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:
+    """Return the tables that only their topics write to."""
+    return frozenset(topic.encode() for topic in kafka.topics)
+
+
+async def stop_services(parts: NodeParts, grace_s: float) -> None:
+    """Stop everything that serves; calls in flight have *grace_s* to end."""
+    # All at the same time: they share the grace period, and no client reconnects to a part that is
+    # about to stop.
+    ends = [] if parts.workers is None else [parts.workers.stop(grace_s)]
+    ends.append(parts.listener.stop(grace_s))
+    if parts.consumer is not None:
+        ends.append(parts.consumer.stop())
+    ending = asyncio.create_task(end_endless_calls(parts))
+    await asyncio.gather(*ends)
+    ending.cancel()
+    await parts.router.close()
+
+
+async def end_endless_calls(parts: NodeParts) -> None:
+    """End streaming calls that don't end by themselves, after health watchers were notified."""
+    while True:
+        await asyncio.sleep(limits.health_watch_stop_s)
+        parts.router.end_endless_calls()
+        parts.engine.watches.end(Code.UNAVAILABLE, stopping)

@@ -1,0 +1,59 @@
+"""Starts the consumer of Kafka topics, by the settings of the node."""
+
+import asyncio
+import logging
+import sys
+
+from regatta.config import KafkaSettings
+from regatta.kafka.client import BrokerAdmin, check_client, client_properties, wait_for_topics
+from regatta.kafka.consumer import Consumer
+from regatta.kafka.descriptions import describe
+from regatta.server.admin import NodeStatus
+from regatta.tables.engine import Engine
+
+switch_interval_s = 0.0001  # Python's default of 5 ms would delay reads beside a busy thread
+
+
+class Topics:
+    """The topics that a node consumes. Connects to brokers only when a method needs it."""
+
+    def __init__(self, kafka: KafkaSettings) -> None:
+        """Raise StartError for properties and files that can't be used."""
+        self._names = kafka.topics
+        self._must_be_there = kafka.check_topics
+        self._ttls_ms = {name: int(ttl_s * 1000) for name, ttl_s in kafka.ttls}
+        self._properties = client_properties(
+            brokers=[str(address) for address in kafka.brokers],
+            group_id=kafka.group_id,
+            timeout_s=kafka.timeout_s,
+            tls=kafka.tls,
+            given=kafka.properties,
+        )
+        check_client(self._properties, kafka.properties)
+
+    async def wait(self, log: logging.Logger, view: NodeStatus) -> None:
+        """Wait until every topic has a partition, if the settings ask for that."""
+
+        def show(text: str) -> None:
+            if text != view.phase:
+                log.info("%s", text)
+            view.phase = text
+
+        if self._must_be_there:
+            await wait_for_topics(self._properties, self._names, show)
+
+    def consume(self, engine: Engine) -> Consumer:
+        """Begin to consume, in a thread beside the event loop."""
+        # The thread runs Python: the event loop waits up to this long for the GIL.
+        sys.setswitchinterval(switch_interval_s)
+        admin = BrokerAdmin(self._properties)
+        consumer = Consumer(
+            self._properties,
+            self._names,
+            engine,
+            asyncio.get_running_loop(),
+            lambda timeout_s: describe(admin, self._names, timeout_s),
+            self._ttls_ms,
+        )
+        consumer.start()
+        return consumer

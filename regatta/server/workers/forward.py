@@ -1,0 +1,376 @@
+"""Forwards the calls that a reader process can't answer to the node, over a Unix socket.
+
+gRPC calls, and REST over HTTP/2, use one connection to the node for each client connection, and are
+forwarded in pieces as they arrive. The node validates them, enforces deadlines and chooses the
+compression of responses.
+"""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import AsyncGenerator, Collection, Mapping
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Protocol
+from urllib.parse import unquote
+
+from regatta.base import limits
+from regatta.base.errors import HTTP_STATUS, Code, as_json
+from regatta.base.http2 import Call
+from regatta.base.http2._client import ClientRequest
+from regatta.server.api.fair_queue import FairQueue
+from regatta.server.api.responses import stopping, text_of, why_unknown
+from regatta.server.net.client_identity import Peer
+from regatta.server.net.rest_handler import RestAnswer
+from regatta.server.workers.relay import Relay
+
+Refusal = tuple[int, list[tuple[str, str]], bytes]
+Pairs = list[tuple[bytes, bytes]]
+
+log = logging.getLogger("server.worker")
+
+# Hop-by-hop headers, which are not forwarded.
+HOP_BY_HOP = frozenset(
+    b"connection content-length date expect host keep-alive proxy-connection server te".split()
+) | {b"transfer-encoding", b"upgrade"}
+STATUS = frozenset((b":status", b"content-type", b"grpc-status", b"grpc-message")) | {
+    *(b"grpc-encoding", b"grpc-accept-encoding")
+}
+no_node = "the node does not answer: the write may still take effect"
+too_many = "too many calls are being handed to the node; try again, or over fewer connections"
+
+
+class ForwardedCall(Protocol):
+    """A call that is being forwarded."""
+
+    def step(self) -> None:
+        """Forward as much as both connections allow."""
+
+    def stop(self) -> None:
+        """Refuse the call, since the process stops."""
+
+
+class CallForwarder:
+    """Forwards calls from a reader process to its node."""
+
+    def __init__(self, socket_path: Path, methods: Collection[bytes]) -> None:
+        """*socket_path* is the node's socket, *methods* are the gRPC paths that it serves."""
+        self.socket_path = socket_path
+        self.methods = methods
+        # has_room limits the calls; incomplete requests must not delay complete ones.
+        self.scheduler = FairQueue(busy_calls_max=limits.relayed_calls_max)
+        self.count = 0  # calls that are being forwarded
+        self.connections: set[ForwardedConnection] = set()
+        self._stopped = False
+
+    def connection(self, peer: Peer) -> "ForwardedConnection":
+        """Return the handler for the calls of one HTTP/2 connection of *peer*."""
+        made = ForwardedConnection(self, peer)
+        self.connections.add(made)
+        return made
+
+    def has_room(self, count: int) -> bool:
+        """Return whether a client with *count* forwarded calls may have another.
+
+        A client may have at most as many as are left for all others, so that clients with few calls
+        always find room.
+        """
+        return not self._stopped and count < limits.relayed_calls_max - self.count
+
+    async def close(self) -> None:
+        """End all calls in flight, and refuse new ones."""
+        self._stopped = True
+        for connection in list(self.connections):
+            connection.stop()
+
+    async def rest(
+        self, method: str, path: str, headers: Mapping[str, str], body: bytes, *, peer: Peer
+    ) -> RestAnswer:
+        """Forward an HTTP/1.1 request over a connection of its own."""
+        if not self.has_room(0):
+            return refusal(Code.RESOURCE_EXHAUSTED, too_many)
+        with ExitStack() as held:
+            self.count += 1
+            held.callback(self._release)
+            relay = Relay(self.socket_path, peer)
+            held.callback(relay.close)
+            pairs = [
+                (name.lower().encode(), text.encode(errors="surrogateescape"))
+                for name, text in headers.items()
+            ]
+            host = dict(pairs).get(b"host", b"")
+            pairs = request_headers(method.encode(), path.encode(), host, pairs)
+            return await exchange(relay, pairs, body, held)
+
+    def _release(self) -> None:
+        self.count -= 1
+
+
+class ForwardedConnection:
+    """Forwards the calls of one client connection over HTTP/2; the session calls it for each."""
+
+    def __init__(self, forwarder: CallForwarder, peer: Peer) -> None:
+        self._forwarder = forwarder
+        self._peer = peer
+        self.scheduler = forwarder.scheduler
+        self._relay: Relay | None = None
+        self._calls: set[ForwardedCall] = set()
+        self._held_back: deque[ForwardedCall] = deque()
+
+    def __call__(self, call: Call) -> None:
+        """Forward *call*, or refuse it."""
+        forwarder = self._forwarder
+        if call.is_grpc and call.path not in forwarder.methods:
+            call.finish(Code.UNIMPLEMENTED, why_unknown(call.path, forwarder.methods))
+        elif not forwarder.has_room(len(self._calls)):
+            refuse(call, Code.RESOURCE_EXHAUSTED, too_many)
+        else:
+            forwarder.count += 1
+            forwarded = ForwardedGrpc(self, call) if call.is_grpc else ForwardedHttp(self, call)
+            self._calls.add(forwarded)
+            forwarded.step()
+
+    @property
+    def relay(self) -> Relay:
+        """The connection to the node, opened when first needed and again after it was closed."""
+        if self._relay is None or not self._relay.usable:
+            self._relay = Relay(self._forwarder.socket_path, self._peer)
+        return self._relay
+
+    def ended(self, forwarded: ForwardedCall) -> None:
+        """Remove a call that has ended."""
+        if forwarded in self._calls:
+            self._calls.discard(forwarded)
+            self._forwarder.count -= 1
+
+    def hold_back(self, forwarded: ForwardedCall) -> None:
+        """Delay a call until fewer bytes of this client are queued for the node."""
+        if forwarded not in self._held_back:
+            self._held_back.append(forwarded)
+
+    def admit(self) -> None:
+        """Continue delayed calls while the queue has room."""
+        while self._held_back and not self.is_full():
+            self._held_back.popleft().step()
+
+    def is_full(self) -> bool:
+        """Return whether the client's queue for the node is full."""
+        relay = self._relay
+        return relay is not None and relay.client.pending_bytes >= limits.relayed_bytes_max
+
+    def stop(self) -> None:
+        """End all calls, since the process stops."""
+        for forwarded in list(self._calls):
+            forwarded.stop()
+        self.on_disconnect()
+
+    def on_disconnect(self) -> None:
+        """Drop all calls, since the client's connection is closed."""
+        self._forwarder.connections.discard(self)
+        self._held_back.clear()
+        if self._relay is not None:
+            self._relay.close()
+
+
+class ForwardedStream:
+    """A call of a client and the request to the node that forwards it."""
+
+    def __init__(self, connection: ForwardedConnection, call: Call) -> None:
+        self._connection = connection
+        self.call = call
+        self._sent_all = False
+        pairs = request_headers(call.method, call.path, call.authority, call.headers)
+        if call.is_grpc:
+            pairs.append((b"te", b"trailers"))
+        self.upstream = connection.relay.client.ask(pairs, self.step)
+        call.listener = self.step
+
+    def step(self) -> None:
+        """Forward as much as both connections allow; called whenever either of them has changed."""
+        if self.call.cancelled:
+            self.end()
+            return
+        if not self._sent_all and self.upstream.pending_bytes == 0:
+            self._send()
+        self._answer()
+        self._connection.admit()
+
+    def stop(self) -> None:
+        """Refuse the call, since the process stops."""
+        self.refuse(stopping)
+        self.end()
+
+    def end(self) -> None:
+        """Remove the call, which is answered or cancelled."""
+        self.call.listener = None
+        self.upstream.drop()
+        self._connection.ended(self)
+        self._connection.admit()
+
+    def take_request(self) -> bytes:
+        """Take the received part of the request."""
+        raise NotImplementedError
+
+    def send_data(self, data: bytes) -> None:
+        """Send a part of the response to the client."""
+        raise NotImplementedError
+
+    def finish(self) -> None:
+        """End the response to the client."""
+        raise NotImplementedError
+
+    def refuse(self, text: str) -> None:
+        """Respond with an error, unless the response has begun."""
+        refuse(self.call, Code.UNAVAILABLE, text)
+
+    def _send(self) -> None:
+        if self._connection.is_full():
+            self._connection.hold_back(self)
+            return
+        data = self.take_request()
+        if data:
+            self.upstream.send(data)
+        if self.call.ended:
+            self._sent_all = True
+            self.upstream.end()
+
+    def _answer(self) -> None:
+        call, upstream = self.call, self.upstream
+        data = upstream.take()
+        if data:
+            self.send_data(data)
+        if upstream.ended:
+            # As in the node, no response is completed while the client's send buffer is full.
+            if not call.buffer_full:
+                self.finish()
+                self.end()
+        elif upstream.failed:
+            self.refuse(no_node)
+            self.end()
+        elif call.writable:
+            upstream.allow()
+
+
+class ForwardedGrpc(ForwardedStream):
+    """A gRPC call, whose messages are forwarded unchanged, with prefixes and compression."""
+
+    def take_request(self) -> bytes:
+        """Take the complete messages."""
+        return self.call.take_messages()
+
+    def send_data(self, data: bytes) -> None:
+        """Send a part of the response to the client."""
+        encoded = any(name == b"grpc-encoding" for name, _ in self.upstream.headers or ())
+        self.call.send_data(data, encoded=encoded)
+
+    def finish(self) -> None:
+        """End the response with the status and trailers of the node."""
+        trailers = self.upstream.trailers or self.upstream.headers or []
+        trailers_by_name = dict(trailers)
+        code = trailers_by_name.get(b"grpc-status", b"")
+        if not code.isdigit():
+            self.call.finish(
+                Code.INTERNAL, f"the node answered {text_of(trailers_by_name.get(b':status', b''))}"
+            )
+            return
+        own = [pair for pair in trailers if pair[0] not in STATUS]
+        text = unquote(text_of(trailers_by_name.get(b"grpc-message", b"")), errors="replace")
+        self.call.finish(int(code), text, own)
+
+
+class ForwardedHttp(ForwardedStream):
+    """A plain HTTP request."""
+
+    def __init__(self, connection: ForwardedConnection, call: Call) -> None:
+        super().__init__(connection, call)
+        self._begun = False
+
+    def take_request(self) -> bytes:
+        """Take the body, once it is complete."""
+        return self.call.take_body() if self.call.ended else b""
+
+    def send_data(self, data: bytes) -> None:
+        """Send a part of the response to the client."""
+        self._begin()
+        self.call.send_data(data, encoded=False)
+
+    def finish(self) -> None:
+        """End the response to the client."""
+        self._begin()
+        self.call.end_response()
+
+    def refuse(self, text: str) -> None:
+        """Respond with an error; a response that has begun is cut off, which the client notices."""
+        if self._begun:
+            self.call.end_response(complete=False)
+        else:
+            super().refuse(text)
+
+    def _begin(self) -> None:
+        if not self._begun:
+            self._begun = True
+            self.call.send_head(*response_head(self.upstream))
+
+
+async def exchange(relay: Relay, pairs: Pairs, body: bytes, held: ExitStack) -> RestAnswer:
+    """Send one request over *relay*, and return the response; *held* is closed after its body."""
+    changed = asyncio.Event()
+    upstream = relay.client.ask(pairs, changed.set)
+    upstream.send(body)
+    upstream.end()
+    while upstream.headers is None and not upstream.failed:
+        await changed.wait()
+        changed.clear()
+    status, headers = response_head(upstream)
+    named = [(text_of(name), text_of(value)) for name, value in headers]
+    parts = parts_of(upstream, changed, held.pop_all())
+    if (b"content-type", b"text/event-stream") in headers:
+        return status, named, parts
+    whole = b"".join([part async for part in parts])
+    return refusal(Code.UNAVAILABLE, no_node) if upstream.failed else (status, named, whole)
+
+
+async def parts_of(
+    upstream: ClientRequest, changed: asyncio.Event, held: ExitStack
+) -> AsyncGenerator[bytes]:
+    """Yield the body of a response as it arrives, and close *held* at its end."""
+    with held:
+        while True:
+            if part := upstream.take():
+                yield part
+                upstream.allow()
+            elif upstream.ended or upstream.failed:
+                return
+            else:
+                await changed.wait()
+                changed.clear()
+
+
+def request_headers(method: bytes, path: bytes, host: bytes, headers: Pairs) -> Pairs:
+    """Return the headers of a request to the node."""
+    first = [(b":method", method), (b":scheme", b"http"), (b":path", path)]
+    first.append((b":authority", host or b"localhost"))  # HTTP/1.0 requests may have none
+    return first + [pair for pair in headers if pair[0] not in HOP_BY_HOP]
+
+
+def response_head(upstream: ClientRequest) -> tuple[int, Pairs]:
+    """Return the status of a plain HTTP response, and its headers but the hop-by-hop ones."""
+    headers = upstream.headers or []
+    status = dict(headers).get(b":status", b"500")
+    return int(status), [
+        pair for pair in headers if pair[0] != b":status" and pair[0] not in HOP_BY_HOP
+    ]
+
+
+def refuse(call: Call, code: Code, text: str) -> None:
+    """Respond to a call with an error of this process."""
+    if call.is_grpc:
+        call.finish(code, text)
+    else:
+        status, headers, body = refusal(code, text)
+        call.respond(status, [(name.encode(), value.encode()) for name, value in headers], body)
+
+
+def refusal(code: Code, text: str) -> Refusal:
+    """Return the HTTP response for an error."""
+    return HTTP_STATUS[code], [("content-type", "application/json")], as_json(code, text)

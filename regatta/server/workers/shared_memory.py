@@ -1,0 +1,61 @@
+"""Memory that a node shares with its reader processes.
+
+It belongs to a descriptor without a name, which the processes inherit, and exists as long as the
+node. The counts of a process that dies are kept, and its successor continues them.
+"""
+
+import mmap
+import os
+from typing import Self
+
+from regatta.base.measure import NativeCalls
+from regatta.cluster.replica._leaders import Leaders, SharedLeaders
+from regatta.storage._damage import SHARED_WORDS, Damage
+from regatta.tables.kv._read import PATHS
+
+LEADERS_BYTES = 2 << 20  # for terms and leaders of 32,768 groups
+DAMAGE_BYTES = 8 * SHARED_WORDS
+COUNTS_BYTES = 1024  # of each process
+COUNTS_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
+METHOD_NUMBERS = 35  # 64-bit numbers of a NativeCalls
+
+
+class SharedMemory:
+    """Leaders and damaged tables, written by the node, and counts, written by each process."""
+
+    def __init__(self, descriptor: int) -> None:
+        """Map the memory of *descriptor*, which the caller closes."""
+        self._numbers = memoryview(mmap.mmap(descriptor, 0)).cast("Q")
+
+    @classmethod
+    def make(cls, worker_count: int) -> tuple[Self, int]:
+        """Allocate memory for *worker_count* processes; return it and its descriptor."""
+        descriptor = os.memfd_create("regatta", 0)
+        os.truncate(descriptor, COUNTS_BEGIN + worker_count * COUNTS_BYTES)
+        return cls(descriptor), descriptor
+
+    def share(self, leaders: Leaders) -> None:
+        """Move the node's *leaders* into this memory; called by the node."""
+        leaders.share(self._numbers[: LEADERS_BYTES // 8])
+
+    def leaders(self) -> SharedLeaders:
+        """Return the terms and leaders of all groups; called by a reader process."""
+        return SharedLeaders(self._numbers[: LEADERS_BYTES // 8])
+
+    def share_damage(self, damage: Damage) -> None:
+        """Move the node's *damage* into this memory; called by the node."""
+        damage.share(self._numbers[LEADERS_BYTES // 8 : COUNTS_BEGIN // 8])
+
+    def damage(self) -> Damage:
+        """Return the damaged tables; called by a reader process."""
+        return Damage(self._numbers[LEADERS_BYTES // 8 : COUNTS_BEGIN // 8])
+
+    def counts(self, worker: int) -> memoryview:
+        """Return the memory for the counts of a process, given its number."""
+        begin = (COUNTS_BEGIN + worker * COUNTS_BYTES) // 8
+        return self._numbers[begin : begin + len(PATHS) * METHOD_NUMBERS]
+
+    def calls(self, worker: int) -> dict[str, NativeCalls]:
+        """Return the counts of the calls that a process has answered, by the method's path."""
+        counts = self.counts(worker)
+        return {path: NativeCalls(counts[at * METHOD_NUMBERS :]) for at, path in enumerate(PATHS)}

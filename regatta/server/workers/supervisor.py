@@ -1,0 +1,233 @@
+"""Starts the reader processes of a node, restarts those that die, and stops them with the node."""
+
+import asyncio
+import logging
+import os
+import signal
+import socket
+import sys
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
+from enum import Enum
+from pathlib import Path
+
+import regatta
+from regatta.base import limits
+from regatta.base.measure import NativeCalls
+from regatta.server.net import Acceptor, Listener
+from regatta.server.workers.child import Child
+from regatta.server.workers.process import HEARTBEAT, WorkerConfig
+from regatta.server.workers.shared_memory import SharedMemory
+
+RESTART_PAUSE_S = (0.1, 5.0)  # first and longest pause before a restart; it doubles
+EXIT_TIMEOUT_S = 2.0  # for a process to exit after the grace period for its calls
+STABLE_S = 30.0  # after a longer run, the pause is the first one again
+
+log = logging.getLogger("server.worker")
+
+
+class State(Enum):
+    """The state of a reader process."""
+
+    STARTING = "starting"  # the node accepts connections on its sockets meanwhile
+    SERVING = "serving"
+    GIVEN_UP = "given_up"  # its sockets are closed
+
+
+class Share:
+    """The listening sockets of one reader process, on which it or the node accepts connections."""
+
+    def __init__(self, number: int, sockets: list[socket.socket]) -> None:
+        self.number = number
+        self.sockets = sockets
+        self.state = State.STARTING
+        self.process: Child | None = None
+        self._stand_ins: list[Acceptor] = []
+
+    def stand_in(self, listener: Listener) -> None:
+        """Let the node accept connections here, while no process does."""
+        self.state = State.STARTING
+        if self._stand_ins:
+            return
+        try:
+            for bound in self.sockets:
+                self._stand_ins.append(listener.accept(bound.dup()))
+        except OSError as error:
+            log.warning("the node can't stand in for worker %d: %s", self.number, error.strerror)
+
+    def leave_to_process(self) -> None:
+        """Let only the process accept connections from now on."""
+        self.state = State.SERVING
+        self.stop_accepting()
+
+    def stop_accepting(self) -> None:
+        """Let the node accept no more connections here; it keeps those that it has."""
+        for server in self._stand_ins:
+            server.close()
+        self._stand_ins = []
+
+    def close(self) -> None:
+        """Close the sockets: the kernel then spreads connections over the remaining ones."""
+        self.stop_accepting()
+        for bound in self.sockets:
+            bound.close()
+
+    def give_up(self) -> None:
+        """Start this process no more."""
+        self.state = State.GIVEN_UP
+        self.close()
+
+
+class WorkerSupervisor:
+    """The reader processes of a node."""
+
+    def __init__(
+        self,
+        config: WorkerConfig,
+        memory: SharedMemory,
+        sockets: list[list[socket.socket]],
+        ports: tuple[Listener, Listener],
+        on_death: Callable[[], object],
+    ) -> None:
+        """*config* has the settings of all processes, but for number and *sockets*, which differ.
+
+        *ports* are the clients' port of the node, and its port for forwarded calls. *on_death* is
+        called when a process has died, since it may have left an LMDB reader slot behind.
+        """
+        self._config = config
+        self._memory = memory
+        self._listener, self._node_port = ports
+        self._on_death = on_death
+        self._stopping = asyncio.Event()
+        self._shares = [Share(number, mine) for number, mine in enumerate(sockets)]
+        self._monitors: list[asyncio.Task[None]] = []
+
+    @property
+    def calls(self) -> list[dict[str, NativeCalls]]:
+        """Return the counts of the calls that each process has answered, by the method's path."""
+        return [self._memory.calls(share.number) for share in self._shares]
+
+    @property
+    def counts(self) -> dict[str, int]:
+        """Return the number of processes in each state, by the state's name."""
+        found = Counter(share.state for share in self._shares)
+        return {state.value: found[state] for state in State}
+
+    @property
+    def notice(self) -> str:
+        """Return how many processes were given up, in one line, or "" if none were."""
+        given_up = self.counts[State.GIVEN_UP.value]
+        if not given_up:
+            return ""
+        return f"{given_up} of {len(self._shares)} reader processes were given up: see the log"
+
+    def start(self) -> None:
+        """Start all processes, and restart those that die."""
+        for share in self._shares:
+            self._monitors.append(asyncio.create_task(self._monitor(share)))
+
+    async def stop(self, grace_s: float) -> None:
+        """Let all processes finish their calls in flight, and end them."""
+        self._stopping.set()
+        self._signal(signal.SIGTERM)
+        # This refuses connections that nobody has accepted, so that their clients don't wait.
+        for share in self._shares:
+            share.close()
+        _, late = await asyncio.wait(self._monitors, timeout=grace_s + EXIT_TIMEOUT_S)
+        self._signal(signal.SIGKILL)
+        if late:
+            await asyncio.wait(late)
+        await self._node_port.stop(0)
+
+    def _signal(self, number: signal.Signals) -> None:
+        for share in self._shares:
+            if share.process is not None:
+                share.process.send_signal(number)
+
+    async def _monitor(self, share: Share) -> None:
+        loop = asyncio.get_running_loop()
+        wait_s, failed_starts = RESTART_PAUSE_S[0], 0
+        share.stand_in(self._listener)
+        while not self._stopping.is_set():
+            begun_s = loop.time()
+            end = await self._run(share)
+            if self._stopping.is_set():
+                share.close()
+                return
+            failed_starts = failed_starts + 1 if share.state is State.STARTING else 0
+            self._on_death()
+            if failed_starts >= limits.worker_start_failures_max:
+                share.give_up()
+                log.error(
+                    "worker %d %s: given up after %d starts that failed. The node and its other "
+                    "reader processes serve on; start it anew once the cause is gone.",
+                    *(share.number, end, failed_starts),
+                )
+                return
+            if loop.time() - begun_s > STABLE_S:
+                wait_s = RESTART_PAUSE_S[0]
+            log.warning("worker %d %s; starting it again in %.1f s", share.number, end, wait_s)
+            share.stand_in(self._listener)
+            try:
+                await asyncio.wait_for(self._stopping.wait(), wait_s)
+                share.close()
+                return
+            except TimeoutError:
+                wait_s = min(2 * wait_s, RESTART_PAUSE_S[1])
+
+    async def _run(self, share: Share) -> str:
+        """Run one process from its start to its end, and return how it ended, for the log."""
+        try:
+            code = await self._run_process(share)
+        except TimeoutError:
+            if share.state is State.SERVING:
+                return "stood still and was ended"
+            return f"does not serve after {limits.worker_start_timeout_s:.0f} s"
+        except OSError as error:
+            return f"can't be started: {error.strerror}"
+        return f"has died (signal {-code})" if code < 0 else f"has died (exit code {code})"
+
+    async def _run_process(self, share: Share) -> int:
+        sockets = tuple(bound.fileno() for bound in share.sockets)
+        config = replace(self._config, number=share.number, sockets=sockets)
+        process = await Child.start(
+            (sys.executable, "-P", "-m", "regatta.server.workers.process"),
+            (config.memory, *sockets),
+            {**os.environ, "PYTHONPATH": python_path()},
+        )
+        share.process = process
+        try:
+            process.tell(config.encode())
+            if self._stopping.is_set():
+                process.send_signal(signal.SIGTERM)
+            first_line = process.output.readline()
+            if await asyncio.wait_for(first_line, limits.worker_start_timeout_s) == HEARTBEAT:
+                share.leave_to_process()
+                await read_heartbeats(process.output)
+            return await process.wait()
+        except TimeoutError:
+            await process.kill()
+            raise
+        finally:
+            share.process = None
+
+
+async def read_heartbeats(output: asyncio.StreamReader) -> None:
+    """Read the heartbeats of a process until it ends. Raises TimeoutError if they stop."""
+    missed = 0  # in a row; one long timeout could expire because the node was paused
+    while True:
+        try:
+            if not await asyncio.wait_for(output.readline(), limits.worker_heartbeat_interval_s):
+                return
+            missed = 0
+        except TimeoutError:
+            missed += 1
+            if missed == limits.worker_heartbeats_missed_max:
+                raise
+
+
+def python_path() -> str:
+    """Return PYTHONPATH with the directory of the running package `regatta` first."""
+    here = str(Path(regatta.__file__).parents[1])
+    return os.pathsep.join(filter(None, (here, os.environ.get("PYTHONPATH"))))

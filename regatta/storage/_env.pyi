@@ -1,0 +1,84 @@
+import os
+from typing import NamedTuple, final
+
+from regatta.base.measure import Histogram
+from regatta.storage._damage import Damage
+
+READERS_FULL: int  # the errno of an OSError when all reader slots are taken
+MAP_BYTES: int  # address space of environments opened from now on, not disk space
+
+@final
+class Environment:
+    """An LMDB environment with two databases, ``data`` and ``meta``.
+
+    With *checkpointed*, commits are not synced: after a power cut or a crash, the environment is
+    restored to the newest checkpoint. With *read_only*, it must be open in another process, which
+    has checked it; *damage* is that process's Damage. Raises StartError if the environment can't be
+    opened or is damaged.
+    """
+
+    def __init__(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        checkpointed: bool = False,
+        read_only: bool = False,
+        damage: Damage | None = None,
+    ) -> None: ...
+    @property
+    def damage(self) -> Damage:
+        """The tables in which damage was found."""
+    @property
+    def path(self) -> str: ...
+    def close(self) -> None:
+        """Close the environment, now or when its last reader ends. No thread may write any more."""
+    def checkpoint(self) -> None:
+        """Make everything committed so far survive a power cut or a crash.
+
+        For one thread at a time; others may commit meanwhile. Raises OSError on failure. It may be
+        retried unless a sync has failed.
+        """
+    def read_checkpoint(self, key: bytes) -> bytes | None:
+        """Return the bytes stored under *key* in ``meta`` as of the newest checkpoint, or None.
+
+        For the thread that makes checkpoints.
+        """
+    def free_dead_readers(self) -> int:
+        """Free the slots of readers whose processes have died, and return their number."""
+    def read_meta(self, key: bytes) -> bytes | None:
+        """Return the bytes stored under *key* in ``meta``, or None."""
+    def write_meta(self, pairs: dict[bytes, bytes]) -> None:
+        """Store every pair of *pairs* in ``meta`` in one transaction, synced or checkpointed."""
+    @property
+    def entry_count(self) -> int:
+        """Return the number of pairs in ``data``."""
+    def free_page_count(self) -> int:
+        """Return the number of pages in the file that are free, now or soon.
+
+        Pages that the newest checkpoint needs are not counted.
+        """
+    def disk_bytes(self) -> tuple[int, int]:
+        """Return (bytes by which the file can still grow, size of its file system)."""
+    @property
+    def sync_time(self) -> Histogram:
+        """How long the syncs of its data file took."""
+    def state(self) -> EnvironmentState:
+        """Return the current statistics, without the GIL."""
+
+class EnvironmentState(NamedTuple):
+    """Statistics of an environment."""
+
+    page_bytes: int
+    page_count: int
+    free_page_count: int
+    map_bytes: int
+    entry_count: int
+    depth: int
+    reader_count: int
+    reader_slots: int
+
+def sync_counts() -> tuple[int, int]:
+    """Return (syncs done, nanoseconds spent in them) of this process's environments."""
+
+def make_directory(path: str | os.PathLike[str]) -> None:
+    """Create *path* and its parents if they are missing, durably."""

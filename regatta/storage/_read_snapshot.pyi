@@ -1,0 +1,158 @@
+from typing import NamedTuple, Protocol, Self, final
+
+from regatta.storage._env import Environment
+from regatta.storage.table_meta import TableMeta
+
+class TableState(NamedTuple):
+    """The state of a table in one snapshot. The catalogue's own group has no name."""
+
+    name: bytes
+    group: int
+    applied_index: int
+    applied_term: int
+    table_id: int
+    key_count: int
+    byte_count: int  # of keys and stored values
+    membership: bytes = b""  # as of the applied entry, an encoded ConfState; empty if unknown
+    first_index: int = 1  # of its log
+    closed_index: int = 0  # of the entry that closed the table for deletion, else 0
+    # 16 random bytes, which change with a reset: indexes are only comparable if these are equal.
+    incarnation: bytes = b""
+    meta: TableMeta = ...
+
+    @property
+    def local_revision(self) -> int:
+        """The revision of the applied entry, unless the table follows another cluster."""
+
+class Position(NamedTuple):
+    """How far the records of a topic's partition are imported into a table."""
+
+    topic: str
+    partition: int
+    next: int  # offset of the first record that is not applied
+    applied: int  # records put or deleted
+    skipped: int  # records that can't be stored
+    topic_id: bytes  # the last one known; empty if unknown
+    leader_epoch: int = -1  # of the last record that is applied; -1 if unknown
+    complete_ms: int = 0  # when the table had all records, in Unix time; 0 if unknown
+    ttl_ms: int = 0  # of the applied records; -1 for none, -2 for several, 0 if unknown
+
+class HistoryState(NamedTuple):
+    """Which entries of a table's log tell what they did: those after these indexes."""
+
+    outcomes_after: int  # what copies and backups need
+    changes_after: int  # what watches need; never less
+
+class RestoreState(NamedTuple):
+    """The progress of a table's restore."""
+
+    id: bytes  # of the restore
+    position: int  # in bytes of the backup's records
+    key_count: int
+
+def stored_table(key: bytes, record: bytes) -> TableState:
+    """Return the TableState in a group's record. Raises DataLoss if there is none."""
+
+class _Query(Protocol):
+    """The fields of a RangeRequest that select pairs."""
+
+    @property
+    def key(self) -> bytes: ...
+    @property
+    def range_end(self) -> bytes: ...
+    @property
+    def limit(self) -> int: ...
+    @property
+    def keys_only(self) -> bool: ...
+    @property
+    def count_only(self) -> bool: ...
+    @property
+    def min_mod_revision(self) -> int: ...
+    @property
+    def max_mod_revision(self) -> int: ...
+    @property
+    def min_create_revision(self) -> int: ...
+    @property
+    def max_create_revision(self) -> int: ...
+
+@final
+class ReadSnapshot:
+    """A separate read transaction, for reads that outlast one iteration of the event loop.
+
+    It ends with `close`, or when the last reference to it is gone. Use it from one thread at a
+    time.
+    """
+
+    def __new__(cls, environment: Environment) -> Self: ...
+    def __enter__(self) -> Self: ...
+    def __exit__(self, *_: object) -> None: ...
+    def close(self) -> None:
+        """End the transaction now, which frees its reader slot and its pages."""
+    def cancel(self) -> None:
+        """Make a long read on another thread end soon, without a usable result."""
+    def find(self, name: bytes) -> TableState | None:
+        """Return the TableState of a table, or None if there is none of that name.
+
+        Raises DataLoss if damage was found in its pages.
+        """
+    def table_meta(self, group_id: int) -> TableMeta:
+        """Return the metadata of a group's table, the default if there is no such table."""
+
+    def was_created(self, group: int) -> bool:
+        """Return whether a table with that group was ever created, even if it is deleted now."""
+    def groups(self, count_max: int | None = None) -> list[TableState]:
+        """Return the TableState of every group that has a record, the catalogue's included.
+
+        With *count_max*, return at most so many, those with the lowest ids.
+        """
+    def positions(self, group_id: int) -> list[Position]:
+        """Return the Positions of a table's group, sorted by topic and partition.
+
+        Raises DataLoss if one of them is damaged.
+        """
+    def counters(self) -> tuple[int, int]:
+        """Return the id of the next table's group, and the last index of all deleted tables."""
+    def members(self) -> bytes:
+        """Return the record of the cluster's members, empty if there is none."""
+    def restoring(self, group_id: int) -> RestoreState | None:
+        """Return the progress of the restore of a group's table, None if there is none."""
+    def last_restored_key(self, group_id: int) -> bytes:
+        """Return the greatest key of the restore that is under way, empty if it has no pair."""
+    def deleted_keys(self, group_id: int, first: int, last: int) -> dict[int, bytes]:
+        """Return {index: notes} for entries whose commands don't tell which keys they deleted.
+
+        Raises DataLoss if a record is damaged.
+        """
+    def history(self, group_id: int) -> HistoryState:
+        """Return which entries of a group's log tell what they did. Raises DataLoss."""
+    def scan(self, table_id: int, query: _Query, number: int = 3) -> RangeScan:
+        """Return a RangeScan; *query* has the fields of a RangeRequest, checked before.
+
+        *number* is the field number of each KeyValue in the pages.
+        """
+    def transact(self, table_id: int, message: bytes) -> tuple[int, bool, bytes]:
+        """Run a ReadTxn in one go and return its result."""
+    def hash(self) -> int:
+        """Run a HashScan in one go and return its result."""
+
+@final
+class RangeScan:
+    """Reads a range from one snapshot page by page, in time slices."""
+
+    def __new__(cls, snapshot: ReadSnapshot, table_id: int, query: _Query, number: int) -> Self: ...
+    @property
+    def snapshot(self) -> ReadSnapshot: ...
+    def step(self) -> bool:
+        """Continue the page for one slice of the event loop. Returns True when it is complete."""
+    def finish_page(self) -> bool:
+        """Complete the page, without the GIL; for other threads."""
+    def work(self, slice_ns: int) -> bool:
+        """Continue the page for *slice_ns*, without the GIL. Returns True when it is complete.
+
+        It also returns True when the snapshot is cancelled.
+        """
+    def take_page(self) -> tuple[bytes, int, bool]:
+        """Return (encoded pairs, number of them, further pairs exist) and begin the next page."""
+    @property
+    def exhausted(self) -> bool:
+        """Whether the page taken last was the last one of the range."""

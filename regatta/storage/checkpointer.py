@@ -1,0 +1,80 @@
+"""Makes checkpoints of an environment in a separate thread, while batches are committed."""
+
+import errno
+import os
+import threading
+import time
+
+from regatta.base import clock, limits
+from regatta.storage._env import READERS_FULL
+from regatta.storage._writer_thread import BatchWriter
+
+# Temporary errors, after which a checkpoint is retried: a full disk, and no free reader slot.
+transient_errnos = (errno.ENOSPC, errno.EDQUOT, READERS_FULL)
+
+
+class Checkpointer:
+    """Makes the commits of a storage thread durable.
+
+    A checkpoint is made within limits.checkpoint_interval_s after a call of `ask`, or later after a
+    costly one. When `durable` has changed, the eventfd *wake_descriptor* is written.
+    """
+
+    def __init__(self, writer: BatchWriter, wake_descriptor: int) -> None:
+        self.durable = 0  # the number of the writer's items that survive a power cut
+        self.failure = ""  # why no more checkpoints are made
+        self._writer = writer
+        self._wake_descriptor = wake_descriptor
+        self._changed = threading.Condition()
+        self._is_asked = False
+        self._is_hurried = False
+        self._is_closed = False
+
+    def ask(self, *, at_once: bool = False) -> None:
+        """Request a checkpoint of everything committed so far, within the interval or *at_once*."""
+        if self._is_asked and self._is_hurried >= at_once:
+            return
+        with self._changed:
+            self._is_asked = True
+            self._is_hurried |= at_once
+            self._changed.notify()
+
+    def close(self) -> None:
+        """Make a last checkpoint, and end the thread. The writer must have ended before."""
+        with self._changed:
+            self._is_asked = self._is_closed = True
+            self._changed.notify()
+
+    def run(self) -> None:
+        """Run the checkpoint thread until close() or a failure."""
+        made_s, intervals = float("-inf"), 1
+        is_last = False
+        while not is_last and not self.failure:
+            with self._changed:
+                self._changed.wait_for(lambda: self._is_asked)
+                self._changed.wait_for(
+                    lambda: self._is_hurried or self._is_closed,
+                    max(0.0, made_s + intervals * limits.checkpoint_interval_s - clock.monotonic()),
+                )
+                self._is_asked = self._is_hurried = False
+                is_last = self._is_closed
+            made_s, before_s = clock.monotonic(), time.thread_time()
+            self._make()
+            is_costly = time.thread_time() - before_s > limits.checkpoint_costly_s
+            intervals = limits.checkpoint_costly_intervals if is_costly else 1
+            os.eventfd_write(self._wake_descriptor, 1)
+
+    def _make(self) -> None:
+        try:
+            durable = self._writer.checkpoint()
+        except OSError as error:
+            if error.errno in transient_errnos:
+                self._is_asked = True
+            else:
+                self.failure = (
+                    f"a checkpoint failed in {self._writer.environment.path}: {error.strerror}"
+                )
+        except MemoryError:
+            self._is_asked = True
+        else:
+            self.durable = durable

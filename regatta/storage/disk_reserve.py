@@ -1,0 +1,140 @@
+"""Keeps a reserve of disk space, so that a node with a full disk can still run and delete data.
+
+LMDB's files never shrink, so the space for new data is what is free on the file system, plus the
+free pages inside the file. Measuring it takes two system calls. The free pages are only counted
+when the disk is nearly full.
+"""
+
+import mmap
+
+from regatta.base import clock, limits
+from regatta.storage._env import Environment
+
+measure_interval_s = 0.25  # while there is enough space
+tight_interval_s = 0.01
+# With less space than this, the free pages inside the file are counted, too.
+plenty_bytes = limits.disk_reserve_bytes_max + limits.queue_bytes_max
+page_bytes = mmap.PAGESIZE  # also of LMDB
+# Pages that a proposal takes besides its bytes, since the pages above its pair are rewritten.
+command_pages = 2
+# A larger proposal needs contiguous pages, which the free ones inside the file may not be.
+one_page_bytes_max = page_bytes // 2
+
+
+class FreeSpace:
+    """The disk space that is left for one environment."""
+
+    __slots__ = (
+        "_environment",
+        "_lent_share",
+        "free_bytes",
+        "is_tight",
+        "lent_bytes",
+        "room_bytes",
+        "short",
+    )
+
+    def __init__(self, environment: Environment, lent_share: float) -> None:
+        self._environment = environment
+        self._lent_share = lent_share
+        self.free_bytes = 0  # on the file system
+        self.room_bytes = 0  # above the reserve
+        self.lent_bytes = 0  # part of the reserve for proposals that add no data
+        self.is_tight = False  # so little space is left that free pages are counted
+        self.short = False  # it has caused the last refusal
+
+    @property
+    def path(self) -> str:
+        """The directory of the environment."""
+        return self._environment.path
+
+    def measure(self, promised_bytes: int) -> None:
+        """Measure the space; earlier proposals may still take *promised_bytes* of it."""
+        disk_free_bytes, disk_bytes = self._environment.disk_bytes()
+        reserve_bytes = min(
+            limits.disk_reserve_bytes_max, int(disk_bytes * limits.disk_reserve_share)
+        )
+        self.free_bytes = disk_free_bytes - promised_bytes
+        self.room_bytes = self.free_bytes - reserve_bytes
+        self.lent_bytes = int(reserve_bytes * self._lent_share)
+        self.is_tight = self.room_bytes < plenty_bytes
+        if self.is_tight:
+            self.room_bytes += self._environment.free_page_count() * page_bytes
+
+    def has_room(self, cost_bytes: int, *, in_one_piece: bool, adds_data: bool) -> bool:
+        """Return whether there is space for *cost_bytes* more."""
+        room_bytes = self.room_bytes if adds_data else self.room_bytes + self.lent_bytes
+        return room_bytes >= cost_bytes and (self.free_bytes >= cost_bytes or not in_one_piece)
+
+    def take(self, cost_bytes: int) -> None:
+        """Subtract *cost_bytes*, which a proposal takes."""
+        self.free_bytes -= cost_bytes
+        self.room_bytes -= cost_bytes
+
+
+class DiskReserve:
+    """Decides for each proposal whether both environments have space for it."""
+
+    def __init__(self, log: Environment, data: Environment) -> None:
+        # The entries of deletes take space in the log until it is compacted. The log may only use
+        # half of its reserve, which leaves the data the pages that it needs to apply them.
+        self.log = FreeSpace(log, lent_share=0.5)
+        self.data = FreeSpace(data, lent_share=1.0)
+        self._measured_s = float("-inf")
+
+    @property
+    def is_tight(self) -> bool:
+        """Whether so little space is left that a checkpoint should free pages at once."""
+        return self.log.is_tight or self.data.is_tight
+
+    def reserve(
+        self,
+        command_bytes: int,
+        waiting_bytes: int,
+        waiting_count: int,
+        command_count: int = 1,
+        *,
+        adds_data: bool = True,
+    ) -> bool:
+        """Take space for proposals, or return False; then `short` of one or both spaces is True.
+
+        *command_bytes* is the size of all *command_count* together. *waiting_bytes* and
+        *waiting_count* are those of earlier proposals that are not yet written. Proposals that add
+        no data may use a part of the reserve.
+        """
+        cost_bytes = cost_of(command_bytes, command_count)
+        in_one_piece = command_bytes > command_count * one_page_bytes_max
+        fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
+        if self.measure(waiting_bytes, waiting_count, is_urgent=not fits):
+            fits = self._fits(cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data)
+        if fits:
+            self.log.take(cost_bytes)
+            self.data.take(cost_bytes)
+        return fits
+
+    def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
+        """Measure the space, unless that was done recently; return whether it was measured.
+
+        To be called regularly; the arguments are those of `reserve`.
+        """
+        now_s = clock.monotonic()
+        is_urgent = is_urgent or self.is_tight
+        if now_s - self._measured_s < (tight_interval_s if is_urgent else measure_interval_s):
+            return False
+        self._measured_s = now_s
+        promised_bytes = cost_of(waiting_bytes, waiting_count)
+        self.log.measure(promised_bytes)
+        self.data.measure(promised_bytes)
+        return True
+
+    def _fits(self, cost_bytes: int, *, in_one_piece: bool, adds_data: bool) -> bool:
+        for space in (self.log, self.data):
+            space.short = not space.has_room(
+                cost_bytes, in_one_piece=in_one_piece, adds_data=adds_data
+            )
+        return not (self.log.short or self.data.short)
+
+
+def cost_of(command_bytes: int, command_count: int = 1) -> int:
+    """Return the disk space that proposals may take if both environments are on one file system."""
+    return 2 * (command_bytes + command_count * command_pages * page_bytes)

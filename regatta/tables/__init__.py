@@ -1,0 +1,1 @@
+"""Tables and their features: reads and writes, expiry, watches, snapshots and backups."""

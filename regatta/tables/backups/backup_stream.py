@@ -1,0 +1,120 @@
+"""Turns the stream of a backup into commands for the table's log."""
+
+from typing import NamedTuple
+
+from google.protobuf.message import DecodeError
+
+from regatta.base import limits
+from regatta.base.errors import FailedPrecondition, InvalidArgument
+from regatta.base.wire._key_values import take_records
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage.revision_floors import restored_floor
+from regatta.tables.backups.restored_revisions import lead_in
+from regatta.tables.backups.snappy_frames import Unpacker
+
+NO_ADDED_TTLS = (
+    "the backup adds a TTL to a key, which some members cannot do: upgrade all nodes, then retry"
+)
+
+
+class Support(NamedTuple):
+    """What all members of the cluster can apply."""
+
+    ttls: bool = True
+    added_ttls: bool = True
+    revision_floors: bool = True
+
+
+EVERYTHING = Support()
+
+
+class RestoreStep(NamedTuple):
+    """A command that takes a restore from one position in the records, in bytes, to the next."""
+
+    previous: int
+    next: int
+    command: bytes
+
+
+class RecordReader:
+    """Reads the records of a backup. Its methods may take some milliseconds."""
+
+    def __init__(
+        self,
+        restore_id: bytes,
+        begin: int,
+        position: int,
+        support: Support = EVERYTHING,
+        taken_ms: int = 0,
+    ) -> None:
+        """The stream begins at *begin*, and the records before *position* are restored.
+
+        Records that the cluster has no *support* for are refused. Expiry times are left unchanged.
+        *taken_ms* is the time of the backup, if it is known.
+        """
+        self._support, self._taken_ms = support, taken_ms
+        self._lead = 0  # of the backup's revision over the clock
+        self.position = position  # after the commands that `take` has returned
+        self._id = restore_id
+        self._stream = Unpacker()
+        self._skipped = position - begin  # bytes left to skip
+        self._records, self._at = b"", 0
+        self._seen = position  # after the last record, which may need no command
+
+    def revision_floor(self) -> int:
+        """Return the revision that the restored table needs, as of now; 0 if none can be set."""
+        return restored_floor(self._taken_ms, self._lead) if self._support.revision_floors else 0
+
+    def add(self, data: bytes) -> None:
+        """Take the next bytes of the stream."""
+        self._stream.add(data)
+
+    def take(self) -> list[RestoreStep]:
+        """Return the next commands, none if they need more data.
+
+        Raises InvalidArgument, or FailedPrecondition for a deadline that is refused.
+        """
+        parts: list[RestoreStep] = []
+        try:
+            while len(parts) < limits.restore_commands_max:
+                part = self._next()
+                if part is not None:
+                    parts.append(part)
+                elif not self._unpack():
+                    break
+        except (ValueError, DecodeError) as error:
+            raise InvalidArgument(f"the backup is damaged: {error}") from None
+        return parts
+
+    def check_end(self) -> None:
+        """Raise InvalidArgument if the stream has ended within a record."""
+        if self._skipped or self._at < len(self._records) or not self._stream.is_empty:
+            raise InvalidArgument("the backup is damaged: its end is missing")
+
+    def _next(self) -> RestoreStep | None:
+        kind, fields = int(Command.DUMMY), b""
+        while kind == Command.DUMMY:
+            size_max = limits.restore_command_bytes
+            kind, fields, end = take_records(self._records, self._at, size_max, self._support.ttls)
+            if end == self._at:
+                return None
+            self._seen += end - self._at
+            self._at = end
+            if kind == Command.DUMMY and fields:
+                self._lead = max(self._lead, lead_in(fields))
+        if kind == Command.ADD_TTL and not self._support.added_ttls:
+            raise FailedPrecondition(NO_ADDED_TTLS)
+        previous, self.position = self.position, self._seen
+        restore = Command.Restore(id=self._id, previous=previous, next=self.position)
+        command = Command(type=Command.CommandType.Name(kind), restore=restore)
+        command.revision_floor = self.revision_floor()
+        return RestoreStep(previous, self.position, command.SerializeToString() + fields)
+
+    def _unpack(self) -> bool:
+        found = self._stream.take()
+        if found is None:
+            return False
+        skipped = min(self._skipped, len(found))
+        self._skipped -= skipped
+        self._records, self._at = self._records[self._at :] + found[skipped:], 0
+        return True

@@ -1,0 +1,66 @@
+"""Keeps the revisions of a restored table above all that the backup's cluster has issued.
+
+The floor follows from the clock (`regatta.storage.revision_floors`), so it needs nothing of a backup.
+Only the backup of a table that is ahead of the clock begins with a record that states its revision.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from regatta.base import limits
+from regatta.base.errors import Unavailable
+from regatta.pb.members_pb2 import REVISION_FLOORS
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage import TableState
+from regatta.storage.revision_floors import clock_revision
+from regatta.tables.engine import Engine
+
+versions_wait_s = 10.0  # for the members of a new cluster to record their versions
+poll_s = 0.05
+
+
+def revision_record(table: TableState) -> bytes:
+    """Return the record that states a table's revision, or b"" if the backup needs none."""
+    revision, upstream = table.local_revision, table.meta.upstream
+    if upstream is not None and not upstream.was_own:
+        revision = upstream.revision
+    now_ms = clock_revision() // 1000
+    if revision <= now_ms * 1000 + 1000:
+        return b""
+    record = Command(type=Command.DUMMY, revision_floor=revision, time_ms=now_ms)
+    return record.ByteSize().to_bytes(8, "little") + record.SerializeToString()
+
+
+def lead_in(record: bytes) -> int:
+    """Return how far the revision in a record's command was ahead of the clock."""
+    command = Command.FromString(record)
+    return max(command.revision_floor - command.time_ms * 1000, 0)
+
+
+async def raise_new_tables(engine: Engine, floor: int) -> None:
+    """Make the revisions of tables that are created from now on begin above *floor*.
+
+    All members must support that. Raises Unavailable if the catalogue has no leader for long.
+    """
+    command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(limits.restore_timeout_s):
+            while True:
+                with suppress(Unavailable):  # applying it twice does no harm
+                    await engine.change(engine.tables.catalogue, command)
+                    return
+                await asyncio.sleep(poll_s)
+    raise Unavailable("the catalogue has no leader: retry once most nodes are up")
+
+
+async def supports_floors(engine: Engine) -> bool:
+    """Return whether all members can raise revisions in a restore."""
+    peers = engine.peers
+    with suppress(TimeoutError):
+        async with asyncio.timeout(versions_wait_s):
+            while peers.reconciler is not None and not peers.all_have(REVISION_FLOORS):
+                known = [one.features for one in peers.reconciler.members if one.features]
+                if not all(features & REVISION_FLOORS for features in known):
+                    break
+                await asyncio.sleep(poll_s)
+    return peers.all_have(REVISION_FLOORS)

@@ -1,0 +1,142 @@
+"""Shifts the expiry times of a staged table, so that its keys keep the TTL they had at the backup.
+
+The shift depends on when the table is swapped in, which is unknown until all records are staged.
+A pass over the expiry index then moves every key by the same amount. The pass itself takes time,
+so it aims at a swap that lies an allowance ahead. If it overruns the allowance, another pass
+follows. If it ends early, the swap waits.
+"""
+
+import secrets
+from asyncio import sleep, to_thread
+from collections.abc import AsyncIterator, Awaitable, Callable
+
+from regatta.base import limits
+from regatta.base.errors import FailedPrecondition
+from regatta.pb.mvcc_pb2 import Command
+from regatta.storage._expiry_reader import shifted_batch
+from regatta.storage._read_snapshot import RestoreState
+from regatta.tables.backups.backup_stream import RestoreStep
+from regatta.tables.engine import Engine, ReadSnapshot, Replica
+
+SUPERSEDED = "another restore of the table has begun, or this one was ended"
+
+first_position = 1 << 62  # of the parts that shift: above any byte offset in a backup
+batch_keys_max = 250  # in one entry; each may be on a page of its own
+batch_ms = 4  # allowed for each entry of the first pass
+swap_ms_min = 250  # reserved for committing the swap
+slack_ms = 250  # by which the swap may be proposed earlier than necessary
+# A waiting restore advances its position this often, so that nobody cancels it as idle.
+heartbeat_ms = 5000
+
+IndexEntry = tuple[int, bytes]  # expiry time and key
+
+
+def is_shift_position(position: int) -> bool:
+    """Return whether a restore at *position* has begun to shift its expiry times."""
+    return position >= first_position
+
+
+class ExpiryShift:
+    """The last phase of one restore call."""
+
+    def __init__(
+        self,
+        engine: Engine,
+        group: Replica,
+        staged: RestoreState,
+        taken_ms: int,
+        apply: Callable[[list[RestoreStep]], Awaitable[None]],
+    ) -> None:
+        """Prepare to shift the complete restore *staged*; *apply* commits parts of it."""
+        self._engine, self._group, self._apply = engine, group, apply
+        self._id, self._position = staged.id, staged.position
+        self._is_needed = bool(taken_ms and staged.key_count)
+        # Each call has its own positions, so that it cannot mistake another's parts for its own.
+        self._next_position = first_position + secrets.randbits(61)
+        self._exact_ms = taken_ms  # a swap at this time leaves every key exactly its TTL
+        self._swap_ms = swap_ms_min
+        self._began_ms = self._allowance_ms = 0  # of the last pass
+
+    async def run(self) -> int:
+        """Return the position of the restore as soon as it is time to propose the swap.
+
+        Call it again before retrying the swap. Raises FailedPrecondition if another call has taken
+        over or cancelled the restore.
+        """
+        if not self._is_needed or not await self._read(0, None, 1):
+            return self._position
+        while True:
+            spare_ms = self._exact_ms - self._swap_ms - self._engine.time_ms()
+            if spare_ms < 0:
+                await self._run_pass()
+            elif spare_ms > slack_ms and is_shift_position(self._position):
+                await self._wait(spare_ms - slack_ms)
+            else:  # which includes a backup from the future: expiry times never move back
+                return self._position
+
+    async def _run_pass(self) -> None:
+        self._allowance_ms = await self._next_allowance_ms()
+        self._began_ms = self._engine.time_ms()
+        shift_ms = max(self._began_ms + self._allowance_ms - self._exact_ms, 1)
+        async for batches in self._walk(shift_ms):
+            await self._commit(batches)
+        self._exact_ms += shift_ms
+
+    async def _next_allowance_ms(self) -> int:
+        if self._allowance_ms:
+            # The last pass needed more than its allowance, so this grows by at least half, and the
+            # passes end. The upper bound keeps a single long stall from causing as long a wait.
+            needed_ms = self._engine.time_ms() - self._began_ms + self._swap_ms
+            return min(needed_ms * 3 // 2, 4 * self._allowance_ms)
+        batch_count = sum([len(batches) async for batches in self._walk(0)])
+        return batch_count * batch_ms + swap_ms_min + slack_ms
+
+    async def _wait(self, surplus_ms: int) -> None:
+        await sleep(min(surplus_ms, heartbeat_ms) / 1000)
+        if surplus_ms > 2 * heartbeat_ms:
+            await self._commit([b""])
+
+    async def _commit(self, batches: list[bytes]) -> None:
+        parts, previous = [], self._position
+        for batch in batches:
+            self._next_position += 1
+            restore = Command.Restore(id=self._id, previous=previous, next=self._next_position)
+            command = Command(type=Command.TOUCH_BATCH, restore=restore).SerializeToString()
+            parts.append(RestoreStep(previous, self._next_position, command + batch))
+            previous = self._next_position
+        began_ms = self._engine.time_ms()
+        await self._apply(parts)
+        self._position = previous
+        # Where commits are slow, that of the swap will be slow, too.
+        self._swap_ms = max(swap_ms_min, 2 * (self._engine.time_ms() - began_ms))
+
+    async def _walk(self, shift_ms: int) -> AsyncIterator[list[bytes]]:
+        """Yield batches for all keys, latest expiry time first: a moved key is not met again."""
+        before = None
+        while found := await self._read(shift_ms, before, limits.restore_commands_max):
+            yield [batch for batch, _ in found]
+            _, before = found[-1]
+
+    async def _read(
+        self, shift_ms: int, before: IndexEntry | None, count_max: int
+    ) -> list[tuple[bytes, IndexEntry]]:
+        """Return up to *count_max* batches, each with the entry at which it ends."""
+
+        def read(snapshot: ReadSnapshot) -> list[tuple[bytes, IndexEntry]]:
+            state = snapshot.restoring(self._group.id)
+            if state is None or (state.id, state.position) != (self._id, self._position):
+                raise FailedPrecondition(SUPERSEDED)
+            found: list[tuple[bytes, IndexEntry]] = []
+            last, bounds = before, (batch_keys_max, limits.restore_command_bytes)
+            while len(found) < count_max and (
+                batch := shifted_batch(snapshot, self._group.id, shift_ms, *bounds, last)
+            ):
+                found.append(batch)
+                _, last = batch
+            return found
+
+        # Not closed in a `with`: after a cancellation the thread may still be reading it.
+        snapshot = self._engine.snapshot()
+        found = await to_thread(read, snapshot)
+        snapshot.close()
+        return found

@@ -1,0 +1,162 @@
+"""Takes a backup of a table as of one log index.
+
+A backup has the pieces in which nodes copy tables. Each piece is newer than the one before, and
+begins with the changes since then: applied in order, they give the table as of the last piece. So
+no snapshot is kept, and writes don't wait.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator
+from operator import xor
+
+from regatta.base import clock, limits
+from regatta.base.errors import Aborted, FailedPrecondition, NotFound, Unavailable
+from regatta.pb.maintenance_pb2 import BackupRequest
+from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.replication_pb2 import SnapshotChunk
+from regatta.storage import TableState
+from regatta.storage._backup import records_of
+from regatta.tables.backups import snappy_frames
+from regatta.tables.backups.restored_revisions import revision_record
+from regatta.tables.engine import Engine, ReadSnapshot, readable
+from regatta.tables.snapshots.chunks import HEAD
+
+retry_s = 0.1
+every_key = b"\xff" * limits.key_bytes_max  # no key is greater
+
+
+async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[SnapshotChunk]:
+    """Yield a table in chunks; the last one has the revision that the backup is as of.
+
+    For a followed table that is an index of this cluster's log instead.
+
+    Raises NotFound if the table doesn't exist or is deleted meanwhile, FailedPrecondition if the
+    log no longer has the changes since the earlier backup, and Aborted if the backup has to start
+    again.
+    """
+    piece_request, table = await begin(engine, request)
+    record = revision_record(table)
+    yield chunk_of(snappy_frames.stream_identifier)
+    for data in snappy_frames.pack(record, limits.backup_chunk_bytes) if record else ():
+        yield chunk_of(data)
+    is_last = False
+    while not is_last:
+        packed, key_count, is_last = await next_pieces(engine, piece_request)
+        for data in packed:
+            yield chunk_of(data)
+    yield SnapshotChunk(
+        index=piece_request.index + table.meta.revision_offset,
+        incarnation=await own_incarnation(engine, request.table, piece_request.incarnation),
+        key_count=key_count,
+        taken_ms=time_of(engine),
+    )
+
+
+def chunk_of(data: bytes) -> SnapshotChunk:
+    """Return the message for a part of the stream."""
+    return SnapshotChunk(data=data, len=len(data))
+
+
+async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> bytes:
+    """Turn a table's incarnation into that of its backups, or back.
+
+    A follower has the incarnation of its leader's table, but other indexes in its log.
+    """
+    if not engine.tables.is_followed(table):
+        return incarnation
+    return bytes(map(xor, incarnation, await engine.cluster_id()))
+
+
+def time_of(engine: Engine) -> int:
+    """Return the cluster's time in milliseconds, 0 if this node doesn't know it."""
+    try:
+        return engine.time_ms()
+    except (FailedPrecondition, Unavailable):
+        return 0
+
+
+async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list[bytes], int, bool]:
+    """Return the next chunks, the table's number of pairs, and whether the backup is complete."""
+    # Not closed here: after a cancellation a thread may still read it. The last reference closes
+    # it.
+    snapshot = engine.snapshot()
+    answer = await next_piece(engine, piece_request, snapshot)
+    packed, key_count = await asyncio.to_thread(pack, piece_request, answer)
+    for _ in range(limits.backup_pieces_together - 1):
+        if answer.is_last:
+            break
+        await asyncio.sleep(limits.backup_piece_bytes / limits.backup_bytes_per_second)
+        following = await engine.peers.sender.make(piece_request, snapshot)
+        if following.problem or following.is_too_old:
+            break  # the next call reads a newer snapshot
+        answer = following
+        more, key_count = await asyncio.to_thread(pack, piece_request, answer)
+        packed += more
+    return packed, key_count, answer.is_last
+
+
+async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
+    """Return the request for the first piece, and the table's state.
+
+    The backup will have all writes acknowledged by now.
+    """
+    try:
+        async with asyncio.timeout(limits.backup_timeout_s):
+            await engine.catch_up(request.table)
+    except TimeoutError:
+        raise Unavailable("nobody can say what was acknowledged: the table has no leader") from None
+    with engine.snapshot() as snapshot:
+        table = readable(snapshot.find(request.table))
+    piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
+    if request.since_index:
+        # A revision from before the offset was raised maps to an index before the history begins.
+        piece_request.index = max(request.since_index - table.meta.revision_offset, 0)
+        piece_request.incarnation = await own_incarnation(engine, table.name, request.incarnation)
+        piece_request.last_key = every_key
+        sender = engine.peers.sender
+        if (
+            not piece_request.index
+            or (await sender.make(piece_request, engine.snapshot())).is_too_old
+        ):
+            raise FailedPrecondition(
+                "since_index: it is not known any more what has changed since "
+                f"{request.since_index}: take a whole backup"
+            )
+    return piece_request, table
+
+
+async def next_piece(
+    engine: Engine, piece_request: PieceRequest, snapshot: ReadSnapshot
+) -> PieceAnswer:
+    """Return the piece that *piece_request* asks for, from a snapshot."""
+    deadline_s = clock.monotonic() + limits.backup_timeout_s
+    while True:
+        answer = await engine.peers.sender.make(piece_request, snapshot)
+        if not (answer.problem or answer.is_too_old):
+            return answer
+        # A deleted table loses its log, too: that may be the reason.
+        with engine.snapshot() as newest:
+            table = newest.find(piece_request.table)
+        if table is None or table.group != piece_request.group:
+            raise NotFound("the table was deleted while it was backed up")
+        if answer.is_too_old:
+            raise Aborted(
+                "the table was reset or restored, or more was written than the log keeps "
+                "(--raft.log-kept-bytes): take the backup again"
+            )
+        if clock.monotonic() > deadline_s:
+            raise Unavailable(answer.problem)
+        await asyncio.sleep(retry_s)
+
+
+def pack(piece_request: PieceRequest, answer: PieceAnswer) -> tuple[list[bytes], int]:
+    """Return a piece as chunks, and the table's number of pairs.
+
+    *piece_request* asks for the following piece after that.
+    """
+    piece = answer.piece
+    _, piece_request.index, _, _, key_count, _, piece_request.incarnation, _, _ = HEAD.unpack_from(
+        piece
+    )
+    records, piece_request.last_key = records_of(piece_request.table, piece, piece_request.last_key)
+    return snappy_frames.pack(records, limits.backup_chunk_bytes), key_count

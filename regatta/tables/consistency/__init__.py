@@ -1,0 +1,1 @@
+"""Compares the replicas of each table, and finds the one that differs."""

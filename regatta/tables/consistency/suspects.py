@@ -1,0 +1,75 @@
+"""Determines whose replica of a table differs, by the digests of its parts."""
+
+from collections import Counter
+from collections.abc import Container
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from regatta.base import limits
+
+every_key = b"\xff" * (limits.key_bytes_max + 1)  # greater than any key
+
+
+class PartDigest(NamedTuple):
+    """A node's digest of a part of a table."""
+
+    digest: int  # 0 if it is damaged
+    end: bytes  # the last key, empty at the end of the table
+
+
+@dataclass(slots=True)
+class ComparedRange:
+    """A part of a table as of one entry of its log, and the digests of the nodes."""
+
+    index: int
+    behind: bytes  # the part begins after this key
+    found: dict[int, PartDigest] = field(default_factory=dict)  # by node
+    is_evaluated: bool = False  # further digests are late
+
+    @property
+    def end(self) -> bytes:
+        """The last key that any node has in it."""
+        return max(one.end or every_key for one in self.found.values())
+
+    def outliers(self) -> set[int]:
+        """Return the nodes that differ from the majority, or all nodes if there is no majority."""
+        votes = Counter(one.digest for one in self.found.values() if one.digest)
+        right = next((one for one, count in votes.items() if 2 * count > votes.total()), 0)
+        return {node for node, one in self.found.items() if not right or one.digest != right}
+
+    def unlike(self, node: int) -> set[int]:
+        """Return the nodes whose digest differs from that of *node*."""
+        own = self.found[node].digest
+        return {other for other, one in self.found.items() if one.digest != own}
+
+
+class Suspects:
+    """The nodes whose replica of a table differs."""
+
+    def __init__(self) -> None:
+        self.ends: dict[int, bytes] = {}  # of the last part in which each node's copy differed
+        self._index = 0  # of the newest part
+        self._reported: set[frozenset[int]] = set()  # the sets of nodes that were reported
+
+    def evaluate(self, part: ComparedRange, members: Container[int]) -> bool:
+        """Compare the digests of *part*; return whether they show a new difference.
+
+        Nodes without a digest keep their state while they are *members*. A replica is trusted again
+        when it matches where it last differed: this round has compared the parts before that.
+        """
+        part.is_evaluated = True
+        self.ends = {node: end for node, end in self.ends.items() if node in members}
+        if len(part.found) < 2:
+            return False
+        outliers = part.outliers()
+        self.ends.update(dict.fromkeys(outliers, part.end))
+        if part.index >= self._index:
+            self._index = part.index
+            for node in part.found.keys() & self.ends.keys() - outliers:
+                if part.behind < self.ends[node] <= part.end:
+                    del self.ends[node]
+        if not self.ends:
+            self._reported.clear()
+        is_new = bool(outliers) and outliers not in self._reported
+        self._reported.add(frozenset(outliers))
+        return is_new

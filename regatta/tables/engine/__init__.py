@@ -1,0 +1,45 @@
+"""The storage engine of a node: tables by name, reads, writes, and its part in a cluster."""
+
+from regatta.cluster.replica.replica import Applied, Replica
+from regatta.storage import META_GROUP, Position, RangeScan, ReadSnapshot, ReadTxn
+from regatta.storage._expiry_reader import due_keys
+from regatta.tables.engine.engine import Engine, patience_s
+from regatta.tables.engine.local_tables import check_table_name, is_table_name
+from regatta.tables.engine.status import TableFigures
+from regatta.tables.history.revisions import readable
+from regatta.tables.kv._node_handler import NodeHandler
+from regatta.tables.kv._txn_request import TxnBytes, check_fields, delete_answer, txn_answer
+from regatta.tables.kv._write_request import SingleWrite
+from regatta.tables.kv.read_snapshots import Reading
+from regatta.tables.watch.confirmation import ProgressTimer
+from regatta.tables.watch.resume_tokens import WatchPosition, parse_token, position_of
+from regatta.tables.watch.watching import TableWatch
+
+__all__ = [
+    "META_GROUP",
+    "Applied",
+    "Engine",
+    "NodeHandler",
+    "Position",
+    "ProgressTimer",
+    "RangeScan",
+    "ReadSnapshot",
+    "ReadTxn",
+    "Reading",
+    "Replica",
+    "SingleWrite",
+    "TableFigures",
+    "TableWatch",
+    "TxnBytes",
+    "WatchPosition",
+    "check_fields",
+    "check_table_name",
+    "delete_answer",
+    "due_keys",
+    "is_table_name",
+    "parse_token",
+    "patience_s",
+    "position_of",
+    "readable",
+    "txn_answer",
+]

@@ -1,0 +1,327 @@
+"""The storage engine: start and stop, reads and writes."""
+
+import asyncio
+import secrets
+from collections.abc import Callable, Hashable
+
+from regatta.base import limits
+from regatta.base.errors import (
+    NO_DEADLINES,
+    NO_FOLLOWING,
+    TABLE_NOT_FOUND,
+    FailedPrecondition,
+    NotFound,
+    Unavailable,
+)
+from regatta.base.printable import client_name
+from regatta.cluster.replica.cluster_config import ClusterConfig
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.format6 import downgrade
+from regatta.cluster.replica.replica import Applied, Replica
+from regatta.cluster.replica.retention import LogBounds
+from regatta.pb.members_pb2 import ADDED_TTLS, DEADLINES, FOLLOWING, TABLE_META
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import WatchRequest
+from regatta.storage import BatchReader, Position, ReadSnapshot
+from regatta.storage.opening import Stores
+from regatta.storage.scrubber import Scrubber
+from regatta.tables.engine.local_tables import Tables, incarnation_bytes
+from regatta.tables.engine.peer_messages import Peers
+from regatta.tables.engine.status import EngineStatus
+from regatta.tables.expiry import Expirer
+from regatta.tables.history.revisions import RevisionMap, wait_for_origin
+from regatta.tables.kv._node_handler import NodeHandler
+from regatta.tables.kv._permissions import Access
+from regatta.tables.kv._read import ReadHandler
+from regatta.tables.kv._work import command_work_us
+from regatta.tables.kv._write import WriteHandler
+from regatta.tables.kv.read_snapshots import Reading, Snapshots
+from regatta.tables.kv.shared_hash import SharedHash
+from regatta.tables.kv.table_limit import TableLimit
+from regatta.tables.watch.watches import Watches
+from regatta.tables.watch.watching import TableWatch
+
+
+class Engine:
+    """The storage engine of a node. Its methods belong to the event loop's thread.
+
+    `tables` has the tables by name, `peers` handles other nodes, and `status` is for operators.
+    """
+
+    def __init__(
+        self,
+        stores: Stores,
+        node: int,
+        on_failure: Callable[[str], None],
+        table_limit: TableLimit | None = None,
+        txn_operations_max: int = limits.txn_operations_max,
+        scrub_bytes_per_second: int = limits.scrub_bytes_per_second,
+        log_bounds: LogBounds | None = None,
+        cluster: ClusterConfig | None = None,
+        on_removed: Callable[[str], None] | None = None,
+    ) -> None:
+        """Open the tables and apply their logs; blocks until that is done.
+
+        *on_failure* is called with one line when storage has failed for good and the node must
+        stop. *table_limit* bounds the tables that clients may create, and *log_bounds* the kept
+        logs. Without a *cluster* the node is alone; *on_removed* is called when it is no member any
+        more, and must stop. Raises StartError when the log is damaged.
+        """
+        self.node = node
+        self.txn_operations_max = txn_operations_max
+        self.data = stores.data
+        self._driver = Driver(stores, node, on_failure, log_bounds, cluster)
+        self._driver.storage.start()
+        self.leaders = self._driver.leaders  # of each group, as known to this node
+        self.tables = Tables(stores, self._driver, table_limit or TableLimit(), self.encode)
+        self.peers = Peers(
+            *(self._driver, stores.data, self.tables, node),
+            *(self.encode, on_failure, on_removed or on_failure),
+        )
+        self.status = EngineStatus(stores, self._driver, self.tables, self.peers)
+        self.snapshots = Snapshots(stores.data)
+        self._hash = SharedHash(self.snapshots)
+        self.watches = Watches(stores.data, self.leaders, self._driver.wait_until_latest)
+        self.expirer = Expirer(self._driver, stores.data, node, self._is_followed)
+        self._emptying = asyncio.Lock()
+        self.scrubber = Scrubber(stores.data, scrub_bytes_per_second, self.tables.on_damage_found)
+        self.peers.check(cluster or ClusterConfig((node,)))
+
+    def _is_followed(self, group: int) -> bool:
+        return self.tables.is_followed(self.tables.name_of(group))
+
+    def attach(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Accept writes on *loop*, and start the scrubber."""
+        self.tables.attach(loop)
+        self._driver.attach(loop)
+        self._driver.on_applied = self.expirer.look_soon
+        self.expirer.start(loop)
+        self.scrubber.start()
+
+    async def hand_over(self) -> None:
+        """Transfer the leadership of all groups to other nodes, before this one stops."""
+        await self._driver.hand_over()
+
+    async def close(self) -> bool:
+        """Finish the writes in flight and end the storage threads; False if one is stuck."""
+        await self.expirer.close()
+        await self.peers.close()
+        await asyncio.to_thread(self.scrubber.close)
+        await self.snapshots.close()
+        is_closed = await self._driver.close()
+        self.tables.close()
+        return is_closed
+
+    # Reading.
+
+    async def catch_up(self, table: bytes, age_s: float = 0.0) -> None:
+        """Wait until this node has all writes to *table* that any node acknowledged *age_s* ago."""
+        if table not in self.tables.intact:  # another node may have created it
+            await self.tables.refresh()
+        if table in self.tables.intact:
+            await self._driver.wait_until_latest(self.tables.intact[table], age_s)
+
+    async def wait_for_revision(
+        self, table: bytes, revision: int, deadline_s: float | None = None
+    ) -> None:
+        """Wait until this node has applied *revision* of *table*.
+
+        Raises Unavailable if that takes too long, or longer than the caller's deadline, which is on
+        the event loop's clock.
+        """
+        if table not in self.tables.intact:
+            await self.catch_up(table)  # this node's catalogue may lag
+        replica = self.tables.intact.get(table)
+        is_followed = table in self.tables.followed
+        if replica is None or (replica.done >= revision and not is_followed):
+            return
+        try:
+            async with asyncio.timeout(patience_s(deadline_s)):
+                await wait_for_origin(self.data, replica, table, revision)
+        except TimeoutError:
+            found = await wait_for_origin(self.data, replica, table, 0)
+            raise Unavailable(
+                f"this node has revision {found} of the table, and {revision} is asked for"
+            ) from None
+
+    def snapshot(self) -> ReadSnapshot:
+        """Return a snapshot of the data, with every write acknowledged so far.
+
+        Use it before awaiting anything; for longer reads there is `reading`.
+        """
+        return ReadSnapshot(self.data)
+
+    def reading(self, client: Hashable) -> Reading:
+        """Return a context for a long read, which counts towards the share of *client*."""
+        return self.snapshots.reading(client)
+
+    def revision_of(self, table: bytes) -> tuple[int, bytes]:
+        """Return the revision and the incarnation of a table here; 0 without a complete copy."""
+        replica = self.tables.intact.get(table)
+        with self.snapshot() as snapshot:
+            state = snapshot.find(table) if replica else None
+        if replica is None or state is None or state.group != replica.id:
+            return 0, b""
+        return RevisionMap(state).newest, state.incarnation
+
+    async def watch(self, request: WatchRequest) -> TableWatch:
+        """Return a watch of this node's copy of a table; *request* is checked. Raises NotFound."""
+        replica = self.tables.intact.get(request.table)
+        if replica is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        if not replica.done:  # no watch could resume at revision 0, which means "from now on"
+            await self._driver.wait_until_latest(replica)
+        return TableWatch(replica, self.data, self._driver.storage.log, request)
+
+    def positions(self, table: bytes) -> list[Position]:
+        """Return the positions of topics in a table, none if it doesn't exist; for any thread.
+
+        Raises DataLoss if a record is damaged.
+        """
+        with self.snapshot() as snapshot:
+            state = snapshot.find(table)
+            return snapshot.positions(state.group) if state else []
+
+    async def hash(self, table: bytes = b"") -> int:
+        """Return the hash of everything acknowledged so far, or of one *table*; see HashScan."""
+        return await (self._hash.of(table) if table else self._hash.get())
+
+    def read_handler(self, access: Access | None = None) -> ReadHandler:
+        """Return a native handler of reads that checks *access*; for one thread."""
+        reader, confirm = BatchReader(self.data), self._driver.read_soon
+        return ReadHandler(
+            reader, self.node, self.leaders, None, confirm, access, self.txn_operations_max
+        )
+
+    # Writing.
+
+    def handler(
+        self, read_only: frozenset[bytes] = frozenset(), access: Access | None = None
+    ) -> NodeHandler:
+        """Return the native handler of calls, for all sessions of the event loop's thread.
+
+        *read_only* names the tables that only Kafka may write to. *access* has the rights of
+        clients; with None, every client may do everything.
+        """
+        return NodeHandler(
+            self.read_handler(access),
+            WriteHandler(
+                self._driver.backlog,
+                self.tables.intact,
+                read_only,
+                self._driver.schedule_with_deadlines,
+                self.node,
+                self.leaders,
+                self.tables.refuse_new,
+                self.txn_operations_max,
+                access,
+                self._driver.clock,
+                self._driver.renewals.hold,
+                self.tables.followed,
+                lambda: self.peers.all_have(ADDED_TTLS),
+            ),
+        )
+
+    def time_ms(self) -> int:
+        """Return the cluster's time, by which pairs expire.
+
+        Raises FailedPrecondition if a node's version doesn't know deadlines, and Unavailable if
+        this node doesn't know the time yet.
+        """
+        clock = self._driver.clock
+        if not clock.is_open:
+            if not self.peers.all_have(DEADLINES):
+                raise FailedPrecondition(NO_DEADLINES)
+            if not clock.is_set:
+                raise Unavailable("this node does not know the cluster's time yet")
+            clock.is_open = True
+        return clock.time_ms
+
+    async def cluster_id(self) -> bytes:
+        """Return the random id by which other clusters know this one; the first call makes it.
+
+        Raises FailedPrecondition if a node's version knows no followers, and the errors of a write.
+        """
+        if not self.tables.cluster_id:
+            if not self.peers.all_have(FOLLOWING):
+                raise FailedPrecondition(NO_FOLLOWING)
+            await self.tables.make_cluster_id()
+        return self.tables.cluster_id
+
+    @property
+    def has_table_meta(self) -> bool:
+        """Whether all members know the commands that change a table's metadata."""
+        return self.peers.all_have(TABLE_META)
+
+    def encode(self, command: Command) -> bytes:
+        """Serialize a command so that all members can apply it, or raise FailedPrecondition."""
+        return (command if self.has_table_meta else downgrade(command)).SerializeToString()
+
+    def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:
+        """Propose a command that adds no data. Raises what `encode` and `propose` raise."""
+        return self.propose(group, self.encode(command), adds_data=False)
+
+    def propose(
+        self, group: Replica, command: bytes, *, adds_data: bool
+    ) -> asyncio.Future[Applied]:
+        """Propose an encoded Command; the future has the result of applying it.
+
+        Raises Unavailable when too many writes are pending, and ResourceExhausted when the disk is
+        nearly full, a little earlier for a command that *adds_data*. Then nothing was proposed.
+        """
+        work_us = command_work_us(command)
+        applied = self._driver.propose(group, command, work_us, adds_data=adds_data)
+        if self.tables.damaged:
+            applied.add_done_callback(lambda _: self.tables.recheck(group))
+        return applied
+
+    async def propose_batch(
+        self, table: bytes, command: bytes, *, has_deadlines: bool = False
+    ) -> asyncio.Future[Applied]:
+        """Propose an encoded Command with records of a topic, after all that was proposed before.
+
+        The table is created if there is none. The future has the result of applying the command.
+        Raises what `propose` raises; the future raises Aborted if one of the sources is not at the
+        stored position, so that its records are not applied.
+        """
+        if has_deadlines:
+            self.time_ms()  # do all nodes know them?
+        group = await self.tables.for_write(table, is_topic=True)
+        return self.propose(group, command, adds_data=True)
+
+    async def empty_table(self, name: bytes, client: str = "") -> None:
+        """Delete all pairs of a table, and give it a new incarnation; the log names *client*."""
+        group = await self.tables.for_write(name, adds_data=False, empties=True, client=client)
+        await self.propose(group, reset_command(), adds_data=False)
+
+    async def empty_all_tables(self, client: str = "") -> None:
+        """Delete all pairs of all tables that take writes here; the node's log names *client*."""
+        encoded = reset_command()
+        tables = self.tables.intact | self.tables.damaged
+        groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
+        self.tables.emptied_log.info(
+            "%s resets the node, tables to empty: %d", client_name(client), len(groups)
+        )
+        async with self._emptying:  # one reset at a time, since each proposes many writes
+            for begin in range(0, len(groups), limits.reset_tables_together_max):
+                some = groups[begin : begin + limits.reset_tables_together_max]
+                await asyncio.gather(
+                    *[self.propose(group, encoded, adds_data=False) for group in some]
+                )
+
+
+def reset_command() -> bytes:
+    """Return the command that empties a table and gives it a new incarnation."""
+    everything = KeyValue(key=b"\0", value=secrets.token_bytes(incarnation_bytes))
+    return Command(type=Command.DELETE, kv=everything, range_end=b"\0").SerializeToString()
+
+
+def patience_s(deadline_s: float | None) -> float:
+    """Return how long a call may wait for newer data and still be answered in time.
+
+    *deadline_s* is on the event loop's clock.
+    """
+    if deadline_s is None:
+        return limits.revision_wait_s_max
+    left_s = 0.9 * (deadline_s - asyncio.get_running_loop().time())
+    return min(limits.revision_wait_s_max, left_s)

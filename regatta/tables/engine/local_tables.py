@@ -1,0 +1,457 @@
+"""The tables of a node: opens and closes them as the catalogue says, creates and deletes them."""
+
+import asyncio
+import gc
+import logging
+import re
+import secrets
+import struct
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from regatta.base import limits
+from regatta.base.errors import (
+    TABLE_NOT_FOUND,
+    Aborted,
+    DataLoss,
+    InvalidArgument,
+    NotFound,
+    RegattaError,
+    ResourceExhausted,
+    StartError,
+    Unavailable,
+)
+from regatta.base.paced_log import PacedLog
+from regatta.base.printable import client_name, table_name
+from regatta.cluster.members.members_record import key as members_key
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.replica import Applied, Replica, Result
+from regatta.cluster.replica.table_commands import Encode
+from regatta.pb.mvcc_pb2 import Command, KeyValue, TableMeta
+from regatta.raft import Entry
+from regatta.storage import META_GROUP, ReadSnapshot, TableState
+from regatta.storage._scrub import ScrubFinding
+from regatta.storage._snapshot_transfer import copies
+from regatta.storage.opening import Stores
+from regatta.tables.history.epochs import first_id
+from regatta.tables.kv._work import command_work_us
+from regatta.tables.kv.table_limit import TableLimit
+
+log = logging.getLogger("regatta.engine")
+
+NOT_IN_A_NAME = re.compile(rb"[\x00-\x1f/\x7f]")
+damaged_named_max = 20  # damaged tables that are logged at once: a line takes 0.1 ms
+reopen_s = 0.02  # until another try to open a new table
+incarnation_bytes = 16
+cluster_id_key = b"\x02id"  # in the catalogue's log, in the place of a table's name
+Deletion = struct.Struct(">QQ")  # of a table, in the catalogue's log: its group and last revision
+
+
+class Tables:
+    """All tables by name. Its methods belong to the event loop's thread, unless they say else."""
+
+    def __init__(
+        self, stores: Stores, driver: Driver, table_limit: TableLimit, encode: Encode
+    ) -> None:
+        """Open the stored tables and apply their logs; blocks until that is done.
+
+        *table_limit* bounds the tables that clients may create. Raises StartError when the log or
+        the catalogue is damaged.
+        """
+        self._stores, self._driver, self._table_limit = stores, driver, table_limit
+        self._encode = encode
+        self.intact: dict[bytes, Replica] = {}
+        self.damaged: dict[bytes, Replica] = {}  # those with damaged pages
+        self.followed: set[bytes] = set()  # those that follow a table of another cluster
+        self.is_follower = False  # writes to tables that don't exist go to another cluster
+        self.cluster_id = b""  # by which other clusters know this one; empty until it is needed
+        self._names: dict[int, bytes] = {}  # of both, by group
+        self._unopened: dict[bytes, None] = {}  # created in the catalogue, and not opened yet
+        self._reopening: asyncio.TimerHandle | None = None
+        self._creating: dict[bytes, asyncio.Future[Replica]] = {}
+        self._creations = asyncio.Semaphore(limits.tables_made_together_max)
+        self.emptied_log = PacedLog(log, limits.emptied_lines_max, limits.emptied_lines_s)
+        self._loop: asyncio.AbstractEventLoop | None = None
+        # Called in a cluster: with a table that was opened, with a group that was closed, for new
+        # members, and with a damaged table.
+        self.on_opened: Callable[[Replica], None] | None = None
+        self.on_closed: Callable[[int], None] | None = None
+        self.on_members: Callable[[], None] | None = None
+        self.on_damaged: Callable[[Replica], object] | None = None
+        try:
+            self.catalogue = self._open_stored()
+        except DataLoss as error:
+            raise StartError(
+                f"the catalogue in {stores.data.path} is damaged: {error}",
+                "Restore both directories from a copy of the same moment.",
+            ) from None
+
+    def attach(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Open and close tables on *loop* from now on."""
+        self._loop = loop
+
+    def close(self) -> None:
+        """Open no more tables."""
+        if self._reopening is not None:
+            self._reopening.cancel()
+
+    # Look-up.
+
+    def __contains__(self, name: bytes) -> bool:
+        """Tell whether there is a table of that name."""
+        return name in self.intact or name in self.damaged
+
+    def __len__(self) -> int:
+        """Return how many tables there are; for any thread."""
+        return len(self.intact) + len(self.damaged)
+
+    def has(self, name: bytes) -> bool:
+        """Return whether a table of that name exists or is being created."""
+        return name in self or name in self._creating
+
+    def is_followed(self, name: bytes) -> bool:
+        """Return whether a table follows that of another cluster; that can end."""
+        if name in self.followed:
+            self.note_origin(name)
+        return name in self.followed
+
+    def groups(self) -> dict[bytes, int]:
+        """Return the group of every table by its name, in no order."""
+        return {name: group for group, name in self._names.items()}
+
+    def name_of(self, group: int) -> bytes:
+        """Return the name of a group's table, empty for the catalogue."""
+        return self._names.get(group, b"")
+
+    async def refresh(self, wait_s: float | None = None) -> None:
+        """Wait until this node has opened all tables that any node has created by now.
+
+        If no leader answers for *wait_s*, it returns with the tables that are known.
+        """
+        try:
+            async with asyncio.timeout(wait_s):
+                await self._driver.wait_until_latest(self.catalogue)
+        except (TimeoutError, Unavailable):
+            if wait_s is None:
+                raise
+
+    # Following the catalogue.
+
+    def _open_stored(self) -> Replica:
+        """Open all tables that are stored; return the catalogue, whose log may create more."""
+        log_states = self._log_states = self._driver.storage.log.states()
+        with ReadSnapshot(self._stores.data) as snapshot:
+            stored = {table.group: table for table in snapshot.groups()}
+            deleted = [group for group in log_states.keys() - stored if snapshot.was_created(group)]
+        empty = TableState(b"", META_GROUP, 0, 0, 0, 0, 0)
+        self._note_cluster_id(stored.get(META_GROUP, empty).incarnation)
+        catalogue = self._open(stored.pop(META_GROUP, empty))
+        catalogue.listeners.append(self._follow)
+        # All at once, so that they share their syncs.
+        for table in stored.values():
+            self._add(table)
+        self._driver.remove_logs(deleted)
+        for group in deleted:
+            del log_states[group]
+        self._driver.recover()
+        with ReadSnapshot(self._stores.data) as snapshot:  # the logs may have changed roles
+            self.followed.update(one.name for one in snapshot.groups() if one.meta.upstream)
+        self._driver.remove_copy_records(copies(self._stores.data))
+        return catalogue
+
+    def _open(self, table: TableState) -> Replica:
+        # After a start from a checkpoint, the catalogue may create a table again whose log exists.
+        return self._driver.open(table, self._log_states.pop(table.group, None))
+
+    def _add(self, table: TableState) -> Replica:
+        replica = self.intact[table.name] = self._open(table)
+        self._names[table.group] = table.name
+        self.note_origin(table.name)
+        if not replica.has_members:  # only its copy from another node will tell
+            replica.listeners.append(partial(self._note_copy, table.name))
+        return replica
+
+    def _note_copy(self, name: bytes, entries: list[Entry], _: object) -> None:
+        if not entries and name in self:
+            self.note_origin(name)
+
+    def _note_cluster_id(self, stored: bytes) -> None:
+        self.cluster_id = stored if any(stored) else b""
+
+    def note_origin(self, name: bytes) -> None:
+        """Look whether a table has begun or ended to follow that of another cluster."""
+        with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
+            table = snapshot.find(name)
+            if table is not None and table.meta.upstream is not None:
+                self.followed.add(name)
+            elif table is not None:
+                self.followed.discard(name)
+
+    def _follow(self, entries: list[Entry], results: list[Result]) -> None:
+        """Open and close tables by the applied entries of the catalogue."""
+        are_members_new = not entries
+        for entry, (code, _, _) in zip(entries, results, strict=True):
+            if entry.data and not entry.kind and not code:
+                command = Command.FromString(entry.data)
+                if command.kv.key == members_key:
+                    are_members_new = True
+                elif command.type == Command.DELETE:
+                    self._close(command.kv.key, Deletion.unpack(command.kv.value)[0])
+                elif command.kv.key == cluster_id_key:
+                    self._note_cluster_id(command.kv.value[incarnation_bytes:])
+                else:
+                    self._unopened[command.kv.key] = None
+        if not entries:
+            self._match_catalogue()
+        self._open_created()
+        if are_members_new and self.on_members is not None:
+            self.on_members()
+
+    def _match_catalogue(self) -> None:
+        """Open and close tables after a copy has replaced the catalogue."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            groups = snapshot.groups()
+        stored = {table.name: table.group for table in groups if table.name}
+        self._note_cluster_id(b"".join(table.incarnation for table in groups if not table.name))
+        for name, group in self.groups().items():
+            if stored.get(name) != group:
+                self._close(name, group)
+        self._unopened.update(dict.fromkeys(stored))
+
+    def _close(self, name: bytes, group: int) -> None:
+        for tables in (self.intact, self.damaged):
+            if name in tables and tables[name].id == group:
+                self._driver.close_table(tables.pop(name))
+                del self._names[group]
+                self.followed.discard(name)
+                if self.on_closed is not None:
+                    self.on_closed(group)
+
+    def _open_created(self) -> None:
+        try:
+            self._open_new()
+        except RegattaError as error:
+            if self._loop is None:
+                raise
+            # All reader slots may be taken for a moment. If the catalogue is damaged, each call for
+            # a table reports that.
+            if isinstance(error, ResourceExhausted):
+                self._reopening = self._loop.call_later(reopen_s, self._open_created)
+
+    def _open_new(self) -> None:
+        """Open newly created tables. Raises ResourceExhausted if all reader slots are taken."""
+        new = [name for name in self._unopened if name not in self]
+        if new:
+            with ReadSnapshot(self._stores.data) as snapshot:
+                for table in filter(None, map(snapshot.find, new)):
+                    replica = self._add(table)
+                    if self.on_opened is not None:
+                        self.on_opened(replica)
+            if len(self.intact) % limits.tables_frozen_together < len(new):
+                # Tables live long: without this, garbage collection would scan all of them again.
+                gc.freeze()
+        self._unopened.clear()
+
+    # Creation and deletion.
+
+    def is_created_by_put(self, name: bytes) -> bool:
+        """Return whether a put would create a table of that name if there is none."""
+        return self._table_limit.by_writes and is_table_name(name)
+
+    async def for_write(
+        self,
+        name: bytes,
+        *,
+        adds_data: bool = True,
+        is_topic: bool = False,
+        is_explicit: bool = False,
+        empties: bool = False,
+        client: str = "",
+    ) -> Replica:
+        """Return the replica of a table, which is created if there is none of that name.
+
+        The log names the *client* that creates or empties a table. Raises NotFound for a missing
+        table if the write adds no data, or if only *is_explicit* calls may create tables. Raises
+        ResourceExhausted when clients may create no more; tables of topics don't count. Raises
+        DataLoss for a damaged table, unless the write *empties* it, which repairs it.
+        """
+        if not self.has(name):
+            await self.refresh()
+        if empties and name in self:
+            self.emptied_log.info("%s empties table %s", client_name(client), table_name(name))
+        if name in self.damaged and not empties:
+            self._check_repaired(name)
+        if group := self.intact.get(name) or self.damaged.get(name):
+            return group
+        creation = self._creating.get(name)
+        if creation is None:
+            if not (adds_data and (is_topic or is_explicit or self._table_limit.by_writes)):
+                raise NotFound(TABLE_NOT_FOUND)
+            check_table_name(name)
+            if not is_topic:
+                self._table_limit.take(self._expected_count)
+            creator = "its topic" if is_topic else client_name(client)
+            command = table_creation(name, secrets.token_bytes(incarnation_bytes))
+            creation = asyncio.ensure_future(self._create(command, creator))
+            self._creating[name] = creation
+            creation.add_done_callback(lambda _: self._creating.pop(name))
+        # Shielded, since other calls may wait for the same table.
+        return await asyncio.shield(creation)
+
+    async def for_restore(self, name: bytes, client: str) -> Replica:
+        """Return the replica of a table whose pairs will be replaced, even if it is damaged."""
+        damaged = self.damaged.get(name)
+        return damaged or await self.for_write(name, is_explicit=True, client=client)
+
+    @property
+    def _expected_count(self) -> int:
+        return len(self) + len(self._creating)
+
+    def refuse_new(self, name: bytes, adds_data: bool) -> RegattaError | None:
+        """Return the error for a native write to a missing table, None if Python handles it."""
+        if self.has(name) or self.is_follower:
+            return None
+        if not adds_data and self.is_created_by_put(name):
+            return None
+        if not (adds_data and self._table_limit.by_writes):
+            return NotFound(TABLE_NOT_FOUND) if self.catalogue.is_latest else None
+        refusal = self._table_limit.refusal(self._expected_count)
+        return ResourceExhausted(refusal) if refusal and is_table_name(name) else None
+
+    async def create_followed(self, name: bytes, base: int) -> Replica:
+        """Create a table that is to be copied from another cluster; until then it can't be read.
+
+        Its log begins after the index *base*.
+        """
+        command = table_creation(name, bytes(incarnation_bytes))  # its copy brings the incarnation
+        command.meta.role, command.revision_floor = TableMeta.FOLLOWED, base
+        return await self._create(command, "the leader's cluster")
+
+    async def make_cluster_id(self) -> None:
+        """Give the cluster an id, unless another node does."""
+        while not self.cluster_id:
+            try:
+                await self.change_cluster_id(bytes(incarnation_bytes), first_id())
+            except Aborted:
+                await self.refresh()
+
+    async def change_cluster_id(self, old: bytes, new: bytes) -> None:
+        """Give the cluster a new id. Raises Aborted unless it has the old one."""
+        change = KeyValue(key=cluster_id_key, value=old + new)
+        await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
+        await self.refresh()
+
+    async def _create(self, command: Command, creator: str) -> Replica:
+        name = command.kv.key
+        async with self._creations:
+            await self._propose(self.catalogue, command, adds_data=True)
+        self._open_new()
+        replica = self.intact.get(name)
+        if replica is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        log.info("created table %s as group %d for %s", table_name(name), replica.id, creator)
+        return replica
+
+    async def delete(self, name: bytes, client: str = "") -> None:
+        """Delete a table and its pairs; the log names *client*.
+
+        An entry closes the table's log, so that all nodes agree on its last index. Then an entry of
+        the catalogue deletes the table. Raises NotFound if there is none, and the errors of a
+        write: then the table may still exist and refuse writes, until it is deleted again.
+        """
+        if name not in self:
+            await self.refresh()
+        replica = self.intact.get(name) or self.damaged.get(name)
+        if replica is None:
+            raise NotFound(TABLE_NOT_FOUND)
+        closed = await self._propose(replica, Command(type=Command.CLOSE_TABLE))
+        deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
+        await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted))
+        log.info(
+            "deleted table %s, which was group %d, for %s",
+            *(table_name(name), replica.id, client_name(client)),
+        )
+
+    async def raise_revision(self, name: bytes, floor: int, client: str = "") -> int:
+        """Make a table's revisions continue above *floor*, and return its revision.
+
+        Raises NotFound, FailedPrecondition if the table is followed or a member lacks the command,
+        and the errors of a write.
+        """
+        replica = await self.for_write(name, adds_data=False)
+        command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
+        applied = await self._propose(replica, command)
+        if applied.revision < floor:
+            log.info(
+                "raised the revision of table %s from %d to %d for %s",
+                *(table_name(name), applied.revision, floor, client_name(client)),
+            )
+        return max(applied.revision, floor)
+
+    def _propose(
+        self, replica: Replica, command: Command, *, adds_data: bool = False
+    ) -> asyncio.Future[Applied]:
+        encoded = self._encode(command)
+        return self._driver.propose(replica, encoded, command_work_us(encoded), adds_data=adds_data)
+
+    # Damage.
+
+    def on_damage_found(self, finding: ScrubFinding) -> None:
+        """Refuse writes to tables with damaged pages; for the scrubber's thread."""
+        if finding.in_free_list:
+            self._stores.crash_report.write(f"page {finding.page} {finding.what}")
+        damage = self._stores.data.damage
+        try:
+            with ReadSnapshot(self._stores.data) as snapshot:
+                names = [one.name for one in snapshot.groups() if damage.covers(one.table_id)]
+        except DataLoss:
+            names = list(self.intact)  # the catalogue is damaged: any table may be, too
+        if self._loop is not None:
+            self._loop.call_soon_threadsafe(self._mark_damaged, names)
+
+    def _mark_damaged(self, names: list[bytes]) -> None:
+        found = [name for name in names if name in self.intact]
+        for name in found:
+            self.damaged[name] = self.intact.pop(name)
+        for name in found[:damaged_named_max]:
+            log.error("table %s is damaged", table_name(name))
+        if self.on_damaged is not None:
+            for name in found:
+                self.on_damaged(self.damaged[name])
+        if len(found) > damaged_named_max:
+            log.error("%d more tables are damaged", len(found) - damaged_named_max)
+
+    def _check_repaired(self, name: bytes) -> None:
+        """Accept writes to a damaged table again if it was repaired. Raises DataLoss if not."""
+        with ReadSnapshot(self._stores.data) as snapshot:
+            snapshot.find(name)
+        self.intact[name] = self.damaged.pop(name)
+        log.info("table %s is whole again", table_name(name))
+
+    def recheck(self, replica: Replica) -> None:
+        """Accept writes to a damaged table again if the last write has repaired it."""
+        name = self.name_of(replica.id)
+        if name in self.damaged:
+            with suppress(RegattaError):
+                self._check_repaired(name)
+
+
+def table_creation(name: bytes, incarnation: bytes) -> Command:
+    """Return the command of the catalogue's log that creates a table."""
+    return Command(type=Command.CREATE_TABLE, kv=KeyValue(key=name, value=incarnation))
+
+
+def is_table_name(name: bytes) -> bool:
+    """Return whether a table can be called *name*."""
+    return 1 <= len(name) <= limits.table_name_bytes_max and not NOT_IN_A_NAME.search(name)
+
+
+def check_table_name(name: bytes) -> None:
+    """Raise InvalidArgument if a table can't be called *name*."""
+    if len(name) > limits.table_name_bytes_max:
+        raise InvalidArgument(
+            f"table must be at most {limits.table_name_bytes_max} bytes, got {len(name)}"
+        )
+    if NOT_IN_A_NAME.search(name):
+        raise InvalidArgument("table must not contain '/' or control characters")

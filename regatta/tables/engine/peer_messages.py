@@ -1,0 +1,205 @@
+"""Handles messages and requests of other nodes, and catches up with them."""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+
+from regatta.base import limits
+from regatta.base.errors import DataLoss, RegattaError, StartError, Unavailable
+from regatta.base.printable import client_name, table_name
+from regatta.cluster.members import Reconciler
+from regatta.cluster.members.members_record import Record, read as read_members
+from regatta.cluster.replica.cluster_config import ClusterConfig
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.opening import check_members
+from regatta.cluster.replica.replica import Replica
+from regatta.cluster.replica.table_commands import Encode
+from regatta.pb.members_pb2 import Member
+from regatta.pb.peer_pb2 import Handshake
+from regatta.raft import Message
+from regatta.storage import META_GROUP, ReadSnapshot
+from regatta.storage._env import Environment
+from regatta.tables.consistency.comparer import Comparer
+from regatta.tables.engine.local_tables import Tables
+from regatta.tables.snapshots import Fetcher, Sender
+
+log = logging.getLogger("regatta.engine")
+
+copies_poll_s = 0.1
+
+
+class Peers:
+    """Handles the events of the transport between nodes; before `join` the node is alone."""
+
+    def __init__(
+        self,
+        driver: Driver,
+        data: Environment,
+        tables: Tables,
+        node: int,
+        encode: Encode,
+        on_failure: Callable[[str], None],
+        on_removed: Callable[[str], None],
+    ) -> None:
+        """*on_failure* stops the node, and *on_removed* stops it for good."""
+        self.reconciler: Reconciler | None = None  # of the members, in a cluster
+        self.sender = Sender(driver, data, encode)
+        self.fetcher: Fetcher | None = None  # in a cluster
+        self.comparer = Comparer(driver, node, tables.name_of, encode)
+        self._driver, self._data, self._tables, self._node = driver, data, tables, node
+        self._on_failure, self._on_removed = on_failure, on_removed
+        # The driver handles the messages of groups, and requests ask for pieces of tables.
+        self.on_message, self.on_lost_message, self.on_connected, self.on_down = (
+            *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
+        )
+        self.answer = self.sender.answer
+
+    def check(self, cluster: ClusterConfig) -> None:
+        """Raise StartError if this node was removed, or *cluster* contradicts stored members."""
+        try:
+            with ReadSnapshot(self._data) as snapshot:
+                members = read_members(snapshot.members()).members
+        except DataLoss as error:
+            raise StartError(str(error), "Restore both directories from one moment.") from None
+        if self._node in members.removed:
+            raise StartError(
+                f"node {self._node} was removed from the cluster",
+                "To have this machine back in it, start a node with new directories and an id that "
+                "no node ever had, and take it in with `regatta members add`.",
+            )
+        if not members.members or cluster.is_alone:
+            check_members(self._tables.catalogue.core.conf_state, self._node, cluster)
+
+    def join(
+        self,
+        send: Callable[[int, Message], None],
+        ask: Callable[[int, bytes], Awaitable[bytes]],
+        connect: Callable[[Record], Sequence[int]],
+        own: Member,
+        feature: int,
+    ) -> None:
+        """Take part in the cluster from now on.
+
+        *send* sends a message of a group, and *ask* a request to another node. For *connect*, *own*
+        and *feature* see Reconciler.
+        """
+        fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
+        self._driver.join(send, fetcher.start_copy, lambda: fetcher.copied_bytes)
+        reconciler = self.reconciler = Reconciler(
+            *(self._driver, self._data, self._tables.catalogue, own, feature, connect),
+            *(self._on_removed, self._on_failure),
+        )
+        self._tables.on_opened, self._tables.on_members = reconciler.add, reconciler.reload
+        self._tables.on_damaged, self._tables.on_closed = (
+            self._replace_damaged,
+            self.comparer.remove_table,
+        )
+
+    async def close(self) -> None:
+        """Stop copying tables, and refuse requests."""
+        if self.reconciler is not None:
+            await self.reconciler.close()
+        await self.comparer.close()
+        await self.sender.close()
+        if self.fetcher is not None:
+            await self.fetcher.close()
+
+    # Events of the transport.
+
+    def on_handshake(self, handshake: Handshake) -> None:
+        """Note the address and version that another node announces."""
+        if self.reconciler is not None:
+            member = Member(
+                id=handshake.node_id,
+                address=handshake.address,
+                client_url=handshake.client_url,
+                name=handshake.name,
+                directory_id=handshake.directory_id,
+                features=handshake.features,
+                version=handshake.release,
+            )
+            self.reconciler.announce(member)
+
+    def on_excluded(self, reason: str, *, is_removed: bool) -> None:
+        """Stop this node, which the cluster has excluded: for good if it was removed."""
+        (self._on_removed if is_removed else self._on_failure)(reason)
+
+    @property
+    def is_alone(self) -> bool:
+        """Whether the cluster has no other member."""
+        return self.reconciler is None or len(self.reconciler.members) < 2
+
+    def all_have(self, feature: int) -> bool:
+        """Return whether all members support a feature; later members must, too."""
+        return self.reconciler is None or self.reconciler.all_have(feature)
+
+    # Catching up.
+
+    async def wait_for_copies(self, report: Callable[[str], None]) -> None:
+        """Wait until all tables that this node lacks are copied from other nodes.
+
+        Until then reads would find no keys. *report* is called with what is missing.
+        """
+        while not self._tables.catalogue.has_members:
+            report(
+                f"node {self._node} is to be taken in: `regatta members add {self._node}` does it, "
+                "told to another node"
+            )
+            await asyncio.sleep(copies_poll_s)
+        while missing := [one for one in self._tables.intact.values() if not one.has_members]:
+            report(f"tables that are being copied from other nodes: {len(missing)}")
+            await asyncio.sleep(copies_poll_s)
+
+    async def catch_up(self) -> bool:
+        """Wait until this node has all that was committed when the call began, up to a time limit.
+
+        A start goes back to checkpoints, so that clients could miss what they have read before.
+        Returns False if this node may still lack something.
+        """
+        catalogue = self._tables.catalogue
+        try:
+            if not catalogue.applied:  # clients would be told that there are no tables
+                await self._driver.catch_up(catalogue)
+            async with asyncio.timeout(limits.catch_up_s_max):
+                await self._driver.catch_up(catalogue)
+                replicas = list(self._tables.intact.values())
+                for begin in range(0, len(replicas), limits.slice_groups_max):
+                    some = replicas[begin : begin + limits.slice_groups_max]
+                    waits = [self._driver.catch_up(replica) for replica in some]
+                    await asyncio.gather(*waits, return_exceptions=True)
+        except (TimeoutError, RegattaError):
+            return False
+        return True
+
+    async def copy_tables(self, client: str = "", only: bytes = b"") -> None:
+        """Replace this node's data of all tables, or of *only* one, with copies from other nodes.
+
+        Each table stays readable and writable until its complete copy replaces it. The log names
+        *client*. Raises Unavailable if there is no other node. A cancelled call doesn't stop the
+        copies.
+        """
+        if self.fetcher is None or not self._driver.leaders.get(META_GROUP)[1]:
+            raise Unavailable("no other node is there to copy tables from")
+        what = table_name(only) if only else "all tables"
+        log.info("%s has %s copied anew from other nodes", client_name(client), what)
+        tables = {**self._tables.intact, **self._tables.damaged}
+        replicas = [one for name, one in tables.items() if name == only or not only]
+        await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
+
+    def _copy(self, replica: Replica) -> asyncio.Task[None]:
+        assert self.fetcher is not None
+        task = self.fetcher.start_copy(replica, anew=True)
+        task.add_done_callback(lambda _: self._tables.recheck(replica))
+        return task
+
+    def _replace_damaged(self, replica: Replica) -> None:
+        """Replace a damaged table with a copy from another node, if there is one."""
+        if not self.is_alone:
+            self._copy(replica)
+
+    def transfer(self, node: int, table: bytes = b"") -> int:
+        """Transfer one table, or all, to the leader *node*; return how many transfers began."""
+        tables = self._tables.intact
+        replicas = [tables[table]] if table in tables else tables.values()
+        moving = [one for one in replicas if one.core.leader != node]
+        return sum(self._driver.transfer(replica, node) for replica in moving)

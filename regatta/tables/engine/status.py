@@ -1,0 +1,144 @@
+"""The state of a node for operators: its tables, its lag, and failures of its storage."""
+
+from collections import Counter
+from typing import NamedTuple
+
+from regatta.base import limits
+from regatta.base.printable import table_name
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.replica import Replica
+from regatta.storage import META_GROUP, BatchWriter, ReadSnapshot
+from regatta.storage.opening import Stores
+from regatta.tables.engine.local_tables import Tables
+from regatta.tables.engine.peer_messages import Peers
+
+lagging_named_max = 3  # tables that /readyz names
+
+
+class TableFigures(NamedTuple):
+    """The state of a table on this node."""
+
+    name: bytes
+    log_bytes: int  # as estimated
+    data_bytes: int
+    key_count: int
+    leader: int  # 0 if none is known
+    term: int
+    committed: int
+    applied: int
+    failure: str
+
+
+class EngineStatus:
+    """Reads the state of the engine, from any thread."""
+
+    def __init__(self, stores: Stores, driver: Driver, tables: Tables, peers: Peers) -> None:
+        """Read the state of these parts; none of them is changed."""
+        self._stores, self._driver, self._tables, self._peers = stores, driver, tables, peers
+
+    @property
+    def writers(self) -> dict[str, BatchWriter]:
+        """Return the storage threads by the name of their environment, log and data."""
+        return self._driver.storage.writers
+
+    @property
+    def failure(self) -> str:
+        """Why storage has failed for good; empty while it has not."""
+        return self._driver.storage.failure
+
+    @property
+    def stall(self) -> str:
+        """Why writes are waiting for the disk; empty if they are not."""
+        return self._driver.stall
+
+    @property
+    def pending(self) -> tuple[int, int]:
+        """Number and bytes of the writes that are not answered yet."""
+        backlog = self._driver.backlog
+        return backlog.count, backlog.bytes
+
+    @property
+    def pieces(self) -> tuple[int, int, int]:
+        """How many pieces of tables were sent to other nodes, refused to them, and received."""
+        sender, fetcher = self._peers.sender, self._peers.fetcher
+        return sender.sent_count, sender.failed_count, fetcher.received_count if fetcher else 0
+
+    @property
+    def age_s(self) -> float:
+        """How old this node's data may be, of the table that lags most behind other nodes."""
+        return self._driver.age_s
+
+    @property
+    def lag(self) -> str:
+        """Why clients should use another node, such as tables that lag here; else empty."""
+        reconciler, leaders = self._peers.reconciler, self._driver.leaders
+        if reconciler is not None and reconciler.is_leaving:
+            return f"node {reconciler.own.id} is leaving the cluster"
+        if reconciler is not None and reconciler.write_problem:
+            return f"this node takes no writes, and others do: {reconciler.write_problem}"
+        if not leaders.get(META_GROUP)[1]:
+            return "no leader is known of the catalogue: are most nodes up, and can they connect?"
+        replicas = self._tables.intact.copy()
+        if leaderless := [name for name, one in replicas.items() if not leaders.get(one.id)[1]]:
+            return f"without a leader: {some_of(leaderless)}"
+        lag_max = limits.ready_lag_entries_max
+        late = [
+            name for name, one in replicas.items() if one.core.committed > one.applied + lag_max
+        ]
+        if late:
+            return f"behind other nodes: {some_of(late)}"
+        copied = self._peers.fetcher.count if self._peers.fetcher is not None else 0
+        return f"tables that are being copied from other nodes: {copied}" if copied else ""
+
+    def replica(self, group: int) -> Replica | None:
+        """Return this node's replica of a group, None if it has none."""
+        return self._driver.handler.by_group.get(group)
+
+    def names_of(self, replicas: list[Replica]) -> list[str]:
+        """Return the names of the tables of *replicas*, for messages."""
+        names = [self._tables.name_of(one.id) for one in replicas]
+        return [table_name(name) if name else "(the catalogue)" for name in names]
+
+    def leader_counts(self) -> Counter[int]:
+        """Return how many tables each node leads, as known to this one."""
+        replicas = [*self._tables.intact.values(), *self._tables.damaged.values()]
+        return Counter(one.core.leader for one in replicas)
+
+    def copied_bytes(self, node: int) -> tuple[int, int]:
+        """Return the copied bytes and the total bytes of the tables that a node is copying."""
+        return self._driver.copied_bytes(node)
+
+    def followers(self, table: bytes) -> dict[int, int]:
+        """Return how many entries of a table the other nodes lack, if this one leads it."""
+        replica = self._tables.intact.get(table)
+        if replica is None or not replica.core.leads:
+            return {}
+        last, progress = replica.core.last_index, replica.core.status().progress
+        return {node: last - one.match for node, one in progress.items() if node != replica.node}
+
+    def tables(self) -> list[TableFigures]:
+        """Return the state of every table on this node."""
+        log_state = self._stores.log.state()
+        used_bytes = (log_state.page_count - log_state.free_page_count) * log_state.page_bytes
+        entry_bytes = used_bytes / max(log_state.entry_count, 1)
+        with ReadSnapshot(self._stores.data) as snapshot:
+            sizes = {one.group: (one.byte_count, one.key_count) for one in snapshot.groups()}
+        damaged, differences = self._tables.damaged.copy(), self._peers.comparer.differences
+        return [
+            TableFigures(
+                name,
+                int((one.core.last_index - one.log.compacted_index) * entry_bytes),
+                *sizes.get(one.id, (0, 0)),
+                *(one.core.leader, one.core.term, one.core.committed, one.applied),
+                one.failure
+                or ("a part of its data is damaged" if name in damaged else "")
+                or differences.get(one.id, ""),
+            )
+            for name, one in [*self._tables.intact.items(), *damaged.items()]
+        ]
+
+
+def some_of(names: list[bytes]) -> str:
+    """Return a phrase with the number of tables and the names of a few."""
+    shown = ", ".join(table_name(name) for name in sorted(names)[:lagging_named_max])
+    return f"{len(names)} tables, such as {shown}" if len(names) > 1 else f"table {shown}"

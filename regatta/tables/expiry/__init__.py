@@ -1,0 +1,5 @@
+"""Deletes pairs when their deadlines have passed, through the logs of their tables."""
+
+from regatta.tables.expiry.expirer import Expirer
+
+__all__ = ["Expirer"]

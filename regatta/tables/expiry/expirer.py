@@ -1,0 +1,210 @@
+"""Has pairs deleted whose deadlines have passed, in the tables that this node leads."""
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import suppress
+
+from regatta.base import clock, limits
+from regatta.base.errors import RegattaError
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.replica import Replica
+from regatta.pb.mvcc_pb2 import Command, CommandResult
+from regatta.storage import ReadSnapshot
+from regatta.storage._env import Environment
+from regatta.storage._expiry_index import count_added
+from regatta.storage._expiry_reader import due_keys, first_deadlines, has_expiry_times
+from regatta.storage.table_meta import TableRole
+from regatta.tables.expiry.decisions import ClusterView, Deadlines, Decisions, ExpiryJob, beat_ms
+from regatta.tables.expiry.deletion import Due, expire
+from regatta.tables.expiry.heartbeat_file import Alive, AliveFile
+from regatta.tables.expiry.outages import Outage
+from regatta.tables.expiry.rate_limit import Pace
+
+log = logging.getLogger("regatta.expiry")
+
+share_max = 0.02  # of the event loop's time, for looking
+step_max = limits.expiry_step_pairs_max, limits.expiry_step_bytes_max
+
+
+class TableLog:
+    """The log and the deadlines of a table."""
+
+    def __init__(
+        self, driver: Driver, data: Environment, pace: Pace, replica: Replica, table_id: int
+    ) -> None:
+        self._driver, self._data, self._pace = driver, data, pace
+        self._replica, self._table_id = replica, table_id
+        self.counts = Counter[int]()  # of pairs that expired or were renewed, by type of command
+
+    @property
+    def leads(self) -> bool:
+        """Whether this node leads it."""
+        return self._replica.leads
+
+    async def confirm(self) -> None:
+        """Wait for a majority that follows this node."""
+        async with asyncio.timeout(limits.write_timeout_s):
+            await self._driver.wait_until_latest(self._replica)
+
+    def due(self, until_ms: int) -> Due:
+        """Return the first deadlines up to a time."""
+        most = self._pace.step_pairs(), limits.expiry_step_bytes_max
+        with ReadSnapshot(self._data) as snapshot:
+            due = due_keys(snapshot, self._table_id, until_ms, *most)
+        self._pace.take(len(due))
+        return due
+
+    def steps(self, outage: Outage) -> Iterator[Due]:
+        """Yield the deadlines that an outage moves, as they were before the first was moved."""
+        with ReadSnapshot(self._data) as snapshot:
+            if snapshot.table_meta(self._replica.id).role == TableRole.KAFKA:
+                return  # nobody renews the records of a topic
+            after = outage.begin_ms, b""
+            while due := due_keys(snapshot, self._table_id, outage.last_ms, *step_max, after=after):
+                yield due
+                after = due[-1]
+
+    async def propose(self, command: Command) -> None:
+        """Return once a command is applied, and it is time for the next one."""
+        encoded = command.SerializeToString()
+        async with asyncio.timeout(limits.write_timeout_s):
+            applied = await self._driver.propose(
+                self._replica, encoded, work_us=0, adds_data=False, is_own=True
+            )
+        self.counts[command.type] += CommandResult.FromString(applied.result).number
+        await asyncio.sleep(self._pace.wait_s())
+
+
+class Expirer:
+    """Looks for deadlines that have passed. Its methods belong to the event loop's thread."""
+
+    def __init__(
+        self, driver: Driver, data: Environment, node: int, is_followed: Callable[[int], bool]
+    ) -> None:
+        """*is_followed* returns whether the pairs of a group expire in another cluster."""
+        self._driver, self._data, self._node, self._is_followed = driver, data, node, is_followed
+        self._time = driver.cluster_time
+        self._file = AliveFile(data.path)
+        alive, is_same_boot = self._file.read()
+        if alive is not None and is_same_boot:
+            self._time.go_on(alive.offset_ms, alive.steady_ms)
+        with ReadSnapshot(data) as snapshot:
+            is_new = alive is None and not first_deadlines(snapshot)
+        self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
+        self._pace = Pace(lambda: (clock.monotonic(), driver.storage.machine.queued, count_added()))
+        self._problem = ""  # why the last look failed
+        self._passes_over = False  # TTL keys of a followed or staged table, which may go live
+        self._added = -1  # deadlines that were added up to the last look
+        self._wanted = asyncio.Event()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self.expired_count = 0
+
+    def start(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Look for deadlines from now on."""
+        self._begin(loop, self._run())
+
+    def _begin(self, loop: asyncio.AbstractEventLoop, work: Coroutine[None, None, None]) -> None:
+        task = loop.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def close(self) -> None:
+        """Stop, and note that this node was alive until now."""
+        tasks = list(self._tasks)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        if self.decisions.tables:
+            self._file.write(self._alive())
+
+    def note_caught_up(self) -> None:
+        """Note that the tables have all entries from before the start."""
+        self.decisions.has_caught_up = True
+        if self._time.clock.is_set:
+            self.decisions.beat(now_ms := self._time.clock.time_ms)
+            self._look(asyncio.get_running_loop(), now_ms)
+        self._wanted.set()
+
+    def look_soon(self) -> None:
+        """Look again if there may be new deadlines; to be called when entries were applied."""
+        if self._added != count_added() or self._passes_over:
+            self._wanted.set()
+
+    @property
+    def late_ms(self) -> int:
+        """For how long pairs have been due in the tables that this node leads."""
+        return self.decisions.late_ms(self._time.clock.time_ms) if self._time.clock.is_set else 0
+
+    async def _run(self) -> None:
+        loop = asyncio.get_running_loop()
+        next_s = 0.0
+        while True:
+            if not self._driver.other_nodes:
+                self._time.lead()
+            begun_s = loop.time()
+            if self._time.clock.is_set:
+                now_ms = self._time.clock.time_ms
+                self.decisions.beat(now_ms)
+                if begun_s >= next_s and self._look(loop, now_ms):
+                    next_s = begun_s + (loop.time() - begun_s) / share_max
+                    if not self.decisions.tables:
+                        await self._wanted.wait()
+            await asyncio.sleep(beat_ms / 1000)
+
+    def _look(self, loop: asyncio.AbstractEventLoop, now_ms: int) -> bool:
+        """Look at the deadlines, and begin what is due; return whether that was possible."""
+        self._added = count_added()
+        self._wanted.clear()
+        try:
+            with ReadSnapshot(self._data) as snapshot:
+                first, has_ttl_keys = first_deadlines(snapshot), has_expiry_times(snapshot)
+        except RegattaError as error:
+            if str(error) != self._problem:
+                self._problem = str(error)
+                log.warning("no pair expires, as deadlines can't be read: %s", error)
+            return False
+        self._problem = ""
+        replicas = self._driver.handler.by_group
+        found = {
+            group: Deadlines(first_ms, replicas[group].core.leader)
+            for group, (_, first_ms) in first.items()
+            if group in replicas and not self._is_followed(group)
+        }
+        self._passes_over = len(found) < len(first) or (has_ttl_keys and not found)
+        jobs = self.decisions.look(now_ms, self._cluster(), found)
+        self._file.note(self._alive())
+        if self._driver.other_nodes:
+            self._driver.conditions.own.made_up_ms = self.decisions.led_made_up_ms
+        for job in jobs:
+            table = replicas[job.group], first[job.group][0]
+            self._begin(loop, self._do(TableLog(self._driver, self._data, self._pace, *table), job))
+        return True
+
+    def _alive(self) -> Alive:
+        cluster = self._time.clock
+        return Alive(self.decisions.alive_ms, cluster.offset_ms, cluster.steady_ms)
+
+    def _cluster(self) -> ClusterView:
+        others = self._driver.other_nodes
+        reachable = {self._node, *filter(self._driver.is_reachable, others)}
+        time, told_ms = self._time, self._driver.conditions.made_up_ms if others else {}
+        return ClusterView(
+            self._node, reachable, 1 + len(others), time.ahead_ms, time.is_sure, told_ms
+        )
+
+    async def _do(self, table_log: TableLog, job: ExpiryJob) -> None:
+        is_done = False
+        try:
+            with suppress(RegattaError, TimeoutError):  # the next look tries again
+                is_done = await expire(table_log, self.decisions, job)
+        finally:
+            self.decisions.end(job, is_done=is_done)
+            self.expired_count += table_log.counts[Command.EXPIRE]
+        moved_count = table_log.counts[Command.TOUCH_BATCH]
+        if job.outage is not None and moved_count:
+            log.info(
+                "group %d: pairs could not be renewed for %s: %d of them have more time now",
+                *(job.group, job.outage, moved_count),
+            )

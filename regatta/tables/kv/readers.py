@@ -1,0 +1,119 @@
+"""Threads for long reads, which they do in slices, so that all clients make progress."""
+
+import asyncio
+import logging
+import threading
+from collections import deque
+from collections.abc import Callable, Hashable
+from typing import Protocol
+
+log = logging.getLogger("regatta.engine")
+
+
+class SlicedRead(Protocol):
+    """A read that can be done in slices."""
+
+    def work(self, slice_ns: int) -> bool:
+        """Continue for *slice_ns* without the GIL; return whether the read is done."""
+
+
+class ReadJob:
+    """A read for the threads; one of them calls *start* first, which returns the read."""
+
+    __slots__ = ("client", "done", "error", "is_running", "loop", "start", "work")
+
+    def __init__(self, client: Hashable, start: Callable[[], SlicedRead], done: Callable[[], None]):
+        self.client = client
+        self.start = start
+        self.work: SlicedRead | None = None
+        self.error: BaseException | None = None
+        self.is_running = False  # a thread is working on it
+        self.loop = asyncio.get_running_loop()
+        self.done = done  # called in the loop
+
+
+class ReaderThreads:
+    """Threads that do slices of jobs; clients take turns, and so do the jobs of each client."""
+
+    def __init__(self, count: int, slice_s: float) -> None:
+        self._slice_ns = int(slice_s * 1e9)
+        self._changed = threading.Condition()
+        # Waiting jobs by client; clients and jobs are in the order of their turns.
+        self._queues: dict[Hashable, deque[ReadJob]] = {}
+        self._is_closed = False
+        # All threads are started now, since that might fail later.
+        self._threads = [
+            threading.Thread(target=self._run, name=f"regatta-read_{number}", daemon=True)
+            for number in range(count)
+        ]
+        for thread in self._threads:
+            thread.start()
+
+    def add(self, job: ReadJob) -> None:
+        """Queue *job*."""
+        with self._changed:
+            self._put(job)
+
+    def remove(self, job: ReadJob) -> bool:
+        """Remove *job*; return False if a thread is working on it, or it is done."""
+        with self._changed:
+            queue = self._queues.get(job.client)
+            if queue is None or job not in queue:
+                return False
+            queue.remove(job)
+            if not queue:
+                del self._queues[job.client]
+            return True
+
+    def close(self) -> None:
+        """Drop the queued jobs, and let the threads end."""
+        with self._changed:
+            self._is_closed = True
+            self._queues.clear()
+            self._changed.notify_all()
+
+    def join(self) -> None:
+        """Wait until the threads have ended."""
+        for thread in self._threads:
+            thread.join()
+
+    def _put(self, job: ReadJob) -> None:
+        self._queues.setdefault(job.client, deque()).append(job)
+        self._changed.notify()
+
+    def _take(self) -> ReadJob | None:
+        """Wait for the next job; return None after close()."""
+        with self._changed:
+            self._changed.wait_for(lambda: self._queues or self._is_closed)
+            if self._is_closed:
+                return None
+            client, queue = next(iter(self._queues.items()))
+            # The client's next turn is after all others.
+            del self._queues[client]
+            job = queue.popleft()
+            if queue:
+                self._queues[client] = queue
+            return job
+
+    def _run(self) -> None:
+        while (job := self._take()) is not None:
+            if self._is_done(job):
+                self._report(job)
+                continue
+            with self._changed:
+                self._put(job)
+
+    def _is_done(self, job: ReadJob) -> bool:
+        try:
+            if job.work is None:
+                job.work = job.start()
+            return job.work.work(self._slice_ns)
+        except BaseException as error:  # passed to the caller that waits for the job
+            job.error = error
+            return True
+
+    def _report(self, job: ReadJob) -> None:
+        try:
+            job.loop.call_soon_threadsafe(job.done)
+        except RuntimeError:
+            log.debug("a read has ended after its event loop")

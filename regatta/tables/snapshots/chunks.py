@@ -1,0 +1,180 @@
+"""Makes the pieces in which a table is copied.
+
+Each piece is read from a snapshot of its own. It begins with the log entries since the piece
+before, which update the pairs copied so far, and continues with further pairs. So no snapshot is
+kept between pieces, and any node with the table can make the next one.
+"""
+
+import struct
+
+from regatta.base import limits
+from regatta.base.errors import DataLoss, OutOfRange, StartError
+from regatta.cluster.replica import format6
+from regatta.cluster.replica.table_commands import meta_message, sources_of
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.regatta_pb2 import RangeRequest
+from regatta.raft import Entry
+from regatta.storage import META_GROUP, ReadSnapshot, TableState
+from regatta.storage._raftlog import RaftLog
+from regatta.tables.history import ReadCursor, check_known, next_part, pairs_from, read_entries
+
+PAIR_FIELD = 1  # the field number of each KeyValue in a piece
+IS_LAST = 1
+# Index of the piece before; index, term, closed index; pairs and bytes of the table; incarnation;
+# flags; size of the entries. The entries follow, then the pairs.
+HEAD = struct.Struct("<6Q16s2I")
+ENTRY_HEAD = struct.Struct("<Q2I")  # index, size of the command, size of its outcome
+CATALOGUE_HEAD = struct.Struct("<2Q")  # next group, last index of deleted tables
+TABLE_HEAD = struct.Struct(
+    "<2Q16s2I"
+)  # group, first index, incarnation, size of the name, is awaited
+MEMBERS_FOLLOW = 1  # in place of a group: the record of the members follows
+# A copy lacks the pairs of an unfinished restore, which later entries need.
+IS_RESTORED = "the table is being restored"
+
+
+def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> PieceAnswer:
+    """Return the next piece of the copy that *request* describes. Runs in a thread.
+
+    The caller has checked, after *snapshot* was taken, that the group's log still has all entries
+    since that copy.
+    """
+    try:
+        table = snapshot.find(request.table)
+        if table is None or table.group != request.group:
+            return PieceAnswer(problem="there is no such table here")
+        if not request.reads_table_meta:
+            table = format6.marked(table)
+        if snapshot.restoring(table.group) and not (
+            request.for_backup or is_restore_cancelled(log, table)
+        ):
+            return PieceAnswer(problem=IS_RESTORED)
+        if request.index > table.applied_index:
+            return PieceAnswer(problem="this node is behind, too")
+        if request.index and request.incarnation != table.incarnation:
+            return PieceAnswer(is_too_old=True)
+        if request.index:
+            check_known(request.index, snapshot.history(table.group).outcomes_after)
+        part = next_part(
+            *(snapshot, log, table, ReadCursor(request.index, request.last_key)),
+            lambda index: entries_after(snapshot, log, table, index),
+            lambda _: next_pairs(snapshot, table, request),
+        )
+    except OutOfRange:
+        return PieceAnswer(is_too_old=True)
+    except (DataLoss, StartError) as error:
+        return PieceAnswer(problem=str(error))
+    entries, term = part.changes or (b"", table.applied_term)
+    if part.pairs is None:  # the next piece has further entries
+        if part.revision == request.index:
+            return PieceAnswer(problem="the log is late")
+        end = table._replace(applied_index=part.revision, applied_term=term)
+        return PieceAnswer(piece=encode_head(request, end, 0, entries) + entries)
+    answer = PieceAnswer(is_last=not part.has_more)
+    head = encode_head(request, table, IS_LAST * answer.is_last, entries)
+    answer.piece = head + entries + part.pairs
+    if answer.is_last:
+        answer.index, answer.term = table.applied_index, table.applied_term
+        answer.membership = table.membership
+        answer.sources = encode_state(snapshot, table, request)
+    return answer
+
+
+def next_pairs(
+    snapshot: ReadSnapshot, table: TableState, request: PieceRequest
+) -> tuple[bytes, bool]:
+    """Return the encoded pairs after the last key of a copy, and whether more follow."""
+    query = RangeRequest(key=request.last_key + b"\0", range_end=b"\0")
+    if request.for_backup and table.key_count:
+        average = max(table.byte_count // table.key_count, 1)
+        query.limit = max(limits.backup_piece_bytes // average, 1)
+    return pairs_from(snapshot, table, query, PAIR_FIELD)
+
+
+def entries_after(
+    snapshot: ReadSnapshot, log: RaftLog, table: TableState, index: int
+) -> tuple[tuple[bytes, int], int]:
+    """Return the entries after *index*, the term of the last one, and its index."""
+    entries, last, term = read_entries(snapshot, log, table, index, limits.copy_entries_bytes_max)
+    return (entries, term), last
+
+
+def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer:
+    """Return the whole catalogue: the members and the list of tables, without their pairs."""
+    groups, members = snapshot.groups(), snapshot.members()
+    if not groups:
+        return PieceAnswer(problem="this node is as new")
+    catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
+    content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
+        [
+            TABLE_HEAD.pack(
+                one.group, one.first_index, one.incarnation, len(one.name), one.meta.is_awaited
+            )
+            + one.name
+            for one in tables
+        ]
+    )
+    if members:
+        cluster_id = catalogue.incarnation
+        content += TABLE_HEAD.pack(MEMBERS_FOLLOW, 0, cluster_id, len(members), 0) + members
+    return PieceAnswer(
+        is_last=True,
+        index=catalogue.applied_index,
+        term=catalogue.applied_term,
+        membership=catalogue.membership,
+        sources=content,
+    )
+
+
+def is_catalogue(content: bytes) -> bool:
+    """Return whether *content* is a complete catalogue, as `make_catalogue` encodes it.
+
+    Installing an incomplete one would delete the tables that it lacks.
+    """
+    at, last_group = CATALOGUE_HEAD.size, META_GROUP
+    while at + TABLE_HEAD.size <= len(content):
+        group, first_index, _, size, _ = TABLE_HEAD.unpack_from(content, at)
+        at += TABLE_HEAD.size + size
+        if group == MEMBERS_FOLLOW:
+            break
+        if group <= last_group or not first_index or not 1 <= size <= limits.table_name_bytes_max:
+            return False
+        last_group = group
+    return at == len(content)
+
+
+def is_command(entry: Entry) -> bool:
+    """Tell whether an entry may have changed pairs."""
+    return bool(entry.data) and not entry.kind
+
+
+def is_restore_cancelled(log: RaftLog, table: TableState) -> bool:
+    """Return whether an entry that is not applied yet cancels the restore.
+
+    The table can then be copied, even while there is no quorum to commit that entry.
+    """
+    first, end = table.applied_index + 1, log.last_index(table.group) + 1
+    for entry in log.read(table.group, first, end, limits.commit_batch_bytes_max):
+        command = Command.FromString(entry.data) if is_command(entry) else Command()
+        is_format6_cancel = command.HasField("restore") and not command.restore.id
+        if command.type == Command.CANCEL_RESTORE or is_format6_cancel:
+            return True
+        if command.restore.incarnation:
+            return False
+    return False
+
+
+def encode_head(request: PieceRequest, table: TableState, flags: int, entries: bytes) -> bytes:
+    """Return the head of a piece that brings a copy to the state *table*."""
+    return HEAD.pack(
+        *(request.index, table.applied_index, table.applied_term, table.closed_index),
+        *(table.key_count, table.byte_count, table.incarnation, flags, len(entries)),
+    )
+
+
+def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
+    """Return the metadata and the Kafka positions of a table, in a form that the caller reads."""
+    positions = sources_of(snapshot.positions(table.group))
+    state = Command(meta=meta_message(table.meta), positions=positions)
+    return (state if request.reads_table_meta else format6.state(state)).SerializeToString()

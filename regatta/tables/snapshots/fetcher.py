@@ -1,0 +1,269 @@
+"""Copies tables from other nodes when their logs no longer have the entries that this one lacks."""
+
+import asyncio
+import contextlib
+import logging
+import struct
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass
+
+from google.protobuf.message import DecodeError
+
+from regatta.base import limits
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.opening import nodes_in
+from regatta.cluster.replica.replica import Replica
+from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.raft import Snapshot, decode_conf_state
+from regatta.storage import META_GROUP
+from regatta.storage._env import Environment
+from regatta.storage._snapshot_transfer import copies
+from regatta.tables.snapshots.chunk_writer import CopyWriter
+from regatta.tables.snapshots.chunks import HEAD, is_catalogue
+
+logger = logging.getLogger("regatta.copies")
+
+PROGRESS = struct.Struct(">2Q")  # index and bytes, before the last key
+retry_s = 0.1  # at first
+
+
+@dataclass(frozen=True, slots=True)
+class CopyProgress:
+    """How much of a table is copied."""
+
+    index: int = 0
+    last: bytes = b""
+    incarnation: bytes = b""
+    copied_bytes: int = 0  # of pairs
+    table_bytes: int = 0  # of all pairs in the table, as of the last piece
+
+
+def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
+    """Return which node to ask next: the leader and the other members in turn.
+
+    While the members are unknown, each of *nodes* is asked.
+    """
+    leader = replica.core.leader
+    if leader and leader != replica.node and not failed_count % 2:
+        return leader
+    members = replica.core.conf_state
+    others = [node for node in members.voters + members.learners if node != replica.node] or nodes
+    return others[failed_count // 2 % len(others)]
+
+
+def can_install(replica: Replica, copied: Snapshot) -> bool:
+    """Return whether a copy can replace a replica's data.
+
+    A replica without members may have acknowledged entries before. The copy has all of them that
+    are committed if it reaches the end of the replica's log or is from the current term. It must
+    also have this node as a member.
+    """
+    core = replica.core
+    return replica.has_members or (
+        (copied.index >= core.last_index or copied.term == core.term)
+        and replica.node in nodes_in(copied.conf_state)
+    )
+
+
+class Fetcher:
+    """Requests one piece after the other from other nodes, and installs the complete copy.
+
+    The progress is stored with the copy: after a crash copying continues there, with any node.
+    """
+
+    def __init__(
+        self,
+        driver: Driver,
+        data: Environment,
+        ask: Callable[[int, bytes], Awaitable[bytes]],
+        name_of: Callable[[int], bytes],
+    ) -> None:
+        """*ask* sends a request to a node and returns the response.
+
+        *name_of* returns the name of a group's table.
+        """
+        self._driver, self._writer = driver, CopyWriter(driver)
+        self._data = data
+        self._ask = ask
+        self._name_of = name_of
+        self._slots = asyncio.Semaphore(limits.copies_at_once_max)
+        self._tasks: dict[Replica, asyncio.Task[None]] = {}
+        self._progress: dict[Replica, CopyProgress] = {}  # of the copies that receive pieces
+        self.received_count = 0  # pieces
+
+    @property
+    def count(self) -> int:
+        """Number of tables that are being copied or queued for it."""
+        return len(self._tasks)
+
+    @property
+    def copied_bytes(self) -> tuple[int, int]:
+        """Copied bytes and total bytes of the tables that are being copied."""
+        found = self._progress.values()
+        return sum(one.copied_bytes for one in found), sum(one.table_bytes for one in found)
+
+    def start_copy(self, replica: Replica, *, anew: bool = False) -> asyncio.Task[None]:
+        """Start to copy the table of *replica* from another node, or return the running task.
+
+        Without *anew*, the copy is dropped if the log can bring the table up to date after all.
+        """
+        task = self._tasks.get(replica)
+        if task is None:
+            task = asyncio.create_task(self._replace(replica) if anew else self._fetch(replica))
+            self._tasks[replica] = task
+            task.add_done_callback(lambda _: self._on_done(replica))
+        return task
+
+    def _on_done(self, replica: Replica) -> None:
+        del self._tasks[replica]
+        self._progress.pop(replica, None)
+
+    async def close(self) -> None:
+        """Stop copying; the next start of the node continues."""
+        tasks = list(self._tasks.values())
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _fetch(self, replica: Replica) -> None:
+        """Copy and install a table that its log can't bring up to date."""
+        logger.info("group %d is copied from another node", replica.id)
+        # The catalogue needs no slot: it lists the tables, so it is copied at once.
+        async with contextlib.nullcontext() if replica.id == META_GROUP else self._slots:
+            copied, progress = await self._copy(replica, self._stored(replica.id))
+            while not (can_install(replica, copied) or replica.failure):
+                await asyncio.sleep(retry_s)
+                copied, progress = await self._copy(replica, progress)
+            if replica.failure:
+                self._writer.discard(replica)
+                return
+        # Without the slot, so that other tables are copied while this one waits for a checkpoint.
+        await self._writer.install(replica, copied)
+        logger.info("group %d is there as of entry %d", replica.id, copied.index)
+
+    async def _replace(self, replica: Replica) -> None:
+        """Replace a table with a new copy; the table stays in use meanwhile."""
+        logger.info("group %d is copied from another node", replica.id)
+        async with self._slots:
+            progress = self._stored(replica.id)
+            while not replica.failure:
+                copied, progress = await self._copy(replica, progress)
+                # Hold back new entries for a moment, until the copy has caught up and replaces the
+                # table.
+                replica.is_held = True
+                deadline_s = asyncio.get_running_loop().time() + limits.copy_hold_s_max
+                try:
+                    while 0 < copied.index < replica.queued_index:
+                        copied, progress = await self._copy(replica, progress, deadline_s)
+                except BaseException:
+                    self._driver.handler.release(replica)
+                    raise
+                if replica.failure:
+                    break
+                if copied.index >= replica.queued_index:
+                    await self._writer.replace(replica, copied)
+                    logger.info("group %d is there anew as of entry %d", replica.id, copied.index)
+                    return
+                self._driver.handler.release(replica)
+            self._writer.discard(replica)
+
+    async def _copy(
+        self, replica: Replica, progress: CopyProgress, deadline_s: float | None = None
+    ) -> tuple[Snapshot, CopyProgress]:
+        """Continue a copy until it is complete; return its snapshot metadata and its progress.
+
+        The index is 0 if the replica fails first, or if there is no next piece by *deadline_s*, on
+        the event loop's clock.
+        """
+        failed_count, pause_s = 0, retry_s
+        while not replica.failure:
+            source = source_for(replica, self._driver.other_nodes, failed_count)
+            try:
+                async with asyncio.timeout_at(deadline_s):
+                    answer = await self._next_piece(replica, source, progress)
+            except TimeoutError:
+                break
+            if answer is not None and replica.id != META_GROUP:
+                progress = await self._add(replica, answer)
+            if answer is None or not (progress.index or replica.id == META_GROUP):
+                if deadline_s is not None:
+                    break
+                async with self._without_slot(replica):
+                    await asyncio.sleep(pause_s)
+                failed_count, pause_s = failed_count + 1, min(2 * pause_s, limits.copy_retry_s_max)
+                continue
+            failed_count, pause_s = 0, retry_s
+            self.received_count += 1
+            if answer.is_last:
+                members = decode_conf_state(answer.membership)
+                return Snapshot(answer.index, answer.term, members, answer.sources), progress
+        return Snapshot(0, 0, replica.core.conf_state), progress
+
+    @contextlib.asynccontextmanager
+    async def _without_slot(self, replica: Replica) -> AsyncIterator[None]:
+        """Give the slot to other tables while no node has a piece of this one."""
+        if replica.id == META_GROUP:
+            yield
+            return
+        self._slots.release()
+        try:
+            yield
+        finally:
+            await self._slots.acquire()
+
+    def _stored(self, group: int) -> CopyProgress:
+        """Return the stored progress of an unfinished copy."""
+        for copy in copies(self._data):
+            if copy.group == group and not copy.is_installed:
+                return CopyProgress(
+                    copy.applied_index, copy.last, copy.incarnation, copy.byte_count
+                )
+        return CopyProgress()
+
+    async def _next_piece(
+        self, replica: Replica, source: int, progress: CopyProgress
+    ) -> PieceAnswer | None:
+        """Return the piece after *progress*, None if the node has none now."""
+        request = PieceRequest(
+            group=replica.id,
+            table=self._name_of(replica.id),
+            index=progress.index,
+            last_key=progress.last,
+            incarnation=progress.incarnation,
+            reads_table_meta=True,
+        )
+        try:
+            answer = PieceAnswer.FromString(await self._ask(source, request.SerializeToString()))
+            if answer.is_too_old:
+                logger.info("the copy of group %d has to begin anew", replica.id)
+                request = PieceRequest(
+                    group=request.group, table=request.table, reads_table_meta=True
+                )
+                answer = PieceAnswer.FromString(
+                    await self._ask(source, request.SerializeToString())
+                )
+        except (OSError, TimeoutError, DecodeError) as error:
+            logger.warning("node %d gives no piece of group %d: %s", source, replica.id, error)
+            return None
+        if answer.problem:
+            logger.info(
+                "node %d gives no piece of group %d: %s", source, replica.id, answer.problem
+            )
+            return None
+        if replica.id == META_GROUP and not is_catalogue(answer.sources):
+            logger.warning("node %d gives a catalogue that is none", source)
+            return None
+        return answer
+
+    async def _add(self, replica: Replica, answer: PieceAnswer) -> CopyProgress:
+        """Store a piece and return the new progress, which is empty if the piece did not fit."""
+        code, _, payload = await self._writer.add(replica, answer.piece)
+        if code:
+            logger.warning("the copy of group %d begins anew: %s", replica.id, payload.decode())
+            return CopyProgress()
+        index, copied_bytes = PROGRESS.unpack_from(payload)
+        _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(answer.piece)
+        last = payload[PROGRESS.size :]
+        progress = CopyProgress(index, last, incarnation, copied_bytes, table_bytes)
+        self._progress[replica] = progress
+        return progress

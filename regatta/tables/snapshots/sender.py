@@ -1,0 +1,122 @@
+"""Sends pieces of this node's tables to other nodes, at a limited rate."""
+
+import asyncio
+import logging
+from contextlib import suppress
+
+from google.protobuf.message import DecodeError
+
+from regatta.base import clock, limits
+from regatta.base.errors import RegattaError, ResourceExhausted
+from regatta.cluster.replica.driver import Driver
+from regatta.cluster.replica.replica import Replica
+from regatta.cluster.replica.table_commands import Encode
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.storage import META_GROUP, ReadSnapshot
+from regatta.storage._env import Environment
+from regatta.storage._read_snapshot import RestoreState
+from regatta.tables.snapshots.chunks import IS_RESTORED, make_catalogue, make_piece
+
+logger = logging.getLogger("regatta.copies")
+
+
+class Sender:
+    """Answers requests for pieces, and keeps no state between them."""
+
+    def __init__(self, driver: Driver, data: Environment, encode: Encode) -> None:
+        self._driver = driver
+        self._data = data
+        self._encode = encode
+        self._free_s = 0.0  # when the next piece may be sent
+        # Progress of the restores that block copies, and since when it has been the same; by group.
+        self._restores: dict[int, tuple[RestoreState | None, float]] = {}
+        self._making: set[asyncio.Future[PieceAnswer]] = set()
+        self._is_closed = False
+        self.sent_count = 0  # pieces
+        self.failed_count = 0  # requests without a piece
+
+    async def close(self) -> None:
+        """Refuse requests from now on, and wait for reads to end."""
+        self._is_closed = True
+        await asyncio.gather(*self._making, return_exceptions=True)
+
+    async def answer(self, request: bytes) -> bytes:
+        """Return an encoded PieceAnswer."""
+        is_sent = False
+        try:
+            answer = await self._answer(request)
+            is_sent = not answer.problem
+        finally:  # also if the other node has disconnected
+            if is_sent:
+                self.sent_count += 1
+            else:
+                self.failed_count += 1
+        return answer.SerializeToString()
+
+    async def _answer(self, request: bytes) -> PieceAnswer:
+        try:
+            return await self.make(PieceRequest.FromString(request))
+        except (DecodeError, RegattaError) as error:
+            return PieceAnswer(problem=str(error))
+
+    async def make(
+        self, request: PieceRequest, snapshot: ReadSnapshot | None = None
+    ) -> PieceAnswer:
+        """Return a piece of the current data or of *snapshot*, or why there is none."""
+        replica = self._driver.handler.by_group.get(request.group)
+        if replica is None or replica.failure or self._is_closed:
+            return PieceAnswer(problem="this node does not have the table")
+        making = asyncio.ensure_future(asyncio.to_thread(self._make, replica, request, snapshot))
+        self._making.add(making)
+        making.add_done_callback(self._making.discard)
+        answer = await asyncio.shield(making)  # a cancellation doesn't stop the thread
+        if answer.problem == IS_RESTORED:
+            self._cancel_idle_restore(replica)
+        await self._pace(len(answer.piece))
+        return answer
+
+    def _cancel_idle_restore(self, replica: Replica) -> None:
+        """Cancel a restore without progress: the table can't be copied before it ends."""
+        with ReadSnapshot(self._data) as snapshot:
+            state = snapshot.restoring(replica.id)
+        before, since_s = self._restores.get(replica.id, (None, 0.0))
+        now_s = clock.monotonic()
+        if state != before:
+            self._restores[replica.id] = state, now_s
+        elif state is not None and now_s - since_s > limits.restore_idle_s_max:
+            logger.warning("a restore that stands still is given up: group %d", replica.id)
+            self._restores.pop(replica.id)
+            with suppress(RegattaError):  # too many writes may be pending
+                command = self._encode(Command(type=Command.CANCEL_RESTORE))
+                applied = self._driver.propose(replica, command, work_us=0, adds_data=False)
+                applied.add_done_callback(lambda future: future.cancelled() or future.exception())
+
+    def _make(
+        self, replica: Replica, request: PieceRequest, existing: ReadSnapshot | None
+    ) -> PieceAnswer:
+        """Make a piece. Runs in a thread."""
+        try:
+            if existing is not None:
+                return self._read(existing, replica, request)
+            with ReadSnapshot(self._data) as snapshot:
+                return self._read(snapshot, replica, request)
+        except ResourceExhausted as error:
+            return PieceAnswer(problem=str(error))
+
+    def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
+        if request.group == META_GROUP:
+            return make_catalogue(snapshot, request)
+        # The data loses outcomes a little after the log loses their entries. The snapshot was taken
+        # before this check, so it has the outcomes of all entries in the log.
+        if request.index and request.index < replica.log.compacted_index:
+            return PieceAnswer(is_too_old=True)
+        return make_piece(snapshot, self._driver.storage.log, request)
+
+    async def _pace(self, size: int) -> None:
+        """Wait so that all pieces together stay within `copy_bytes_per_second`."""
+        now_s = clock.monotonic()
+        wait_s = self._free_s - now_s
+        self._free_s = max(now_s, self._free_s) + size / limits.copy_bytes_per_second
+        if wait_s > 0:
+            await asyncio.sleep(wait_s)

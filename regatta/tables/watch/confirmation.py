@@ -1,0 +1,109 @@
+"""Finds out when this node last had all writes to a table, which watchers get as the lag."""
+
+import asyncio
+import math
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import NamedTuple
+
+from regatta.base import clock, limits
+from regatta.base.errors import RegattaError
+from regatta.cluster.replica._leaders import Leaders
+from regatta.cluster.replica.replica import Replica
+from regatta.tables.watch.watching import TableWatch
+
+# Returns once this node has all writes to a table that any node has acknowledged by now.
+CatchUp = Callable[[Replica], Awaitable[None]]
+unknown_age_s = 1e9  # of a copy that no leader has confirmed since the node started
+
+
+class Confirmation(NamedTuple):
+    """The log up to *last_index* has all writes that any node had acknowledged at *current_s*."""
+
+    last_index: int
+    current_s: float  # on the monotonic clock; long ago if the leader has not answered
+    made_s: float
+
+    @property
+    def lag_ms(self) -> int:
+        """The lag of a watcher that has the log up to `last_index`."""
+        return int((clock.monotonic() - self.current_s) * 1000)
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether its own age would make a healthy node look cut off."""
+        return clock.monotonic() - self.made_s > limits.watch_confirmation_s_max
+
+
+class ProgressConfirmer:
+    """Asks the leader of a table, with one request at a time for all watchers."""
+
+    def __init__(self, replica: Replica, leaders: Leaders, catch_up: CatchUp) -> None:
+        self._replica, self._leaders, self._catch_up = replica, leaders, catch_up
+        self._latest: asyncio.Future[Confirmation] | None = None
+
+    def confirm(self, since_s: float) -> asyncio.Future[Confirmation]:
+        """Return a confirmation that is made after *since_s*. It is shared: don't cancel it."""
+        latest, now_s = self._latest, clock.monotonic()
+        if self._replica.is_latest:
+            latest = asyncio.get_running_loop().create_future()
+            latest.set_result(Confirmation(self._replica.done, now_s, now_s))
+        elif latest is None or (
+            latest.done() and (latest.result().made_s <= since_s or latest.result().is_outdated)
+        ):
+            latest = self._latest = asyncio.create_task(self._ask())
+        return latest
+
+    async def _ask(self) -> Confirmation:
+        asked_s = clock.monotonic()
+        with suppress(RegattaError, TimeoutError):
+            async with asyncio.timeout(limits.watch_progress_wait_s):
+                await self._catch_up(self._replica)
+                return Confirmation(self._replica.done, asked_s, clock.monotonic())
+        confirmed_ns, now_s = self._leaders.confirmed_ns(self._replica.id), clock.monotonic()
+        age_s = (clock.boottime_ns() - confirmed_ns) / 1e9 if confirmed_ns else unknown_age_s
+        return Confirmation(self._replica.done, now_s - age_s, now_s)
+
+
+class ProgressTimer:
+    """Makes the progress responses of a watch that runs in Python, without delaying its changes."""
+
+    def __init__(
+        self, watch: TableWatch, confirmer: ProgressConfirmer, interval_ms: int, told_s: float
+    ) -> None:
+        """*interval_ms* is 0 for no progress. *told_s* is when the lag was last sent."""
+        self._watch, self._confirmer = watch, confirmer
+        self._interval_s = interval_ms / 1000 or math.inf
+        self.told_s = self._sent_s = told_s
+        self._asked: asyncio.Future[Confirmation] | None = None  # for the next response
+
+    @property
+    def _due_s(self) -> float:
+        return self.told_s + self._interval_s
+
+    async def wait(self, woken: asyncio.Future[None]) -> None:
+        """Wait until *woken* is done, or `take` has something to do."""
+        if self._asked is not None and not self._asked.done():
+            await asyncio.wait((woken, self._asked), return_when=asyncio.FIRST_COMPLETED)
+            return
+        left_s = self._due_s - clock.monotonic()
+        is_timed = left_s < math.inf and self._watch.complete_index is not None
+        await asyncio.wait((woken,), timeout=left_s if is_timed else None)
+
+    def take(self, *, has_changes: bool) -> bytes | None:
+        """Return the progress if it is due; *has_changes* describes the watch's last step."""
+        watch, now_s = self._watch, clock.monotonic()
+        if has_changes:
+            self._sent_s = now_s
+        if now_s < self._due_s or (index := watch.complete_index) is None:
+            return None
+        if self._asked is None or (self._asked.done() and self._asked.result().is_outdated):
+            self._asked = self._confirmer.confirm(self._due_s)
+        if self._asked.done() and self._asked.result().last_index <= index:
+            lag_ms, self._asked = self._asked.result().lag_ms, None
+            self.told_s = self._sent_s = now_s
+            return watch.progress(lag_ms)
+        if watch.is_current or now_s < self._sent_s + self._interval_s:
+            return None
+        self._sent_s = now_s
+        return watch.progress(None)  # a sign of life while many changes of other keys are skipped

@@ -1,0 +1,56 @@
+"""Positions in the history of a table, and the resume tokens that name them.
+
+| token | the client has |
+|---|---|
+| `REVISION-INCARNATION` | all changes up to the revision; the incarnation is in hexadecimal |
+| `REVISION-INCARNATION-COUNT` | all earlier revisions, and so many selected changes of this one |
+| `0` | a part of its first state |
+| `REVISION-INCARNATION-state` | a part of a later state; the next one must not be older |
+
+The order of a revision's changes follows from its log entry and the entry's outcome, so a count
+means the same on every node and follower. `ending_write` in `_changes.pyx` writes tokens, too.
+"""
+
+import re
+from typing import NamedTuple
+
+from regatta.base.errors import InvalidArgument
+from regatta.pb.regatta_pb2 import WatchRequest
+
+TOKEN = re.compile(r"0|([0-9]{1,20})-([0-9a-f]{32})(?:-([1-9][0-9]{0,17})|-(state))?")
+
+
+class WatchPosition(NamedTuple):
+    """Where a watch resumes. A node needs the revision to serve it."""
+
+    revision: int  # 0 if the client has none
+    incarnation: bytes = b""  # empty if the client doesn't know it
+    sent_count: int = 0  # of the revision's changes if it is incomplete, else 0
+    needs_state: bool = False
+
+    @property
+    def token(self) -> str:
+        """The resume token."""
+        if not self.revision:
+            return "0"
+        suffix = "-state" if self.needs_state else f"-{self.sent_count}" if self.sent_count else ""
+        return f"{self.revision}-{self.incarnation.hex()}{suffix}"
+
+
+def parse_token(token: str, field: str) -> WatchPosition:
+    """Return the position that a token names. Raises InvalidArgument, which names *field*."""
+    if match := TOKEN.fullmatch(token):
+        revision, count = int(match[1] or 0), int(match[3] or 0)
+        # The first revision of a table has no changes.
+        if revision < 2**64 and (revision > 1 or not count):
+            return WatchPosition(revision, bytes.fromhex(match[2] or ""), count, bool(match[4]))
+    raise InvalidArgument(
+        f"{field} must be the resume_token of an earlier response, unchanged; got {token!r:.80}"
+    )
+
+
+def position_of(request: WatchRequest) -> WatchPosition:
+    """Return the position after which a request begins. Raises InvalidArgument."""
+    if request.resume_token:
+        return parse_token(request.resume_token, "resume_token")
+    return WatchPosition(request.since_revision, request.incarnation)

@@ -1,0 +1,257 @@
+"""`regatta check` finds what is damaged in a stopped node's directories, and changes nothing."""
+
+import hashlib
+import os
+import pty
+import random
+import re
+import shutil
+import struct
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from regatta.pb.regatta_pb2 import PutRequest
+from regatta.storage import offline
+from regatta.storage._check import PageCheck
+from regatta.storage.checkpoint import restore
+from testing.daemon import KV, Certificate, Daemon
+from testing.waiting import TIMEOUT_S
+from tests.unit.storage.storage import damage
+from tests.unit.storage.trees import Trees
+
+pytestmark = pytest.mark.long
+
+PAGE = 4096
+Directories = tuple[Path, Path]  # of the log and of the data
+
+
+def check(*arguments: str | Path, prefix: tuple[str, ...] = ()) -> tuple[int, str]:
+    """Run the command; return its exit code and all that it says."""
+    done = subprocess.run(
+        [*prefix, sys.executable, "-m", "regatta", "check", *arguments],
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+    )
+    return done.returncode, done.stdout + done.stderr
+
+
+def fill(daemon: Daemon, first: int, last: int) -> None:
+    """Write pairs to two tables, some of them on pages of their own."""
+    with daemon.channel() as channel:
+        stub = KV(channel)
+        for number in range(first, last):
+            for table in (b"orders", b"users"):
+                value = b"%s-%05d" % (table, number) + bytes(0 if number % 50 else 9000)
+                stub.put(
+                    PutRequest(table=table, key=b"%05d" % number, value=value), timeout=TIMEOUT_S
+                )
+
+
+@pytest.fixture(scope="module")
+def killed(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Path:
+    """What a node has left that was killed: a checkpoint, and a journal with more."""
+    place = tmp_path_factory.mktemp("killed")
+    with Daemon(place, certificate) as daemon:
+        fill(daemon, 0, 300)
+        daemon.restart()
+        fill(daemon, 300, 400)
+    return place
+
+
+@pytest.fixture
+def directories(killed: Path, tmp_path: Path) -> Directories:
+    """A copy of both."""
+    copies = tmp_path / "raft", tmp_path / "state-machine-1-1"
+    for copy in copies:
+        shutil.copytree(killed / copy.name, copy)
+    return copies
+
+
+def hashes(directories: Directories) -> dict[Path, tuple[str, int]]:
+    """Return what files there are, what is in them and when they were changed."""
+    files = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
+    return {
+        path: (hashlib.sha256(path.read_bytes()).hexdigest(), path.stat().st_mtime_ns)
+        for path in files
+    }
+
+
+def line_of(told: str, part: str) -> str:
+    """Return the line on a part."""
+    (line,) = (line for line in told.splitlines() if line.startswith(f"  {part} "))
+    return line
+
+
+def test_all_is_sound_after_a_kill_and_stays_as_it_is(directories: Directories) -> None:
+    before = hashes(directories)
+    code, told = check(*directories)
+    assert (code, told.splitlines()[-1]) == (0, "all sound")
+    for table in ("orders", "users"):
+        line = line_of(told, f"table {table}")
+        found = re.search(
+            r"sound +(\d+) pairs as of entry (\d+)(?:, and (\d+) more entries in)?", line
+        )
+        assert found is not None, line
+        # Each of the two starts took an entry.
+        assert int(found[1]) + 2 == int(found[2])
+        assert int(found[2]) + int(found[3] or 0) == 402
+    assert " 0 changes" not in line_of(told, "journal")
+    assert hashes(directories) == before
+
+
+def test_a_terminal_is_told_how_far_it_is(directories: Directories) -> None:
+    """On a line that is gone in the end; others are told nothing within 10 s."""
+    ours, theirs = pty.openpty()
+    command = [sys.executable, "-m", "regatta", "check", *directories]
+    done = subprocess.run(command, stdout=subprocess.PIPE, stderr=theirs, timeout=TIMEOUT_S)
+    os.close(theirs)
+    assert done.returncode == 0
+    told = os.read(ours, 65536).decode()
+    os.close(ours)
+    assert re.search(r"\r\x1b\[K\S+: [\d,]+ of [\d,]+ pages", told)
+    assert told.endswith("\r\x1b[K")
+    silent = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S)
+    assert silent.stderr == b""
+
+
+def test_a_node_is_named_by_its_flags(directories: Directories) -> None:
+    log, data = directories
+    flags = f"--raft.node-host-dir={log}", f"--raft.state-machine-dir={data.parent}/state-machine"
+    assert check(*flags) == check(*directories)
+
+
+def test_a_mount_that_is_read_only_is_enough(
+    directories: Directories, mount: Callable[..., None]
+) -> None:
+    mounted = directories[0].parent / "mounted"
+    mount(mounted, "-o", "bind,ro", str(directories[0].parent))
+    with pytest.raises(OSError, match="Read-only"):
+        (mounted / "new").touch()
+    code, told = check(*(mounted / directory.name for directory in directories))
+    assert code == 0, told
+
+
+def test_a_flipped_bit_is_told_of_its_table_alone(directories: Directories) -> None:
+    damage(directories[1], b"orders-00123")
+    code, told = check(*directories)
+    assert code == 1
+    assert "DAMAGED  page " in line_of(told, "table orders")
+    assert " sound " in line_of(told, "table users")
+
+
+def test_a_flipped_bit_of_a_large_value_is_told(directories: Directories) -> None:
+    damage(directories[1], b"users-00150" + bytes(5000))
+    code, told = check(directories[1])
+    assert code == 1
+    assert "something else than what was stored" in line_of(told, "table users")
+
+
+def flip(path: Path, offset: int) -> None:
+    """Flip a bit of a file."""
+    with path.open("r+b") as file:
+        (before,) = os.pread(file.fileno(), 1, offset)
+        os.pwrite(file.fileno(), bytes([before ^ 1]), offset)
+
+
+@pytest.mark.parametrize("which", [0, 1], ids=["log", "data"])
+def test_no_flipped_bit_of_a_tree_passes(directories: Directories, which: int) -> None:
+    """But for those between a page's list of nodes and its nodes, which say nothing."""
+    restore(directories[which])
+    file, chance = directories[which] / "data.mdb", random.Random(7)
+    trees = Trees(file)
+    found = [*trees.leaves.values(), *trees.branches.values()]
+    pages = sorted(page for tree in found for page in tree)
+    for _ in range(100):
+        at = chance.choice(pages) * PAGE
+        lower, upper = struct.unpack_from("<HH", trees.content, at + 12)
+        at += chance.choice([*range(lower), *range(upper, PAGE)])
+        flip(file, at)
+        assert offline.read(directories[which], PageCheck.run).page_faults, at
+        flip(file, at)
+    assert not offline.read(directories[which], PageCheck.run).page_faults
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "part", "expected"),
+    [
+        ("raft/journal", lambda path: flip(path, PAGE + 100), "journal", "is damaged: page 1"),
+        ("raft/journal", lambda path: flip(path, 30), "journal", "is damaged: its first page"),
+        ("raft/journal", lambda path: os.truncate(path, PAGE), "journal", "shorter than it was"),
+        ("raft/journal", Path.unlink, "journal", "journal is missing"),
+        ("raft/checkpoint", Path.unlink, "files", "checkpoint is missing"),
+        ("raft/checkpoint", lambda path: flip(path, 100), "files", "a copy in it is damaged"),
+        ("raft/data.mdb", Path.unlink, "files", "data.mdb is missing"),
+        ("raft/regatta.peers", lambda path: path.write_text("1 a b"), "files", "regatta.peers"),
+        ("raft/regatta.runs", lambda path: path.write_text("1 a b"), "files", "regatta.runs"),
+        ("state-machine-1-1/data.mdb", Path.unlink, "files", "data.mdb is missing"),
+        (
+            "state-machine-1-1/data.mdb",
+            lambda path: os.truncate(path, path.stat().st_size // 2 // PAGE * PAGE),
+            "",
+            "is missing",
+        ),
+        ("state-machine-1-1/checkpoint", lambda path: path.write_bytes(b""), "files", "damaged"),
+    ],
+)
+def test_what_is_wrong_with_a_file_is_told(
+    directories: Directories,
+    name: str,
+    change: Callable[[Path], object],
+    part: str,
+    expected: str,
+) -> None:
+    change(directories[0].parent / name)
+    code, told = check(*directories)
+    assert (code, told.splitlines()[-1].split(":")[0]) == (1, "DAMAGED")
+    lines = [line for line in told.splitlines() if line.startswith(f"  {part}")]
+    assert any("DAMAGED" in line and expected in line for line in lines), told
+
+
+def test_directories_of_two_moments_are_told(
+    directories: Directories, killed: Path, certificate: Certificate, tmp_path: Path
+) -> None:
+    """The data has applied more than its log has."""
+    later = tmp_path / "later"
+    shutil.copytree(killed, later)
+    with Daemon(later, certificate) as daemon:
+        fill(daemon, 400, 500)
+        daemon.stop()
+        code, told = check(directories[0], later / "state-machine-1-1")
+    assert code == 1
+    assert "its log ends at entry" in line_of(told, "table orders")
+
+
+def test_a_running_node_is_left_alone(
+    killed: Path, certificate: Certificate, tmp_path: Path
+) -> None:
+    shutil.copytree(killed, tmp_path / "node")
+    with Daemon(tmp_path / "node", certificate):
+        code, told = check(tmp_path / "node/raft")
+    assert code == 2
+    assert "a regatta is running on" in told
+
+
+@pytest.mark.skipif(shutil.which("setpriv") is None, reason="needs setpriv")
+def test_another_user_is_told_so(directories: Directories) -> None:
+    if os.getuid() != 0:
+        pytest.skip("needs root, to be another user")
+    for directory in (*directories, *directories[0].parents[:3]):
+        directory.chmod(0o755)
+    (directories[0] / "regatta.lock").chmod(0o600)
+    other = ("setpriv", "--reuid=65534", "--clear-groups")
+    code, told = check(directories[0], prefix=other)
+    assert code == 2, told
+    assert "Permission denied" in told
+
+
+def test_a_wrong_directory_is_wrong_usage(directories: Directories) -> None:
+    code, told = check(directories[0].parent)
+    assert code == 2
+    assert f"Do you mean {directories[0]} {directories[1]}?" in told
+    assert check(directories[0] / "nowhere")[0] == 2
+    assert check(directories[0], "--raft.node-id=1")[0] == 2

@@ -1,0 +1,20 @@
+"""The short form of a long table: no damaged field of a page ends or holds up the process."""
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from testing.isolation import run_apart
+from tests.faults.disk.page_corruption import SPOILERS, Fate, wreck_files
+
+pytestmark = pytest.mark.long
+
+
+def test_no_damaged_field_ends_the_process(tmp_path: Path) -> None:
+    fates: Counter[Fate] = Counter()
+    for counts in run_apart(wreck_files, tmp_path, 3 * len(SPOILERS), 3).values():
+        fates += counts
+    assert fates[Fate.CRASHED] == fates[Fate.HUNG] == 0
+    assert fates[Fate.GREW] == fates[Fate.BROKE] == 0
+    assert fates[Fate.TOLD] > len(SPOILERS)

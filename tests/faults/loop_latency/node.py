@@ -1,0 +1,79 @@
+"""A node in this process, on asyncio's own loop, and what each kind of request holds of it."""
+
+import asyncio
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from statistics import median
+from typing import NamedTuple
+
+from regatta.server.api.kv import KV
+from regatta.server.api.maintenance import Maintenance
+from regatta.server.api.rest import Rest
+from regatta.server.api.router import Router
+from regatta.server.api.service import methods_of
+from regatta.server.api.standard import with_standard_services
+from regatta.server.api.tables import TablesService
+from regatta.server.api.timeouts import TimerWheel
+from regatta.server.net import Listener, listen
+from regatta.tables.engine import Engine
+from tests.faults.loop_latency import largest
+from tests.faults.loop_latency.client import Client
+from tests.faults.loop_latency.largest import Kind
+from tests.faults.loop_latency.meter import metered
+from tests.unit.cluster.replica import nodes
+
+
+class Held(NamedTuple):
+    """What one kind of request has held, in seconds; medians and the most of all times."""
+
+    kind: Kind
+    answer: int
+    loop_s: float
+    loop_most_s: float
+    writer_most_s: float  # the data thread, in one turn, or the mean of those it took
+    what: str
+
+
+async def serve(engine: Engine) -> tuple[Listener, Router]:
+    """Open a port, in plain text."""
+    services, _ = with_standard_services(
+        [KV(engine), TablesService(engine), Maintenance(engine)], reflection=True
+    )
+    methods, wheel = methods_of(services), TimerWheel()
+    router = Router(methods, wheel, Rest(methods, wheel))
+    handler = engine.handler()
+    return await listen(
+        "127.0.0.1", 0, None, handler, router.connection, router.rest.handle
+    ), router
+
+
+async def measure(
+    directory: Path, kinds: Iterable[Kind], times: int, tell: Callable[[Held], None]
+) -> None:
+    """Ask for each of *kinds* so many times."""
+    async with nodes.engine_in(directory) as engine:
+        listener, router = await serve(engine)
+        client = Client(listener.addresses[0][1])
+        for first in range(0, largest.PAIRS, largest.COUNT):
+            message = largest.puts(first).SerializeToString()
+            assert await asyncio.to_thread(client.grpc, f"{largest.KV}Txn", message) == 0
+        for kind in kinds:
+            tell(await held_by(engine, client, kind, times))
+        router.end_endless_calls()
+        await listener.stop(1)
+        await router.close()
+
+
+async def held_by(engine: Engine, client: Client, kind: Kind, times: int) -> Held:
+    """Ask for one kind of request."""
+    taken, writer_s, answer, what = [], [0.0], 0, ""
+    turns = engine.status.writers["data"].batch_time
+    for _ in range(times):
+        count, total_s = turns.cumulated()[-1], turns.total_s
+        with metered() as meter:
+            answer = await asyncio.to_thread(kind.ask, client)
+        taken.append(meter.longest_s)
+        what = meter.what if meter.longest_s == max(taken) else what
+        if turns.cumulated()[-1] > count:
+            writer_s.append((turns.total_s - total_s) / (turns.cumulated()[-1] - count))
+    return Held(kind, answer, median(taken), max(taken), max(writer_s), what)

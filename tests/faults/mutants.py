@@ -1,0 +1,14 @@
+"""Run all sets of planted bugs, and exit with 1 if any bug survives: `make mutants`."""
+
+import sys
+
+from testing.mutation import main
+from tests.faults.simulation.mutants import RAFT
+from tests.integration.kafka.mutants import KAFKA
+from tests.unit.raft.mutants import CORE
+from tests.unit.tables.expiry.mutants import EXPIRY
+
+SETS = EXPIRY, KAFKA, RAFT, CORE
+
+if __name__ == "__main__":
+    sys.exit(main(SETS))

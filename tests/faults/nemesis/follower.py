@@ -1,0 +1,207 @@
+"""What a client makes of the responses of its watches, and whether that is what was written."""
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import groupby, zip_longest
+from typing import Any
+
+from regatta.pb import regatta_pb2 as pb
+from regatta.pb.mvcc_pb2 import KeyValue
+from tests.faults.nemesis.written import EVERYTHING, Change, Log, Pair, Selection, Told, apply
+
+shown_max = 3  # faults of a watcher that are told
+
+
+@dataclass
+class Span:
+    """What a client was sent without a gap: all changes after *begin* up to *end*."""
+
+    begin: int
+    end: int
+    state: dict[bytes, Pair] | None = None  # as of *begin*, if it was sent
+    changes: list[Told] = field(default_factory=list)
+
+
+class Follower:
+    """Continues a watch after each interruption, at whatever node."""
+
+    def __init__(self, name: str, selection: Selection, **request: Any) -> None:
+        """*request* has further fields of the first watch."""
+        self.name, self.selection = name, selection
+        self.spans: list[Span] = []
+        self.faults: list[str] = []
+        self._request = pb.WatchRequest(
+            key=selection.key, range_end=selection.range_end, progress_interval_ms=200, **request
+        )
+        self._is_first = True  # response of a watch
+        self._least = 0  # revision to begin with
+        self._state: dict[bytes, Pair] | None = None  # while it is being sent
+        self._pending: list[Told] = []  # of a revision that has more
+
+    @property
+    def newest_only(self) -> bool:
+        """Whether changes that were superseded may be missing."""
+        return self._request.newest_only
+
+    @property
+    def end(self) -> int:
+        """The revision up to which everything is known."""
+        return self.spans[-1].end if self.spans else 0
+
+    def skip(self) -> None:
+        """Go on with what changes from now on, as no node knows any more what came before."""
+        self._request.since_revision = 0
+
+    def next_request(self, newest: int) -> pb.WatchRequest:
+        """Return the request of the next watch. Writes up to *newest* were acknowledged."""
+        # What is incomplete is sent anew.
+        self._is_first, self._state, self._pending = True, None, []
+        self._request.linearizable = not self._request.since_revision
+        self._least = newest if self._request.linearizable else 0
+        return self._request
+
+    def take(self, response: pb.WatchResponse) -> None:
+        """Take the next response of a watch."""
+        self._note_incarnation(response)
+        changes = [told(change) for change in response.changes]
+        if response.state_begin:
+            self._state, self._pending, self._request.since_revision = {}, [], 0
+        if self._state is not None:
+            self._build(self._state, response, changes)
+        elif self._is_first and not (self.spans and self._request.since_revision):
+            self._begin(self._request.since_revision or response.revision, None)
+        self._is_first = False
+        if self._state is None:
+            self._add(response, changes)
+
+    def _note_incarnation(self, response: pb.WatchResponse) -> None:
+        known = self._request.incarnation
+        if (self._is_first or response.state_begin) != bool(response.incarnation):
+            self.faults.append(f"a response has the incarnation {response.incarnation.hex()!r}")
+        if response.incarnation:
+            if known not in (b"", response.incarnation) and not response.state_begin:
+                self.faults.append("the incarnation is another one, without a new state")
+            self._request.incarnation = response.incarnation
+
+    def _build(
+        self, state: dict[bytes, Pair], response: pb.WatchResponse, changes: list[Told]
+    ) -> None:
+        if changes and response.pairs:
+            self.faults.append("pairs and changes are in one response")
+        for revision, change, _ in changes:
+            apply(state, change, revision)
+        for pair in response.pairs:
+            state[pair.key] = Pair(pair.value, pair.create_revision, pair.mod_revision)
+        changes.clear()
+        if response.state_end:
+            self._begin(response.revision, state)
+            self._state = None
+
+    def _begin(self, revision: int, state: dict[bytes, Pair] | None) -> None:
+        if revision < self._least:
+            self.faults.append(f"begins at {revision}, after {self._least} was acknowledged")
+        self.spans.append(Span(revision, revision, state))
+
+    def _add(self, response: pb.WatchResponse, changes: list[Told]) -> None:
+        span = self.spans[-1]
+        least = self._pending[-1].revision if self._pending else span.end + 1
+        revisions = [one.revision for one in changes]
+        if [least, *revisions] != sorted([least, *revisions]) or response.revision < max(
+            revisions, default=span.end
+        ):
+            self.faults.append(f"{revisions} up to {response.revision} come after {span.end}")
+        self._pending += changes
+        if not response.more:
+            span.changes += self._pending
+            self._pending, span.end = [], response.revision
+            self._request.since_revision = response.revision
+
+
+def told(change: pb.Change) -> Told:
+    """Return a change as the checks need it."""
+    if not change.HasField("put"):
+        return Told(change.revision, Change(change.deleted, None, change.range_end))
+    pair: KeyValue = change.put
+    return Told(pair.mod_revision, Change(pair.key, pair.value), pair.create_revision)
+
+
+# Comparing with the log.
+
+
+def judge(log: Log, followers: Sequence[Follower]) -> list[str]:
+    """Return what is wrong with what the followers were sent.
+
+    The first one is to have seen all writes in doubt. If it had to skip some, what comes after that
+    can't be judged.
+    """
+    last = followers[0].spans[0].end if len(followers[0].spans) > 1 else math.inf
+    # Those that see most tell first which of the writes in doubt have happened.
+    for follower in sorted(followers, key=lambda one: one.selection != EVERYTHING):
+        if not follower.newest_only:
+            learn(log, follower)
+    found = list(log.faults)
+    for follower in followers:
+        faults = follower.faults + [
+            fault
+            for span in follower.spans
+            if span.end <= last
+            for fault in compare(log, follower, span)
+        ]
+        found += [f"{follower.name}: {fault}" for fault in faults[:shown_max]]
+    return found
+
+
+def learn(log: Log, follower: Follower) -> None:
+    """Find the writes in doubt that a follower saw."""
+    for span in follower.spans:
+        for revision, group in groupby(span.changes, lambda one: one.revision):
+            log.find(revision, tuple(one.change for one in group))
+
+
+def compare(log: Log, follower: Follower, span: Span) -> list[str]:
+    """Return how a span differs from the log."""
+    selection = follower.selection
+    written = log.changes(selection, span.begin, span.end)
+    if follower.newest_only:
+        sent = {one[:2] for one in span.changes}
+        needless = log.superseded(selection)
+        written = [one for one in written if one[:2] in sent or one not in needless]
+    return wrong_pairs(span, log.state(selection, span.begin)) or first_difference(span, written)
+
+
+def wrong_pairs(span: Span, expected: dict[bytes, Pair]) -> list[str]:
+    """Return the pairs of a state, if it was sent, that are others than expected."""
+    if span.state is None:
+        return []
+    return [
+        f"{key!r} is {span.state.get(key)} in revision {span.begin}, and not {expected.get(key)}"
+        for key in sorted(span.state.keys() | expected.keys())
+        if span.state.get(key) != expected.get(key)
+    ]
+
+
+def first_difference(span: Span, written: list[Told]) -> list[str]:
+    """Return where a span goes another way than the log."""
+    pairs = enumerate(zip_longest(span.changes, written))
+    number = next((number for number, pair in pairs if not is_same(*pair)), None)
+    if number is None:
+        return []
+    here = slice(number, number + shown_max)
+    return [
+        f"after {span.begin} up to {span.end}, change {number}: {shown(span.changes[here])} was "
+        f"sent, and {shown(written[here])} written"
+    ]
+
+
+def is_same(sent: Told | None, written: Told | None) -> bool:
+    """Tell whether a change is right; it may not say when its pair was created."""
+    if sent is None or written is None:
+        return False
+    return sent in (written, written._replace(create_revision=0))
+
+
+def shown(what: object) -> str:
+    """Return a text that people may want to read."""
+    text = str(what)
+    return text if len(text) < 600 else f"{text[:600]}..."

@@ -1,0 +1,183 @@
+"""Clients: they write and read all the time, at any node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from regatta.base.errors import RegattaError
+from regatta.cluster.replica._pending import Deadline, PendingWrite
+from regatta.cluster.replica.replica import PendingRead
+from regatta.raft import Entry, ProposalDropped
+from tests.faults.simulation.invariants import Violation
+from tests.faults.simulation.node import Node
+
+if TYPE_CHECKING:
+    from tests.faults.simulation.simulation import Simulation
+
+_number_bytes = 8  # a write begins with its number
+deadline_timeouts = 5  # election timeouts that a client waits for a write
+
+
+class Write(PendingWrite):
+    """A write that was handed to a node, until its deadline."""
+
+    def __init__(self, clients: Clients, command: bytes, deadline: int) -> None:
+        super().__init__(command, 1)
+        self._clients, self._deadline = clients, deadline
+
+    def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
+        self._clients.acknowledged(self)
+        return 0
+
+    def fail(self, error: RegattaError) -> int:
+        self._clients.refused(self, str(error))
+        return 0
+
+    def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
+        if time_ns < self._deadline:
+            return Deadline.WAITS
+        if is_dropped:
+            self._clients.refused(self, "too late: nothing was written")
+        return Deadline.OVER
+
+
+class Read(PendingRead):
+    """A linearizable read that waits, and the index that it must see at least."""
+
+    is_wanted = True
+
+    def __init__(self, clients: Clients, node: Node, floor: int) -> None:
+        self.floor = floor
+        self._clients = clients
+        self._node = node
+
+    def begin(self) -> None:
+        self._clients.begun(self._node, self)
+
+    def fail(self, error: RegattaError) -> None:
+        """Do nothing: what broke the replica ends the run."""
+
+
+class Clients:
+    """Proposes writes, asks for reads, and sees what is answered."""
+
+    def __init__(self, simulation: Simulation) -> None:
+        self._simulation = simulation
+        self._random = simulation.random
+        self._count = 0
+        self._forwarded: dict[bytes, int] = {}  # number to the node that was asked, no leader
+        self._refused: set[bytes] = set()  # numbers of writes that were never to take effect
+        self._proposed: dict[bytes, int] = {}  # numbers of others, with the index once applied
+        self._is_stopped = False
+        self._seen = 0  # the newest entry that any client knows to be applied
+
+    def start(self) -> None:
+        """Begin to write and to read."""
+        self._simulation.after(1, self._write)
+        self._simulation.after(1, self._read)
+
+    def stop(self) -> None:
+        """Write no more."""
+        self._is_stopped = True
+
+    def _next_number(self) -> bytes:
+        self._count += 1
+        return self._count.to_bytes(_number_bytes, "big")
+
+    def _some_node(self) -> Node | None:
+        """Return a node to turn to, mostly one that takes itself for the leader."""
+        simulation = self._simulation
+        leaders = simulation.leaders()
+        if leaders and self._random.random() < 0.8:
+            return self._random.choice(leaders)
+        node = simulation.nodes.get(1 + int(self._random.random() * simulation.weather.node_count))
+        return None if node is None or node.is_paused else node
+
+    def _again(self, units: int, action: object) -> None:
+        self._simulation.after(1 + int(self._random.random() * 2 * units), action)
+
+    # Writes.
+
+    def _write(self, _: object = None) -> bool:
+        weather = self._simulation.weather
+        self._again(weather.write_units, self._write)
+        node = self._some_node()
+        if node is None or self._is_stopped:
+            return False
+        numbers = [self._next_number() for _ in range(self._random.randint(1, weather.batch_max))]
+        padding = bytes(int(self._random.random() * (weather.payload_bytes_max + 1)))
+        commands = [number + padding for number in numbers]
+        node.note("is asked to write", len(numbers))
+        if node.is_leader or weather.passes_writes:
+            self._proposed.update(dict.fromkeys(numbers, 0))
+            deadline = self._simulation.now + deadline_timeouts * weather.longest_election_units
+            for command in commands:
+                node.propose(Write(self, command, deadline))
+        else:
+            self._forward(node, commands)
+        node.run()
+        return True
+
+    def _forward(self, node: Node, commands: list[bytes]) -> None:
+        """Have the core of a follower pass writes on."""
+        try:
+            node.core.propose_batch(commands)
+        except ProposalDropped:
+            self._simulation.totals.writes_dropped += len(commands)
+        else:
+            self._forwarded.update((command[:_number_bytes], node.id) for command in commands)
+
+    def acknowledged(self, write: Write) -> None:
+        """A client hears that its write has taken effect."""
+        self._simulation.invariants.acknowledged(write.index, write.term, write.command)
+        self._seen = max(self._seen, write.index)
+        self._simulation.totals.writes_acknowledged += 1
+
+    def refused(self, write: Write, reason: str) -> None:
+        """A client hears that its write has not taken effect, or that nobody knows."""
+        if "nothing was written" in reason:
+            self._refused.add(write.command[:_number_bytes])
+            self._simulation.totals.writes_dropped += 1
+
+    def applied(self, node: int, entry: Entry) -> None:
+        """An entry was applied on a node."""
+        number = entry.data[:_number_bytes]
+        if number in self._refused:
+            raise Violation("honest answers", f"{entry} is applied, and was to do nothing")
+        if number in self._proposed:
+            before = self._proposed[number] or entry.index
+            if before != entry.index:
+                raise Violation("once", f"{entry} was applied as {before} before")
+            self._proposed[number] = before
+        if self._forwarded.get(number) == node:
+            del self._forwarded[number]
+            self._simulation.totals.writes_acknowledged += 1
+
+    # Reads.
+
+    def _read(self, _: object = None) -> bool:
+        self._again(self._simulation.weather.read_units, self._read)
+        node = self._some_node()
+        if node is None:
+            return False
+        node.note("is asked to read")
+        # A group's only voter needs no index from itself, and may not have applied the newest yet.
+        is_latest = node.replica.is_latest
+        floor = self._seen if is_latest else self._simulation.invariants.committed
+        read = Read(self, node, floor)
+        node.handler.read_when_latest(node.replica, read)
+        node.run()
+        return True
+
+    def confirmed(self, node: int, index: int, reads: Iterable[PendingRead]) -> None:
+        """A node has heard at which index it may answer reads."""
+        for read in reads:
+            assert isinstance(read, Read)
+            self._simulation.invariants.read(node, index, read.floor)
+
+    def begun(self, node: Node, read: Read) -> None:
+        """A node answers a read, with what it has applied."""
+        self._simulation.invariants.read(node.id, node.applied, read.floor)
+        self._seen = max(self._seen, node.applied)
+        self._simulation.totals.reads += 1

@@ -1,0 +1,268 @@
+"""A node from its start to its crash: what is shipped, over simulated disks, network and time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from regatta.base.errors import ResourceExhausted
+from regatta.cluster.replica._pending import PendingWrite
+from regatta.cluster.replica.ready import ReadyHandler
+from regatta.cluster.replica.replica import Replica
+from regatta.raft import (
+    APPEND_THREAD,
+    Config,
+    Core,
+    HardState,
+    Message,
+    Ready,
+    Role,
+    Snapshot,
+    SnapshotTemporarilyUnavailable,
+    StableLog,
+    StepError,
+)
+from tests.faults.simulation.disk import LogDisk, MachineDisk
+from tests.faults.simulation.queues import Log, Machine
+from tests.faults.simulation.scenario import tick_units
+
+if TYPE_CHECKING:
+    from tests.faults.simulation.simulation import Simulation
+
+GROUP = 1
+notice_units_max = 20
+
+
+class WatchedCore(Core):
+    """A core with a look at all that it decides."""
+
+    def __init__(self, node: Node, config: Config, log: StableLog) -> None:
+        super().__init__(config, log)
+        self._node = node
+
+    def ready(self) -> Ready:
+        ready = super().ready()
+        invariants, node = self._node.invariants, self._node.id
+        for message in ready.messages:
+            if message.to == APPEND_THREAD:
+                invariants.logged(node, self, message)
+        if ready.hard_state is not None:
+            invariants.moved(node, self, ready.hard_state)
+        if ready.soft_state is not None and ready.soft_state.role == Role.LEADER:
+            invariants.elected(node, self)
+        for state in ready.read_states:
+            self._node.note("may read at", state.index)
+            reads = self._node.replica.reads
+            # Those of an earlier run are answered, too.
+            _, waiting = reads.asked.get(state.context, (0, [])) if reads else (0, [])
+            self._node.clients.confirmed(node, state.index, waiting)
+        return ready
+
+    def step(self, message: Message) -> int:
+        if message.sender == self.node:
+            self._node.invariants.promised(self.node, message)
+        try:
+            return super().step(message)
+        except StepError as error:
+            # Everybody here is honest; but the sender, or this node itself, may be no member now.
+            if "peer not found" not in str(error):
+                raise AssertionError(f"refused an honest message: {error}") from error
+            raise
+
+
+class Node:
+    """One run of one node. Its disks outlive it; after `crash` it does nothing any more."""
+
+    def __init__(
+        self, simulation: Simulation, node: int, disk: LogDisk, machine: MachineDisk
+    ) -> None:
+        self.id = node
+        self.is_paused = False
+        # What came in while it was paused, in order: action and argument.
+        self.missed: list[tuple[object, object]] = []
+        self.pace = 1.0  # of its clock: ticks in the time of one perfect tick
+        self.weather = simulation.weather
+        self.totals = simulation.totals
+        self.clients = simulation.clients
+        self.invariants = simulation.invariants
+        self._simulation = simulation
+        self._disk, self._machine_disk = disk, machine
+        self._is_stopped = False
+        self._recover_log()
+        state = machine.state
+        log = StableLog(
+            disk,
+            state.membership,
+            state.index,
+            state.term,
+            recent_bytes_max=self.weather.recent_bytes_max,
+            take_snapshot=self._take_snapshot,
+        )
+        config = Config(
+            node=node,
+            draw_timeout=simulation.draw,
+            applied=state.index,
+            async_storage_writes=True,
+            **self.weather.core,
+        )
+        self.core = WatchedCore(self, config, log)
+        self.invariants.started(node, self.core, state)
+        self.replica = Replica(GROUP, node, self.core, log, state.index)
+        self._log = Log(self, disk)
+        self._machine = Machine(self, machine, self._log)
+        self.handler = ReadyHandler(
+            simulation.random.getrandbits(64),
+            self._log,
+            self._machine,
+            self._machine,
+            self._send,
+            self._on_broken,
+            self._machine,
+            reserve=self._reserve if self.weather.passes_writes else None,
+        )
+        self._is_notifying = False
+        self.handler.add(self.replica)
+
+    def _recover_log(self) -> None:
+        """Reset the log to a snapshot whose installation a crash has interrupted."""
+        state = self._machine_disk.state
+        # Had it been reset, entries and a commit index could have followed: they stay.
+        if self._machine_disk.installing and not self._disk.holds(state.index, state.term):
+            # The crash may have taken the term in which the copy came, too. No vote in it was lost
+            # with that: one leaves only once it is durable.
+            if self._disk.state.term < state.term:
+                self._disk.set_hard_state(HardState(term=state.term, commit=state.index))
+            self._disk.reset(state.index, state.term)
+            self._disk.sync(self._disk.asked_count)
+        self._machine_disk.installing = False
+
+    def _take_snapshot(self) -> Snapshot:
+        state = self._machine_disk.state
+        if state.index == 0:
+            raise SnapshotTemporarilyUnavailable
+        return Snapshot(state.index, state.term, state.membership, state.digest.to_bytes(4, "big"))
+
+    # What happens to it. Each tells whether anything did.
+
+    def tick(self, _: object = None) -> bool:
+        if self.must_wait(self.tick):
+            return False
+        self._simulation.after(max(1, round(tick_units / self.pace)), self.tick)
+        self.note("ticks")
+        self.handler.check_deadlines(self.replica, self._simulation.now)
+        self.core.tick()
+        self.run()
+        return True
+
+    def receive(self, message: Message) -> bool:
+        self.note("receives", message)
+        self.handler.step(self.replica, message)
+        self.run()
+        return True
+
+    def hear_unreachable(self, peer: int) -> bool:
+        if self.must_wait(self.hear_unreachable, peer):
+            return False
+        self.note("cannot reach", peer)
+        self.core.report_unreachable(peer)
+        self.run()
+        return True
+
+    def hear_of_snapshot(self, report: tuple[int, bool]) -> bool:
+        if self.must_wait(self.hear_of_snapshot, report):
+            return False
+        self.note("hears of its snapshot", report)
+        self.core.report_snapshot(*report)
+        self.run()
+        return True
+
+    def propose(self, write: PendingWrite) -> None:
+        """Take a write that a client hands in."""
+        self.replica.proposed.append(write)
+        for backlog in (self.handler.backlog, self.replica.backlog):
+            backlog.add(1, len(write.command), write.work_us)
+
+    def compact(self, entries_kept: int) -> None:
+        """Have the log forget all but the newest applied entries."""
+        self.note("compacts its log, but for the newest:", entries_kept)
+        self.handler.compactor.compact(self.replica, self.replica.applied - entries_kept)
+        self.run()
+
+    def crash(self) -> tuple[int, bool]:
+        """Stop at once; return how many writes were lost and whether one was torn."""
+        self._is_stopped = True
+        random = self._simulation.random
+        lost_count, is_torn = self._disk.crash(random, self._log.begun)
+        self._machine_disk.crash(random)
+        self.note("crashes and loses writes:", (lost_count, "one torn" if is_torn else "none torn"))
+        return lost_count, is_torn
+
+    def resume(self) -> None:
+        """Go on after a pause; what was missed happens now."""
+        if self.is_paused:
+            self.is_paused = False
+            for action, argument in self.missed:
+                self._simulation.after(0, action, argument)
+            self.missed.clear()
+
+    @property
+    def applied(self) -> int:
+        """Return the index that the state machine has reached."""
+        return self._machine_disk.state.index
+
+    @property
+    def is_leader(self) -> bool:
+        return self.core.leader == self.id
+
+    # What it does about it.
+
+    def run(self) -> None:
+        """Do all that the core wants done."""
+        self.handler.schedule(self.replica)
+        while self.handler.is_scheduled:
+            self.handler.run()
+        if self.handler.commit_notifier.held and not self._is_notifying:
+            self._is_notifying = True
+            self.after_up_to(notice_units_max, self._send_commit_notices)
+
+    def _send_commit_notices(self, _: object) -> bool:
+        if self.must_wait(self._send_commit_notices):
+            return False
+        self._is_notifying = False
+        self.handler.commit_notifier.release()
+        return True
+
+    def _reserve(self, _: Replica, command_bytes: int, work_us: int, count: int) -> None:
+        """Take room for writes that another node has passed on; now and then there is none."""
+        if self._simulation.random.random() < 0.02:
+            raise ResourceExhausted("the queue is full: nothing was written")
+        for backlog in (self.handler.backlog, self.replica.backlog):
+            backlog.add(count, command_bytes, work_us)
+
+    def go_on(self) -> None:
+        """Go on with what a disk has done."""
+        self.handler.take_finished()
+        self.run()
+
+    def _send(self, _: int, message: Message) -> None:
+        self.invariants.promised(self.id, message)
+        self._simulation.network.send(message)
+
+    def _on_broken(self, _: Replica, error: Exception) -> None:
+        raise error
+
+    # Helpers.
+
+    def after_up_to(self, units_max: int, action: Any) -> None:
+        """Call *action* some units from now, *units_max* at most."""
+        self._simulation.after(1 + int(self._simulation.random.random() * units_max), action)
+
+    def must_wait(self, action: object, argument: object = None) -> bool:
+        """Tell whether it is stopped, or paused: then the action is taken up later."""
+        if self.is_paused and not self._is_stopped:
+            self.missed.append((action, argument))
+        return self._is_stopped or self.is_paused
+
+    def note(self, what: str, detail: object = "") -> None:
+        """Put something that happens to this node into the trace."""
+        simulation = self._simulation
+        simulation.trace.add((simulation.step, simulation.now, self.id, what, detail))

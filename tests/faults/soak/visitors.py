@@ -1,0 +1,313 @@
+"""Clients of every kind, good and bad. Each visits a running daemon until a moment in time."""
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from random import Random
+
+import aiohttp
+import ngh2
+from grpc_health.v1 import health_pb2, health_pb2_grpc
+from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
+
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, RangeResponse
+from testing import h2peer, http2_frames, misbehaviours
+from testing.daemon import Daemon
+from testing.hostile_http2 import Connection, Endpoint, shut_down
+from testing.waiting import TIMEOUT_S, wait_until_async
+from tests.faults.soak.keepers import Api, GrpcApi, Keeper, RestApi, check
+from tests.fuzz.frames import READING_SEEDS, changed_conversation
+from tests.integration.daemon.raw_http2 import H2
+
+SHARED, QUIET, FIXED, LEFT = b"shared", b"quiet", b"fixed", b"left"
+FIXED_KEYS, FIXED_VALUE_BYTES = 400, 32_768  # more than a deaf client's windows and our buffers
+TABLES = (SHARED, QUIET, FIXED, LEFT)
+BALLAST, BALLAST_BYTES = 50, 2 << 20  # in each table: more than a log keeps
+BATCH = 32
+INVALID_ARGUMENT = 3
+WINDOW_BYTES = 1 << 20
+
+GRPC_HEADERS = ((b"content-type", b"application/grpc"), (b"te", b"trailers"))
+EVERY_FIXED_PAIR = RangeRequest(table=FIXED, key=b"\0", range_end=b"\0").SerializeToString()
+# A field of a wrong type, a length beyond the end, a varint that does not end.
+MALFORMED_MESSAGES = (b"\x0f\x01", b"\x0a\x7fx", b"\x20" + b"\xff" * 11)
+MALFORMED_JSON = (b"{", b"[]", b'{"table":1}', b'{"key":"*"}', b"\xff", b'{"limit":"1e30"}')
+
+
+def fixed_value(number: int) -> bytes:
+    """Return what the table FIXED holds under a key."""
+    return Random(number).randbytes(FIXED_VALUE_BYTES)
+
+
+def fixed_key(number: int) -> bytes:
+    """Return a key of the table FIXED."""
+    return b"fixed/%04d" % number
+
+
+class Visits:
+    """All that visitors need: the daemon, ways in that stay open, keepers, and what was done."""
+
+    def __init__(self, daemon: Daemon, seed: int, first_keeper: int = 0) -> None:
+        """Keepers are numbered from *first_keeper* on: no two may have the same number."""
+        self.daemon = daemon
+        self._first_keeper = first_keeper
+        self.chance = Random(seed)
+        self.done: Counter[str] = Counter()
+        self.channel = daemon.aio_channel()
+        self.grpc = GrpcApi(self.channel)
+        self.endpoint = Endpoint.of(daemon)
+        self.h2: H2
+        keeper = self._keeper
+        self.grpc_keepers = [keeper(SHARED, n, large=n == 0) for n in range(10)]
+        self.http1_keepers = [keeper(SHARED, n) for n in (10, 11)] + [keeper(QUIET, 12)]
+        self.http2_keepers = [keeper(SHARED, n) for n in (13, 14)] + [keeper(QUIET, 15)]
+        self.fixed_values = [fixed_value(number) for number in range(FIXED_KEYS)]
+
+    def _keeper(self, table: bytes, number: int, *, large: bool = False) -> Keeper:
+        name = b"keeper%02d" % (self._first_keeper + number)
+        return Keeper(table, name, Random(self.chance.random()), large=large)
+
+    @property
+    def keepers(self) -> list[Keeper]:
+        """Every keeper."""
+        return [*self.grpc_keepers, *self.http1_keepers, *self.http2_keepers]
+
+    async def begin(self) -> None:
+        """Fill what visitors find there, and open the connection that stays."""
+        await self.make_ballast()
+        await self.fill()
+        await self.arrive()
+
+    async def arrive(self) -> None:
+        """Open the connection that stays, where others have filled the tables."""
+        self.h2 = H2(self.daemon)
+        self.h2.client.update_settings({ngh2.Setting.INITIAL_WINDOW_SIZE: WINDOW_BYTES})
+        self.h2.client.set_local_window_size(8 * WINDOW_BYTES)
+        self.h2.poll()
+
+    async def make_ballast(self) -> None:
+        """Grow both files to where a node's files are after a while, with room inside them.
+
+        Values of 2 MiB need pages in a row, so that a young file grows a little for long; and the
+        logs of quiet tables would take long to be as large as logs become.
+        """
+        for number in range(BALLAST):
+            for table in TABLES:
+                await self.grpc.put(table, b"%d" % number, bytes(BALLAST_BYTES))
+        for table in TABLES:
+            await self.grpc.delete(table, b"\0", b"\0")
+
+    async def fill(self) -> None:
+        """Store the fixed pairs and one of each other table."""
+        for number, value in enumerate(self.fixed_values):
+            await self.grpc.put(FIXED, fixed_key(number), value)
+        for table in (SHARED, QUIET, LEFT):
+            await self.grpc.put(table, b"there", b"")
+
+    async def end(self) -> None:
+        """Close what stayed open."""
+        self.h2.client.terminate_connection()
+        with self.h2.socket as connection:
+            connection.sendall(self.h2.client.data_to_send())
+            shut_down(connection)
+        await self.channel.close()
+
+    def begin_range(self, message: bytes) -> h2peer.Answer:
+        """Queue a Range call on the connection that stays."""
+        return self.h2.begin("/regatta.v1.KV/Range", h2peer.frame(message), *GRPC_HEADERS)
+
+    async def finish(self, *responses: h2peer.Answer) -> None:
+        """Send the queued requests, and wait until *responses* are complete."""
+        await wait_until_async(lambda: self.h2.poll(*responses), "responses over HTTP/2")
+
+    async def post(self, path: str, body: bytes) -> tuple[int, bytes]:
+        """Send a REST request on the connection that stays; return the status and the body."""
+        response = self.h2.begin(path, body)
+        await self.finish(response)
+        return int(response.headers[b":status"]), bytes(response.body)
+
+    async def keep(self, name: str, keeper: Keeper, api: Api, deadline_s: float) -> None:
+        """Let a keeper work."""
+        while time.monotonic() < deadline_s:
+            await keeper.step(api)
+            self.done[name] += 1
+
+    async def keep_by_grpc(self, deadline_s: float) -> None:
+        """Keepers over one channel that stays."""
+        async with asyncio.TaskGroup() as group:
+            for keeper in self.grpc_keepers:
+                group.create_task(self.keep("gRPC", keeper, self.grpc, deadline_s))
+
+    async def keep_by_http1(self, deadline_s: float) -> None:
+        """Keepers over new HTTP/1.1 connections."""
+        url, tls = f"https://localhost:{self.daemon.port}", self.endpoint.tls("http/1.1")
+        async with aiohttp.ClientSession() as session, asyncio.TaskGroup() as group:
+
+            async def post(path: str, body: bytes) -> tuple[int, bytes]:
+                async with session.post(url + path, data=body, ssl=tls) as answer:
+                    return answer.status, await answer.read()
+
+            for keeper in self.http1_keepers:
+                group.create_task(self.keep("REST/1.1", keeper, RestApi(post), deadline_s))
+
+    async def keep_by_http2(self, deadline_s: float) -> None:
+        """Keepers over REST on the HTTP/2 connection that stays."""
+        async with asyncio.TaskGroup() as group:
+            for keeper in self.http2_keepers:
+                group.create_task(self.keep("REST/2", keeper, RestApi(self.post), deadline_s))
+
+    async def read_natively(self, deadline_s: float) -> None:
+        """Batches of single-key reads, which are answered without Python."""
+        while time.monotonic() < deadline_s:
+            numbers = [self.chance.randrange(FIXED_KEYS) for _ in range(BATCH)]
+            requests = [RangeRequest(table=FIXED, key=fixed_key(number)) for number in numbers]
+            answers = [self.begin_range(r.SerializeToString()) for r in requests]
+            await self.finish(*answers)
+            for number, answer in zip(numbers, answers, strict=True):
+                response = RangeResponse.FromString(answer.messages[0])
+                check(response.kvs[0].value, self.fixed_values[number], "a native read")
+                check(answer.status, 0, "a native read's status")
+            self.done["native reads"] += BATCH
+            await asyncio.sleep(0.02)
+
+    async def scan(self, deadline_s: float) -> None:
+        """Read everything, and sometimes stop after the first page."""
+        request = RangeRequest.FromString(EVERY_FIXED_PAIR)
+        while time.monotonic() < deadline_s:
+            pages, count = self.grpc.kv.iterate_range(request, timeout=TIMEOUT_S), 0
+            async for page in pages:
+                count += len(page.kvs)
+                if self.chance.random() < 0.2:
+                    pages.cancel()
+                    break
+            else:
+                check(count, FIXED_KEYS, "pairs in a scan")
+            self.done["scans"] += 1
+            await asyncio.sleep(0.2)
+
+    def stall(self) -> tuple[str, int]:
+        """Request everything, read nothing, then leave in one of three ways."""
+        with Connection(self.endpoint) as connection:
+            body = h2peer.frame(EVERY_FIXED_PAIR)
+            calls = misbehaviours.many_calls(connection, 4, misbehaviours.ITERATE, body)
+            connection.send(calls, reads=False)
+            time.sleep(self.chance.uniform(0.05, 1.0))
+            if self.chance.random() < 0.3:
+                connection.send(http2_frames.reset(1), reads=False)
+            if self.chance.random() < 0.3:
+                connection.shut_down()
+        return "stalled scans", 4
+
+    def cancel(self) -> tuple[str, int]:
+        """Start calls and cancel them. It is unknown whether the writes take effect."""
+        with Connection(self.endpoint, WINDOW_BYTES) as connection:
+            for _ in range(20):
+                put = PutRequest(table=LEFT, key=b"%d" % self.chance.randrange(50), value=bytes(99))
+                path, message = misbehaviours.PUT, put.SerializeToString()
+                if self.chance.random() < 0.5:
+                    path, message = misbehaviours.RANGE, EVERY_FIXED_PAIR
+                end = self.chance.random() < 0.8
+                connection.send(connection.call(path, h2peer.frame(message), end=end))
+                connection.listen(self.chance.choice((0, 0, 0.002)))
+                connection.send(http2_frames.reset(connection.last_stream))
+            connection.shut_down()
+        return "cancelled calls", 20
+
+    def come_and_go(self) -> tuple[str, int]:
+        """Open a connection, with or without TLS, and send little or nothing that is valid."""
+        choice = self.chance.choice
+        protocol, data = choice(("h2", "http/1.1", None)), choice(misbehaviours.JUNK)
+        misbehaviours.send_junk(
+            self.endpoint, protocol, data, choice((0, 0.01)), choice((False, True))
+        )
+        time.sleep(0.02)
+        return "connections", 1
+
+    def send_nonsense(self) -> tuple[str, int]:
+        """Send a whole HTTP/2 conversation with faults in it."""
+        data = changed_conversation(self.chance, READING_SEEDS)
+        misbehaviours.send_junk(self.endpoint, "h2", data, wait_s=0.05)
+        return "nonsense", 1
+
+    async def misbehave(self, deadline_s: float) -> None:
+        """Repeat each blocking visitor in a thread. Each returns what it did, and how often."""
+        visitors = (self.stall, self.stall, self.cancel, self.come_and_go, self.send_nonsense)
+
+        async def repeat(visitor: Callable[[], tuple[str, int]]) -> None:
+            while time.monotonic() < deadline_s:
+                name, count = await asyncio.wrap_future(threads.submit(visitor))
+                self.done[name] += count
+
+        # The default executor has too few threads for the visitors of several nodes.
+        with ThreadPoolExecutor(len(visitors)) as threads:
+            async with asyncio.TaskGroup() as group:
+                for visitor in visitors:
+                    group.create_task(repeat(visitor))
+
+    async def err(self, deadline_s: float) -> None:
+        """Messages and bodies that can't be read; the connection stays in use."""
+        while time.monotonic() < deadline_s:
+            calls = [self.begin_range(message) for message in MALFORMED_MESSAGES]
+            posts = [self.h2.begin("/v1/kv/range", body) for body in MALFORMED_JSON]
+            await self.finish(*calls, *posts)
+            for answer in calls:
+                check(answer.status, INVALID_ARGUMENT, "the status of a malformed message")
+            for answer in posts:
+                check(answer.headers[b":status"], b"400", "the status of malformed JSON")
+            self.done["malformed requests"] += len(calls) + len(posts)
+            await asyncio.sleep(0.05)
+
+    async def look_around(self, deadline_s: float) -> None:
+        """Health checks, a health watch, reflection."""
+        health = health_pb2_grpc.HealthStub(self.channel)
+        reflection = reflection_pb2_grpc.ServerReflectionStub(self.channel)
+        request = reflection_pb2.ServerReflectionRequest(list_services="")
+        while time.monotonic() < deadline_s:
+            answer = await health.Check(health_pb2.HealthCheckRequest(), timeout=TIMEOUT_S)
+            check(answer.status, health_pb2.HealthCheckResponse.SERVING, "health")
+            watch = health.Watch(health_pb2.HealthCheckRequest())
+            check((await watch.read()).status, answer.status, "watched health")
+            watch.cancel()
+            listing = reflection.ServerReflectionInfo(iter([request]), timeout=TIMEOUT_S)
+            found = await listing.read()
+            check(len(found.list_services_response.service) >= 4, True, "reflected services")
+            listing.cancel()
+            self.done["health and reflection"] += 3
+            await asyncio.sleep(0.05)
+
+    @property
+    def all(self) -> list[Callable[[float], Awaitable[None]]]:
+        """Every visitor; each takes the moment to stop at, in seconds of time.monotonic()."""
+        return [
+            *(self.keep_by_grpc, self.keep_by_http1, self.keep_by_http2, self.read_natively),
+            *(self.scan, self.misbehave, self.err, self.look_around),
+        ]
+
+    async def round(self, seconds: float) -> None:
+        """Let all visitors come at once and leave after some seconds."""
+        deadline_s = time.monotonic() + seconds
+        async with asyncio.timeout(seconds + TIMEOUT_S), asyncio.TaskGroup() as group:
+            for visitor in self.all:
+                group.create_task(visitor(deadline_s))  # type: ignore[arg-type]
+
+    async def verify(self) -> None:
+        """Compare all that the keepers know with what is stored."""
+        for keeper in self.keepers:
+            await keeper.verify(self.grpc)
+
+    async def reset(self) -> None:
+        """Empty every table, check the result, and fill the tables again."""
+        _, body = await self.post("/v1/maintenance/reset", b'{"operation":"CLUSTER"}')
+        check(body, b"{}", "the response to a reset")
+        for table in TABLES:
+            check(await self.grpc.pairs(table, b"\0", b"\0"), {}, f"{table!r} after a reset")
+        self.forget()
+        self.done["resets"] += 1
+        await self.fill()
+
+    def forget(self) -> None:
+        """Note that all tables were emptied."""
+        for keeper in self.keepers:
+            keeper.pairs.clear()

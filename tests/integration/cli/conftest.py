@@ -1,0 +1,48 @@
+"""Fixtures of the tests of commands: a node, and a user who has nothing but that."""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from regatta.cli.exits import SUCCESS
+from regatta_client import Table
+from testing import fixtures
+from testing.daemon import Certificate, Daemon
+from tests.integration.cli.user import User, variables_of
+from tests.integration.cli.watching import client_of
+
+certificate = fixtures.certificate
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+    """A node that the tests of a module share; Maintenance needs a token there."""
+    place = tmp_path_factory.mktemp("node")
+    with Daemon(place, certificate, "--maintenance.token=sesame") as daemon:
+        yield daemon
+
+
+@pytest.fixture
+def user(node: Daemon, tmp_path: Path) -> User:
+    """A user whose variables name the node."""
+    return User(tmp_path, variables_of(node))
+
+
+@pytest.fixture
+def table(user: User, request: pytest.FixtureRequest) -> str:
+    """A table that no other test uses."""
+    name: str = request.node.name
+    pairs = {"a": "1", "ab": "2", "b": "3"}
+    lines = "\n".join(json.dumps({"key": key, "value": value}) for key, value in pairs.items())
+    assert user.run("load", name, typed=lines.encode()) == (SUCCESS, b"3 pairs stored\n", "")
+    return name
+
+
+@pytest.fixture
+def users(node: Daemon, request: pytest.FixtureRequest) -> Iterator[Table]:
+    """The same for tests that change it themselves."""
+    with client_of(node) as client:
+        client.tables.create(request.node.name)
+        yield client.table(request.node.name)

@@ -1,0 +1,136 @@
+"""No argument of any command causes a traceback, such as one that an unset variable left empty."""
+
+import argparse
+import os
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+
+from regatta.cli import main
+from regatta.cli.client import target
+from regatta.cli.client.connection import refused_argument
+from regatta.cli.exits import WRONG_USAGE
+from regatta.cli.registry import COMMANDS, module_of
+from testing.daemon import Daemon
+from tests.integration.cli import targets
+from tests.integration.cli.user import User, failure, variables_of
+
+pytestmark = pytest.mark.long
+place = targets.place
+
+BAD = ("", "0", "-1", str(1 << 63), str(1 << 64), "nan", "1e999", "\udcff", "x" * 5000)
+# Valid lines, in which one operand or one flag at a time gets a bad value.
+LINES = {
+    "get": ["t a", "t a b"],
+    "put": ["t a 1", "t a 1 --if-absent"],
+    "del": ["t b", "t --yes"],
+    "scan": ["t", "t --count"],
+    "txn": ["t steps"],
+    "incr": ["t n 1"],
+    "touch": ["t a --ttl=1h", "t --ttl=1h"],
+    "load": ["t pairs"],
+    "dump": ["t"],
+    "tables": ["create new", "delete new --yes", "raise-revision t --above=5"],
+    "status": [""],
+    "hash": ["t"],
+    "bench": ["read --keys=1 --duration=1ms --connections=1 --streams=1"],
+    "members": [
+        *("add 2 localhost:1", "replace 1 2 localhost:1", "remove 2", "promote 2", "drain 2"),
+        *("undrain 2", "transfer 1"),
+    ],
+    "replication": ["hold t", "release t"],
+    "backup": ["--table=t"],
+    "restore": ["", "--give-up"],
+    "check": ["directory"],
+    "recover": ["--dry-run --raft.node-host-dir=raft --raft.state-machine-dir=data"],
+    "cert": ["ca", "node localhost", "client me localhost"],
+    "report": ["--rest.address= --raft.node-host-dir=raft --raft.state-machine-dir=data"],
+    "cheat": ["get"],
+    "context": ["set a --address=localhost:1", "use a", "remove a"],
+    "completion": ["bash"],
+}
+# These handle signals, or run until they are stopped: each needs a process of its own.
+PROCESSES = {"watch": ["t a"], "lock": ["job"], "demo": [""]}
+
+
+def variations(name: str, line: str, values: tuple[str, ...]) -> Iterator[list[str]]:
+    """Yield a command with each of *values* for each operand, and for each flag of its own."""
+    words, parser = line.split(), module_of(name).parser()
+    for action in parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            parser = action.choices[words[0]]
+    shared = {*target.NAMES, "context"} if name != "status" else {"address"}
+    flags = [
+        flag
+        for flag, action in parser.flags.items()
+        if action.nargs != 0 and not action.choices and action.dest not in shared
+    ]
+    for value in values:
+        yield from ([name, *words, f"{flag}={value}"] for flag in flags)
+        for index, word in enumerate(words):
+            if not word.startswith("-"):
+                yield [name, *words[:index], value, *words[index + 1 :]]
+
+
+def test_all_commands_are_covered() -> None:
+    assert {*LINES, *PROCESSES} == COMMANDS.keys()
+
+
+@pytest.fixture
+def _empty_input(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    with open(os.devnull) as file:
+        monkeypatch.setattr("sys.stdin", file)
+        yield
+
+
+@pytest.mark.usefixtures("_empty_input")
+@pytest.mark.parametrize("name", LINES)
+def test_a_bad_argument_raises_no_exception(
+    name: str, node: Daemon, user: User, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for variable, value in (variables_of(node) | {"REGATTA_CLIENT_TOKEN": "sesame"}).items():
+        monkeypatch.setenv(variable, value)
+    (user.home / "steps").write_text("then get a\n")
+    (user.home / "pairs").write_text('{"key": "a", "value": "1"}\n')
+    assert main.main(["put", "t", "a", "1"]) == 0
+    assert main.main(["backup", "--table=t"]) == 0
+    raised = []
+    for line in LINES[name]:
+        main.main([name, *line.split()])
+        for arguments in variations(name, line, BAD):
+            try:
+                main.main(arguments)
+            except Exception as error:
+                raised.append(f"{[word[:30] for word in arguments]}: {error!r:.100}")
+    assert not raised, "\n".join(raised)
+
+
+@pytest.mark.parametrize("name", PROCESSES)
+def test_a_bad_argument_of_a_lasting_command_prints_no_traceback(name: str, user: User) -> None:
+    assert user.run("put", "t", "a", "1").code == 0
+    command = ["--", "true"] if name == "lock" else []
+    for line in PROCESSES[name]:
+        for arguments in variations(name, line, ("", "9" * 19, "\udcff")):
+            with user.start(*arguments, *command, stderr=subprocess.PIPE) as process:
+                assert process.stderr is not None
+                first_line = process.stderr.readline()
+                process.kill()
+            assert b"Traceback" not in first_line, arguments
+
+
+def test_a_refused_argument_is_a_usage_error(user: User) -> None:
+    too_large = 1 << 63
+    assert failure(user.run("put", "t", "a", 1, f"--if-revision={too_large}")) == (
+        WRONG_USAGE,
+        f"argument --if-revision: {too_large} is out of range for a 64-bit integer",
+    )
+    assert failure(user.run("watch", "t", ""))[0] == WRONG_USAGE
+    typed = f"if revision a == {1 << 64}\nthen get a\n".encode()
+    assert failure(user.run("txn", "t", typed=typed))[0] == WRONG_USAGE
+
+
+def test_an_error_outside_the_client_is_not_blamed_on_the_user() -> None:
+    with pytest.raises(ValueError, match="invalid literal") as caught:
+        int("a")
+    assert refused_argument(caught.value) is None

@@ -1,0 +1,139 @@
+"""The client that measures, joined to a Session without a socket."""
+
+import random
+
+import pytest
+
+from regatta.base.errors import Code
+from regatta.base.http2 import Call, Session
+from regatta.cli.client._load_session import BusyClient, Tally, Template
+from regatta_client.address import parse_address
+from regatta_client.dialer import headers_for
+from testing.h2peer import exchange
+
+NUMBER = b"0" * 12
+STREAMS = 8
+HEADERS = headers_for(parse_address("localhost:1"), None)
+
+
+class Server:
+    """Answers the calls of one client when the test asks for it, by its own clock."""
+
+    def __init__(self, *messages: tuple[float, bytes], key_count: int = 1000) -> None:
+        self.calls: list[Call] = []
+        self.tally = Tally()
+        self.now_ns = 0
+        self.session = Session(None, self.calls.append, lambda: None)
+        self.client = BusyClient(
+            HEADERS,
+            self.tally,
+            [
+                Template(below, "/test/Call", message, message.index(NUMBER))
+                for below, message in messages
+            ],
+            key_count=key_count,
+            seed=1,
+            clock_ns=lambda: self.now_ns,
+        )
+        self.client.start(STREAMS)
+        self.move()
+
+    def move(self) -> None:
+        """Carry bytes to and fro until there are none."""
+        exchange(self.client, self.session)
+
+    def answer(self, code: Code = Code.OK, text: str = "") -> list[bytes]:
+        """End all calls that are under way, and return what they asked."""
+        calls, self.calls[:] = self.calls[:], []
+        asked = [call.take_messages() for call in calls]
+        for call in calls:
+            if code == Code.OK:
+                call.send_message(b"")
+            call.finish(code, text)
+        self.move()
+        return asked
+
+    def close(self) -> None:
+        self.session.close()
+        self.client.close()
+
+
+def test_an_answer_brings_the_next_call_with_another_key() -> None:
+    server = Server((1.0, b"key-" + NUMBER + b"!"))
+    seen = set()
+    for _ in range(50):
+        asked = server.answer()
+        assert len(asked) == STREAMS
+        for message in asked:
+            assert len(message) == 5 + 4 + 12 + 1
+            assert message[5:9] + message[21:] == b"key-!"
+            seen.add(int(message[9:21]))
+    assert server.tally.answered == 50 * STREAMS
+    assert max(seen) < 1000
+    assert len(seen) > 250
+    server.close()
+    assert server.client.finished
+    assert server.client.output(1 << 20) == b""
+
+
+@pytest.mark.parametrize("before", [16384 - 5 - n for n in range(14)])
+def test_a_number_may_lie_in_two_frames(before: int) -> None:
+    server = Server((1.0, b"x" * before + NUMBER + b"y" * 20000), key_count=10**12)
+    for message in server.answer():
+        assert message[5:].strip(b"xy").isdigit()
+        assert len(message[5:].strip(b"xy")) == 12
+    server.close()
+
+
+def test_calls_are_mixed_as_asked() -> None:
+    server = Server((0.1, b"a" + NUMBER), (1.0, b"b" + NUMBER))
+    asked = b"".join(message[5:6] for _ in range(250) for message in server.answer())
+    assert 130 < asked.count(b"a") < 270
+    server.close()
+
+
+def test_failures_are_counted_by_what_the_server_says() -> None:
+    server = Server((1.0, NUMBER))
+    server.answer(Code.NOT_FOUND, "table not found: grün")
+    server.answer(Code.NOT_FOUND)
+    server.answer()
+    assert server.tally.failures == {"table not found: grün": STREAMS, "status 5": STREAMS}
+    for number in range(100):
+        server.answer(Code.INTERNAL, f"problem {number}")
+    assert len(server.tally.failures) == 21
+    assert server.tally.failures["other reasons"] == 82 * STREAMS
+    assert server.tally.answered == STREAMS
+    server.close()
+
+
+def test_calls_that_are_cut_off_are_not_made_again() -> None:
+    server = Server((1.0, NUMBER))
+    for call in server.calls:
+        call.send_head(200, [])
+        call.end_response(complete=False)
+    server.calls.clear()
+    server.move()
+    assert server.calls == []
+    assert sum(server.tally.failures.values()) == STREAMS
+    server.close()
+
+
+def test_latencies_are_known_to_a_32nd() -> None:
+    server, chance = Server((1.0, NUMBER)), random.Random(7)
+    steps_ns = sorted(int(10 ** chance.uniform(0, 12)) for _ in range(300))
+    for step_ns in steps_ns:
+        server.now_ns += step_ns
+        server.answer()
+    for share in (0.01, 0.5, 0.9, 0.99, 1.0):
+        exact_s = steps_ns[int(len(steps_ns) * share) - 1] / 1e9
+        assert exact_s < server.tally.latency_s(share) <= exact_s * 33 / 32 + 2e-9
+    server.close()
+
+
+def test_calls_that_make_no_sense_are_refused() -> None:
+    for digits_at in 1, 13, 2**64 - 1:
+        with pytest.raises(ValueError, match="needs room"):
+            Template(1.0, "/", NUMBER, digits_at)
+    for templates, key_count in ([], 1), ([Template(1.0, "/", NUMBER, 0)], 0):
+        with pytest.raises(ValueError, match="must be"):
+            BusyClient(HEADERS, Tally(), templates, key_count=key_count, seed=0, clock_ns=int)

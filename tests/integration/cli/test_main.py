@@ -1,0 +1,195 @@
+"""The command `regatta`, run as a user runs it."""
+
+import os
+import platform
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from regatta import __version__
+from regatta.cli.registry import COMMANDS, listed
+from regatta.config import FLAGS
+
+pytestmark = pytest.mark.long
+ROOT = Path(__file__).parents[3]
+
+
+def regatta(*arguments: str) -> subprocess.CompletedProcess[str]:
+    """Run the command to its end."""
+    command = [sys.executable, "-m", "regatta", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
+
+
+@pytest.mark.parametrize("argument", ["help", "--help", "-h"])
+def test_help_names_every_flag_within_100_columns(argument: str) -> None:
+    done = regatta(argument)
+    assert (done.returncode, done.stderr) == (0, "")
+    lines = done.stdout.splitlines()
+    assert max(map(len, lines)) <= 100
+    for name in FLAGS.by_name:
+        assert any(line.split()[:1] == [f"--{name}"] for line in lines)
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_every_command_has_help_with_examples_within_100_columns(name: str) -> None:
+    done = regatta("help", name)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.startswith(f"usage: regatta {name}")
+    assert max(map(len, done.stdout.splitlines())) <= 100
+    assert name == "cheat" or "\nexamples:\n" in done.stdout
+    assert re.search(f"^  regatta {name} +{re.escape(COMMANDS[name])}$", listed(), re.MULTILINE)
+
+
+def test_help_is_shown_in_locales_that_lack_some_characters() -> None:
+    old = os.environ | {"LC_ALL": "C", "PYTHONCOERCECLOCALE": "0", "PYTHONUTF8": "0"}
+    done = subprocess.run(
+        [sys.executable, "-m", "regatta", "get", "--help"],
+        env=old,
+        capture_output=True,
+        check=True,
+        timeout=20,
+    )
+    assert rb"unixs://\u2026" in done.stdout
+
+
+@pytest.mark.parametrize("argument", ["version", "--version", "-v", "-V"])
+def test_version_names_the_release_and_the_python_below_it(argument: str) -> None:
+    done = regatta(argument)
+    assert (done.returncode, done.stderr) == (0, "")
+    first, empty, *rest = done.stdout.splitlines()
+    assert first.startswith("Copyright")
+    assert empty == ""
+    assert rest[:2] == ["Regatta", f"Version: {__version__}"]
+    assert rest[2].startswith(f"Python: {platform.python_version()} (")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "lines"),
+    [
+        (["--api.adress=a:1"], ["unknown flag: --api.adress", "Did you mean --api.address?"]),
+        (["--port=80"], ["unknown flag: --port", "Did you mean --api.address?"]),
+        (["-p", "80"], ["unknown flag: -p", "Did you mean --api.address?"]),
+        (["--raft.node-id=0"], ["--raft.node-id must not be 0", "Number the nodes from 1."]),
+        (
+            ["--dev-mode", "false"],
+            [
+                'unexpected argument: "false"',
+                "A bool flag takes its value with an equals sign: --flag=false.",
+            ],
+        ),
+        (
+            ["follower"],
+            [
+                "a follower needs the address of its leader",
+                "Add --replication.leader-address=https://HOST:8443, the clients' port of a node.",
+            ],
+        ),
+        (
+            ["gte", "users", "ada"],
+            ['unexpected argument: "gte"', "Did you mean `regatta get users ada`?"],
+        ),
+        (["help", "gte"], ['unexpected argument: "gte"', "Did you mean `regatta get --help`?"]),
+        (
+            ["get", "users"],
+            [
+                "the following arguments are required: KEY",
+                "Write `regatta get users KEY` or `regatta get TABLE users`.",
+            ],
+        ),
+        (
+            ["leader", "now"],
+            [
+                'unexpected argument: "now"',
+                "`regatta [flags]` starts a node, and `regatta help` lists the commands.",
+            ],
+        ),
+        (
+            ["--kafka.topics=^orders-.*"],
+            [
+                '--kafka.topics: "^orders-.*" is not a topic, and regular expressions are not '
+                "supported",
+                "A topic has 1 to 249 letters, digits, dots, underscores and hyphens.",
+            ],
+        ),
+        (
+            ["--kafka.property=group.id=x"],
+            ['--kafka.property: "group.id" can\'t be given', "Use --kafka.group-id."],
+        ),
+        (
+            ["--kafka.property", "client.id=a", "sasl.password=hunter2"],
+            [
+                'unexpected argument: "sasl.password"',
+                "`regatta [flags]` starts a node, and `regatta help` lists the commands.",
+            ],
+        ),
+    ],
+)
+def test_a_mistake_is_told_in_two_lines(arguments: list[str], lines: list[str]) -> None:
+    done = regatta(*arguments)
+    assert done.returncode == 2
+    assert done.stdout == ""
+    assert done.stderr.splitlines() == [f"regatta: {lines[0]}", lines[1]]
+
+
+@pytest.mark.smoke
+def test_a_node_without_a_certificate_tells_how_to_get_one(tmp_path: Path) -> None:
+    done = subprocess.run(
+        [sys.executable, "-m", "regatta"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONPATH": os.environ.get("PYTHONPATH", str(ROOT))},
+        capture_output=True,
+        text=True,
+        timeout=20,
+        check=False,
+    )
+    assert done.returncode == 1
+    assert done.stderr.splitlines() == [
+        "regatta: there is no file hack/server.crt",
+        "Name both files with --api.cert-filename and --api.key-filename, "
+        "or pass --dev-mode to have a self-signed pair made.",
+    ]
+
+
+def test_a_reader_that_has_gone_is_no_error() -> None:
+    reading, writing = os.pipe()
+    os.close(reading)
+    process = subprocess.run(
+        [sys.executable, "-m", "regatta", "--help"],
+        stdout=writing,
+        stderr=subprocess.PIPE,
+        timeout=20,
+        check=False,
+    )
+    os.close(writing)
+    assert (process.returncode, process.stderr) == (0, b"")
+
+
+def test_closed_standard_streams_are_replaced_before_a_file_takes_their_number() -> None:
+    script = (
+        "import os; os.close(2); os.close(1)\n"
+        "from regatta.cli.main import open_standard_streams\n"
+        "open_standard_streams()\n"
+        "os._exit(0 if os.open('/dev/zero', os.O_RDONLY) > 2 else 1)"
+    )
+    assert subprocess.run([sys.executable, "-c", script], timeout=20, check=False).returncode == 0
+
+
+def test_a_start_does_not_wait_for_what_only_operators_and_rest_need() -> None:
+    """To load aiohttp takes as long as all else."""
+    code = "import regatta.server.node.serve, sys; print('aiohttp' in sys.modules)"
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert done.stdout == "False\n"
+
+
+def test_the_end_runs_no_exit_handlers_beside_threads_of_other_libraries() -> None:
+    # That of OpenSSL frees what librdkafka's threads may still use, which is a segmentation fault.
+    code = (
+        "import atexit, sys; atexit.register(print, 'handled'); sys.argv = ['regatta', 'version']; "
+        "from regatta.cli.main import entry; entry()"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert "Version:" in done.stdout
+    assert "handled" not in done.stdout

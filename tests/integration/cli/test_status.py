@@ -1,0 +1,35 @@
+"""`regatta status`, once and all the time."""
+
+import json
+import os
+import signal
+
+import pytest
+
+from regatta.cli.exits import INTERRUPTED
+from testing.waiting import TIMEOUT_S
+from tests.integration.cli.user import User
+
+pytestmark = pytest.mark.long
+
+
+def test_the_status_names_tables(user: User, table: str) -> None:
+    assert table in user.run("status").out.decode()
+    assert json.loads(user.run("status", "-o", "json").out)["tables"][table]["leader"] == "1"
+
+
+def test_what_is_interrupted_says_so_by_its_exit_code(user: User) -> None:
+    reading, writing = os.pipe()
+    with user.start("status", "--watch", "-o", "json", stdout=writing) as process:
+        os.read(reading, 1)
+        process.send_signal(signal.SIGINT)
+        assert process.wait(TIMEOUT_S) == INTERRUPTED
+    os.close(reading)
+    os.close(writing)
+
+
+def test_a_status_that_is_watched_begins_anew_at_the_top(user: User, table: str) -> None:
+    seen = user.shell("timeout -s INT 8 script -qc 'regatta status --watch' /dev/null")
+    looks = seen.out.decode().split("\x1b[H\x1b[J")[1:]
+    assert len(looks) > 1
+    assert all(table in look for look in looks[:-1])

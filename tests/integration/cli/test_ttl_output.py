@@ -1,0 +1,106 @@
+"""`regatta dump` and `regatta load` keep the time that pairs have left."""
+
+import json
+import time
+
+import pytest
+
+from regatta.base import limits
+from regatta.cli.exits import SUCCESS, WRONG_USAGE
+from testing.waiting import wait_until
+from tests.integration.cli.reading import times_left
+from tests.integration.cli.user import User
+
+hour_ms = 3_600_000
+
+
+@pytest.mark.long
+def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str) -> None:
+    assert user.run("put", table, "ends", "soon", "--ttl=1h").code == SUCCESS
+    dumped = user.run("dump", table).out
+    lines = [json.loads(line) for line in dumped.splitlines()]
+    assert [one for one in lines if "ttl_ms" in one] == [lines[-1]]
+    assert 0.9 * hour_ms < lines[-1]["ttl_ms"] <= hour_ms
+    time.sleep(1.5)  # as if the file had been kept for long
+    begun_ms = time.time() * 1000
+    assert user.run("load", f"{table}-2", typed=dumped).code == SUCCESS
+    ended_ms = time.time() * 1000
+    found = [
+        json.loads(line) for line in user.run("scan", f"{table}-2", "-o", "jsonl").out.splitlines()
+    ]
+    deadlines = {one["key"]: one["deadline_ms"] for one in found if "deadline_ms" in one}
+    assert list(deadlines) == ["ends"]
+    # The clocks of the node and of this process are one, but the node begins with whole seconds.
+    assert begun_ms - 1000 < deadlines["ends"] - lines[-1]["ttl_ms"] < ended_ms + 1000
+
+
+@pytest.mark.long
+def test_a_loaded_pair_ends(user: User, table: str) -> None:
+    text = b'{"key": "a", "value": "2", "ttl_ms": 300}\n{"key": "ab", "value": "2"}\n'
+    assert user.run("load", table, typed=text).code == SUCCESS
+    wait_until(lambda: user.run("get", table, "a").code != SUCCESS, "the expiry")
+    assert user.run("scan", table).out == b"ab\t2\nb\t3\n"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": ""}',
+        '[{"ttl_ms": 5, "key": "a", "value": "1"}, {"key": "b", "value": "", "ttl_ms": null}]',
+        '{"key": "a", "value": "1", "TTL_ms": "5"}\n{"key": "b", "value": "1"}',
+        '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": "", "ttl_ms": 0}',
+        "key,value,ttl_ms\na,1,5\nb,1,0\n",
+        "key,value,ttl_ms\na,1,5\nb,1,\n",
+        "ttl_ms;key;value\n 5 ;a;1\n;b;1\n",
+        "key\tvalue\tttl_ms\na\t1\t5\nb\t1\n",
+    ],
+)
+def test_files_of_people_have_it_too(text: str) -> None:
+    found, said = times_left(text.encode())
+    assert found == {b"a": 5, b"b": 0}
+    assert "left out" not in said
+
+
+def test_other_names_of_key_and_value_leave_it_its_name() -> None:
+    table = b"id,name,ttl_ms\n1,ada,5\n"
+    assert times_left(table, ("id", "name"))[0] == {b"1": 5}
+    assert times_left(table, ("id", "ttl_ms"))[0] == {b"1": 0}
+    record = b'{"id": "1", "name": "ada", "ttl_ms": 5}'
+    assert times_left(record, ("id", "name"))[0] == {b"1": 5}
+    assert times_left(record, ("id", "ttl_ms"))[0] == {b"1": 0}
+
+
+WRONG = [
+    "-5",
+    "1.5",
+    "1e3",
+    "true",
+    "[]",
+    '"soon"',
+    '"5s"',
+    str(limits.ttl_ms_max + 1),
+    "9" * 40,
+]
+
+
+@pytest.mark.parametrize("given", WRONG)
+def test_what_is_no_time_is_refused_by_its_line(given: str) -> None:
+    lines = '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": "1", "ttl_ms": %s}'
+    cells = "key,value,ttl_ms\na,1,5\nb,1,%s\n"
+    with pytest.raises(ValueError, match='line 2: "ttl_ms" must be a whole number'):
+        times_left((lines % given).encode())
+    with pytest.raises(ValueError, match='line 3: "ttl_ms" must be a whole number'):
+        times_left((cells % given).encode())
+
+
+@pytest.mark.long
+def test_nothing_is_stored_of_a_file_with_a_wrong_time(user: User, table: str) -> None:
+    (user.home / "file").write_text('{"key":"c","value":""}\n{"key":"d","value":"","ttl_ms":-1}\n')
+    done = user.run("load", table, "file")
+    assert done.code == WRONG_USAGE
+    assert done.err == (
+        'regatta: line 2: "ttl_ms" must be a whole number of milliseconds from 1 to '
+        "3,153,600,000,000: write 0 or leave it out for a pair that has no end\n"
+        "Nothing is stored.\n"
+    )
+    assert user.run("scan", table, "--count").out == b"3\n"

@@ -1,0 +1,144 @@
+"""What the lines of `regatta txn` mean."""
+
+import io
+
+import pytest
+from hypothesis import given, strategies as some
+
+from regatta.cli.formats.encoding import DECODERS, escape
+from regatta.cli.formats.txn_language import Comparison, Operation, Txn, parse
+from regatta.cli.subcommands.txn import read_txn
+
+
+@pytest.mark.parametrize(
+    ("lines", "encoding", "expected"),
+    [
+        (["then put a 1"], "text", Txn([], [Operation("put", b"a", b"1")], [])),
+        (
+            ["# first", "", "if a == 1", "  if exists b  ", "then get a", "else del b"],
+            "text",
+            Txn(
+                [Comparison(b"a", "==", b"1"), Comparison(b"b", "exists")],
+                [Operation("get", b"a")],
+                [Operation("del", b"b")],
+            ),
+        ),
+        (
+            ["if exists == 1", "if a != 1", "if a < 1", "if a > 1", "then get exists"],
+            "text",
+            Txn(
+                [
+                    Comparison(b"exists", "==", b"1"),
+                    *(Comparison(b"a", how, b"1") for how in ("!=", "<", ">")),
+                ],
+                [Operation("get", b"exists")],
+                [],
+            ),
+        ),
+        (
+            [r'then put "a b" "say \"hi\"\n"', r"then put a\ {}"],
+            "text",
+            Txn([], [Operation("put", b"a b", b'say "hi"\n'), Operation("put", b"a\\", b"{}")], []),
+        ),
+        (
+            ["then put 'a b' 'say \"hi\"\\n'", 'then put O\'Brien {"a":1}', "# 'tis"],
+            "text",
+            Txn(
+                [],
+                [
+                    Operation("put", b"a b", b'say "hi"\\n'),
+                    Operation("put", b"O'Brien", b'{"a":1}'),
+                ],
+                [],
+            ),
+        ),
+        (
+            [
+                "then put \xab\xa0a\xa0\xbb \u2039b\u203a",
+                "then put \u201ca b\u201d \u2018c\u2019",
+                "then put \xaba\xbb \u201eb\u201c",
+                'then put "\u201ca\u201d" it\u2019s',
+            ],
+            "text",
+            Txn(
+                [],
+                [
+                    Operation("put", b"a", b"b"),
+                    Operation("put", b"a b", b"c"),
+                    Operation("put", b"a", b"b"),
+                    Operation("put", "\u201ca\u201d".encode(), "it\u2019s".encode()),
+                ],
+                [],
+            ),
+        ),
+        (['then put 00ff ""'], "hex", Txn([], [Operation("put", b"\0\xff", b"")], [])),
+    ],
+)
+def test_lines_are_understood(lines: list[str], encoding: str, expected: Txn) -> None:
+    assert parse(lines, DECODERS[encoding]) == expected
+
+
+@pytest.mark.parametrize(
+    "word",
+    [
+        "'90s",
+        "'",
+        "'a'b",
+        "\u201ca",
+        "a\u201d",
+        "{\u201ca\u201d:1}",
+        "\u2019tis",
+        "`a`",
+        "\xab\\q\xbb",
+    ],
+)
+def test_a_word_that_is_no_quotation_is_taken_as_it_is(word: str) -> None:
+    lines = [f"if {word} != 1", f'then put "a b" {word}', "then put 'c d' 1"]
+    assert parse(lines, DECODERS["text"]) == Txn(
+        [Comparison(word.encode(), "!=", b"1")],
+        [Operation("put", b"a b", word.encode()), Operation("put", b"c d", b"1")],
+        [],
+    )
+
+
+def test_apostrophes_of_two_words_are_no_quotation_if_a_word_would_be_missing() -> None:
+    found = parse(["then put 'tis dogs'"], DECODERS["text"])
+    assert found.then == [Operation("put", b"'tis", b"dogs'")]
+
+
+def test_a_carriage_return_in_quotes_is_kept() -> None:
+    found = read_txn(io.BytesIO(b'then put a "b\rc"\r\n'), DECODERS["text"])
+    assert found.then == [Operation("put", b"a", b"b\rc")]
+
+
+@given(some.binary(), some.binary())
+def test_any_bytes_can_be_said_in_quotes(key: bytes, value: bytes) -> None:
+    words = [escape(data).replace('"', '\\"') for data in (key, value)]
+    found = parse(['then put "{}" "{}"'.format(*words)], DECODERS["text"])
+    assert found.then == [Operation("put", key, value)]
+
+
+@pytest.mark.parametrize(
+    ("lines", "encoding", "reason"),
+    [
+        ([], "text", "there is nothing to do"),
+        (["if a == 1"], "text", "there is nothing to do"),
+        (["then get a", "put a 1"], "text", 'line 2: a line begins with .* not with "put"'),
+        (["if a = 1"], "text", "line 1: write `if KEY == VALUE`"),
+        (["if exists"], "text", "line 1: write `if KEY == VALUE`"),
+        (["then"], "text", "line 1: write `put KEY VALUE`"),
+        (["then put a"], "text", "line 1: write `put KEY VALUE`"),
+        (["then get a b"], "text", "line 1: write `put KEY VALUE`"),
+        (['then get "a'], "text", "line 1: a quote has no end"),
+        (['then get "a"b'], "text", "line 1: a quote has no end, or no space behind it"),
+        *(
+            ([f"then put a {wrong}"], "text", "line 1: a quote has no end, or no space behind it")
+            for wrong in ("'b c", "'b c'd", "\u201cb c", "b c\u201d", "\u2018b c")
+        ),
+        (["then get `a` b"], "text", "line 1: ` is an accent: put the word in quotes"),
+        (["then get xy"], "hex", "line 1: hex has two digits"),
+    ],
+)
+def test_a_wrong_line_is_named(lines: list[str], encoding: str, reason: str) -> None:
+    with pytest.raises(ValueError, match=reason):
+        parse(lines, DECODERS[encoding])

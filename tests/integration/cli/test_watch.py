@@ -1,0 +1,148 @@
+"""`regatta watch`: which changes it prints and how, what it waits for, and when it ends."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.cli.exits import FAILED, INTERRUPTED, NOT_FOUND, SUCCESS, WRONG_USAGE
+from regatta_client import Delete, Put, Table
+from testing.daemon import Certificate, Daemon
+from testing.waiting import TIMEOUT_S
+from tests.integration.cli.user import User, failure, variables_of
+from tests.integration.cli.watching import client_of, watching
+
+pytestmark = pytest.mark.long
+
+
+def test_each_change_is_a_line_at_once(user: User, users: Table) -> None:
+    with watching(user, users) as watch:
+        users["ada"] = "1\t2\\\n3"
+        assert watch.lines(1) == [r"put	ada	1\t2\\\n3"]
+        users.delete("ada")
+        assert watch.lines(1) == ["delete	ada"]
+        assert watch.end() == (INTERRUPTED, b"", b"")
+
+
+def test_a_large_range_that_was_deleted_is_a_line(user: User, users: Table) -> None:
+    users.update({f"a{number}": "" for number in range(limits.deleted_keys_max + 1)})
+    with watching(user, users) as watch:
+        users.delete_range(prefix="a")
+        assert watch.lines(1) == ["delete-range	a	b"]
+
+
+def test_only_what_was_asked_for_is_printed(user: User, users: Table) -> None:
+    with (
+        watching(user, users, "a") as one,
+        watching(user, users, "--prefix=a", "--keys") as some,
+        watching(user, users, "--from=ab", "--to=b") as others,
+    ):
+        users.update({"a": "1", "ab": "2", "b": "3"})
+        users["a"], users["ab"] = "4", "5"
+        assert one.lines(2) == ["put	a	1", "put	a	4"]
+        assert some.lines(4) == ["put	a", "put	ab"] * 2
+        assert others.lines(2) == ["put	ab	2", "put	ab	5"]
+
+
+def test_json_has_everything(user: User, users: Table) -> None:
+    users.update({"a": "1", "b": "2"})
+    with watching(user, users, "--state", "-o", "json") as watch:
+        state = [json.loads(line) for line in watch.lines(4)]
+        assert [one["event"] for one in state] == ["state-begin", "put", "put", "state-end"]
+        done = users.txn(then=[Put("a", "3"), Put(b"\0\xff", b"\xff"), Delete("b")])
+        changes = [json.loads(line) for line in watch.lines(3)]
+    begin, end = state[-1]["position"], changes[-1].pop("position")
+    assert end.startswith(f"{done.revision}-")
+    assert [one.pop("position") for one in changes[:-1]] == [begin, begin]  # more is to come
+    assert [one.pop("revision") for one in changes] == [done.revision] * 3
+    assert changes == [
+        {"event": "put", "key": "a", "value": "3", "create_revision": done.revision - 1},
+        {
+            "event": "put",
+            "key_base64": "AP8=",
+            "value_base64": "/w==",
+            "create_revision": done.revision,
+        },
+        {"event": "delete", "key": "b"},
+    ]
+
+
+def test_it_goes_on_where_another_one_ended(user: User, users: Table) -> None:
+    first = users.put("a", "1").revision
+    users["a"] = "2"
+    with watching(user, users, f"--since={first}", "-o", "json") as watch:
+        begin, change = (json.loads(line) for line in watch.lines(2))
+        assert change["value"] == "2"
+    users["a"] = "3"
+    with watching(user, users, f"--since={change['position']}") as watch:
+        assert watch.lines(1) == ["put	a	3"]
+    assert begin["event"] == "progress"
+
+
+def test_it_goes_on_when_a_node_is_restarted(tmp_path: Path, certificate: Certificate) -> None:
+    with Daemon(tmp_path, certificate) as node, client_of(node) as client:
+        user = User(tmp_path, variables_of(node))
+        users = client.table("users")
+        users["a"] = "0"
+        with watching(user, users) as watch:
+            users["a"] = "1"
+            node.kill_9()
+            assert watch.said().endswith("; trying again")
+            node.start()
+            users["a"] = "2"
+            assert watch.lines(2) == ["put	a	1", "put	a	2"]
+            while (said := watch.said()).endswith("; trying again"):
+                pass  # there may be several reasons
+            assert said.startswith("watching users, with all changes after revision ")
+
+
+def test_a_closed_pipe_ends_it_without_a_change(user: User, users: Table) -> None:
+    with watching(user, users) as watch:
+        watch.out.close()
+        assert watch.process.wait(TIMEOUT_S) == SUCCESS
+        assert watch.said() == ""
+
+
+def test_history_that_is_gone_is_an_error_that_says_what_to_do(user: User, users: Table) -> None:
+    revision = users.put("a", "1").revision
+    wrong = f"{revision}-{'0' * 32}"
+    done = user.run("watch", users.name.decode(), f"--since={wrong}")
+    assert failure(done) == (FAILED, "the table was restored or reset")
+    assert done.err.splitlines()[1] == "Read it anew, with --state or without --since."
+    with watching(user, users, f"--since={wrong}", "--state") as watch:
+        assert watch.lines(2) == [r"delete-range	\x00	\x00", "put	a	1"]
+
+
+def test_a_replaced_state_is_deleted_in_every_form_of_output(user: User, users: Table) -> None:
+    flags = f"--since={users.put('a', '1').revision}-{'0' * 32}", "--state"
+    with (
+        watching(user, users, *flags, "--prefix=a", "--keys") as text,
+        watching(user, users, *flags, "--from=b", "-o", "json") as objects,
+        watching(user, users, "b", *flags, "--exec", "printenv REGATTA_EVENT REGATTA_KEY") as runs,
+    ):
+        assert text.lines(2) == ["delete-range	a	b", "put	a"]
+        assert [json.loads(line) for line in objects.lines(2)] == [
+            {"event": "state-begin"},
+            {"event": "delete-range", "key": "b", "range_end": "\0", "revision": 0},
+        ]
+        assert runs.lines(2) == ["delete", "b"]
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "problem"),
+    [
+        (["nowhere"], NOT_FOUND, "table not found: nowhere"),
+        (["users", "a", "--prefix=a"], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
+        (["users", "a", "--prefix="], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
+        (["users", ""], WRONG_USAGE, "the key is empty"),
+        (["users", " ", "--in=hex"], WRONG_USAGE, "the key is empty"),
+        (["users", "--since=0"], WRONG_USAGE, "argument --since: '0' is no revision"),
+        (["users", "--exec="], WRONG_USAGE, "--exec is empty"),
+        (["users", "--"], WRONG_USAGE, "there is no command behind --"),
+        (["users", "--", "-key"], WRONG_USAGE, "there is no command -key"),
+    ],
+)
+def test_mistakes_are_explained(user: User, words: list[str], code: int, problem: str) -> None:
+    found, text = failure(user.run("watch", *words))
+    assert (found, text[: len(problem)]) == (code, problem)

@@ -1,0 +1,141 @@
+"""What docs/changes.md says to do works as it stands there."""
+
+import re
+import shlex
+import shutil
+import sqlite3
+import subprocess
+import sys
+import urllib.request
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from regatta_client import Table
+from testing.daemon import Daemon, free_port
+from testing.waiting import wait_until
+from tests.integration.cli.user import ROOT, User
+from tests.integration.cli.watching import client_of
+
+pytestmark = pytest.mark.long
+PAGE = (ROOT / "docs/changes.md").read_text()
+PROGRAM = re.compile(r"^```python\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
+CACHE, COPY = PROGRAM.findall(PAGE)
+UNIT = dict(re.findall(r"^(\w+)=(.*)$", PAGE, re.MULTILINE))
+NGINX = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
+SETTINGS = """
+pid nginx.pid; events {}
+http {
+  access_log off; client_body_temp_path 1; proxy_temp_path 2;
+  fastcgi_temp_path 3; uwsgi_temp_path 4; scgi_temp_path 5; include site.conf;
+}
+"""
+
+
+@contextmanager
+def running(command: Sequence[str], user: User) -> Iterator[None]:
+    """Run a command in this block."""
+    with subprocess.Popen(command, cwd=user.home, env=user.variables) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def program(user: User, node: Daemon, text: str) -> list[str]:
+    """Write a program as the page has it, for this node, and return the command that runs it."""
+    (user.home / "hack").mkdir(exist_ok=True)
+    shutil.copy(node.certificate.certificate_path, user.home / "hack/server.crt")
+    (user.home / "program.py").write_text(text.replace(":8443", f":{node.port}"))
+    return [sys.executable, "program.py"]
+
+
+def test_a_cache_prints_what_the_page_shows(user: User, node: Daemon) -> None:
+    text, shown = CACHE
+    command = program(user, node, text)
+    done = subprocess.run(
+        command, cwd=user.home, env=user.variables, capture_output=True, check=True
+    )
+    assert (done.stdout.decode(), done.stderr) == (shown, b"")
+
+
+def test_a_copy_in_another_system_misses_nothing(user: User, node: Daemon) -> None:
+    command = program(user, node, COPY[0])
+
+    def copied() -> dict[bytes, bytes]:
+        with sqlite3.connect(user.home / "copy.db") as copy, suppress(sqlite3.OperationalError):
+            return dict(copy.execute("SELECT key, value FROM users"))
+        return {}  # it has no table yet
+
+    with client_of(node) as client:
+        users = client.table("users")
+        for value in "1", "2":  # the second time, it goes on where it was killed
+            pairs = {b"a": value, b"b": value, b"c": value, b"d/1": value, b"\0\xff": value}
+            users.update(pairs)
+            expected = {key: value.encode() for key in pairs}
+            with running(command, user):
+                wait_until(lambda expected=expected: copied() == expected, copied)
+                users.delete("a")
+                users.delete_range(prefix="d/")
+                users.delete_range(start="c")
+                wait_until(lambda: copied() == dict(users.items()), copied)
+            assert copied().keys() == {b"\0\xff", b"b"}
+
+
+@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
+def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
+    (unit,) = re.findall(r"^```ini\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
+    assert not set(unit) & set("$%\\")  # systemd would expand these, also within quotes
+    path = tmp_path / "nginx-site.service"
+    path.write_text(unit.replace("/opt/regatta/bin/regatta", sys.executable))
+    done = subprocess.run(["systemd-analyze", "verify", path], capture_output=True, check=False)
+    assert (done.returncode, path.name.encode() in done.stderr) == (0, False)
+    assert UNIT["WantedBy"] == "multi-user.target"
+
+
+@pytest.mark.skipif(NGINX is None, reason="needs nginx")
+def test_a_web_server_follows_its_configuration(user: User, users: Table) -> None:
+    port, programs = free_port(), user.home / "bin"
+    (user.home / "nginx.conf").write_text(SETTINGS)
+    (user.home / "site.conf").touch()
+    programs.mkdir()
+    for name, command in {
+        "nginx": f"{NGINX} -p {user.home} -e error.log -c nginx.conf",
+        "regatta": f"{sys.executable} -m regatta",
+    }.items():
+        (programs / name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+        (programs / name).chmod(0o755)
+    user.variables["PATH"] = f"{programs}:{user.variables['PATH']}"
+    line = (
+        UNIT["ExecStart"]
+        .replace("/opt/regatta/bin/", "")
+        .replace(" config ", f" {users.name.decode()} ")
+    )
+
+    def store(text: str) -> None:
+        users["site.conf"] = f'server {{ listen 127.0.0.1:{port}; return 200 "{text}"; }}'
+
+    def answer() -> str:
+        with suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}") as found:
+            return str(found.read().decode())
+        return ""
+
+    store("one")
+    assert user.shell("nginx").code == 0
+    try:
+        with running(shlex.split(line), user):
+            for text in "one", "two":
+                store(text)
+                wait_until(lambda text=text: answer() == text, answer)
+            site, log = user.home / "site.conf", user.home / "error.log"
+            good = site.read_text()
+            users["site.conf"] = "broken;"
+            wait_until(lambda: "broken" in log.read_text() and site.read_text() == good)
+            store("three")
+            wait_until(lambda: answer() == "three", answer)
+            users.delete("site.conf")
+            wait_until(lambda: site.read_text() == "" and answer() == "", answer)
+    finally:
+        user.shell("nginx -s quit")

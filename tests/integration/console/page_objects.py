@@ -1,0 +1,91 @@
+"""Pages of the console as somebody sees them, with pictures that are kept."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from playwright.sync_api import Browser, ConsoleMessage, Page, Route
+
+from regatta.pb.mvcc_pb2 import RequestOp
+from regatta.pb.regatta_pb2 import TxnRequest
+from testing.daemon import KV, Daemon
+
+PICTURES = Path(__file__).parents[3] / "build/console"
+WIDTHS = {"desktop": (1280, 800), "phone": (390, 844)}
+# Where a page deletes the key that it shows, it can hear of that before it has left the key.
+NO_KEY = "404 (Not Found) /console/api/pair"
+
+
+@contextmanager
+def opened(
+    browser: Browser,
+    node: Daemon,
+    path: str,
+    width: str = "desktop",
+    fails: tuple[str, ...] = (),
+) -> Iterator[Page]:
+    """Open a page of the console; nothing may be wrong with it in the browser's eyes.
+
+    It notes calls that fail; what it says of those that are meant to has one of *fails* in it.
+    """
+    size = WIDTHS[width]
+    context = browser.new_context(
+        viewport={"width": size[0], "height": size[1]},
+        reduced_motion="reduce",
+    )
+    page, problems = context.new_page(), []
+    page.on("console", lambda message: problems.append(f"{message.text} {place_of(message)}"))
+    page.on("pageerror", lambda error: problems.append(str(error)))
+    page.on("dialog", lambda dialog: problems.append(f"a dialog: {dialog.message}"))
+    page.goto(f"http://127.0.0.1:{node.rest_port}/console#{path}")
+    yield page
+    context.close()
+    unexpected = [text for text in problems if not any(one in text for one in fails)]
+    assert not unexpected, unexpected
+
+
+def place_of(message: ConsoleMessage) -> str:
+    """Return the path of the call or script that a message of the browser is about."""
+    return urlsplit(message.location["url"]).path
+
+
+def wait_for(page: Page, held: list[Route], count: int) -> None:
+    """Wait until so many calls were made; the test's own time limit ends it."""
+    while len(held) < count:
+        page.wait_for_timeout(20)
+
+
+def keep_picture(page: Page, name: str) -> None:
+    """Keep what is seen, in build/console."""
+    PICTURES.mkdir(parents=True, exist_ok=True)
+    page.screenshot(path=PICTURES / f"{name}.png")
+
+
+def fill(kv: KV, table: bytes, pairs: Mapping[str, str]) -> None:
+    """Store pairs, a thousand at a time."""
+    puts = [RequestOp.Put(key=key.encode(), value=value.encode()) for key, value in pairs.items()]
+    for begin in range(0, len(puts), 1_000):
+        some = [RequestOp(request_put=put) for put in puts[begin : begin + 1_000]]
+        kv.txn(TxnRequest(table=table, success=some))
+
+
+class Work:
+    """Counts the blocks of the pages' own code that run: what a script costs on any machine."""
+
+    def __init__(self, page: Page) -> None:
+        self._page = page
+        self._session = page.context.new_cdp_session(page)
+        self._session.send("Profiler.enable")
+        self._session.send("Profiler.startPreciseCoverage", {"callCount": True, "detailed": True})
+        page.reload()  # only what is compiled from now on is counted
+
+    def of(self, script: str) -> int:
+        """Run a script in the page; return its count."""
+        self._session.send("Profiler.takePreciseCoverage")
+        self._page.evaluate(script)
+        files = self._session.send("Profiler.takePreciseCoverage")["result"]
+        functions = [
+            one for each in files if "/console" in each["url"] for one in each["functions"]
+        ]
+        return sum(block["count"] for function in functions for block in function["ranges"])

@@ -1,0 +1,68 @@
+"""Calls of the console's JSON as its pages make them."""
+
+import http.client
+import json
+import ssl
+from base64 import b64decode, b64encode
+from typing import Any, NamedTuple
+
+from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S
+
+
+class Answer(NamedTuple):
+    """The status of an answer, and what it says."""
+
+    status: int
+    fields: dict[str, Any]
+
+    @property
+    def problem(self) -> str:
+        """What went wrong."""
+        return str(self.fields["message"])
+
+
+def b64(data: bytes) -> str:
+    """Return bytes as the JSON has them."""
+    return b64encode(data).decode()
+
+
+def ask(
+    node: Daemon,
+    route: str,
+    token: str = "",
+    tls: ssl.SSLContext | None = None,
+    headers: dict[str, str] | None = None,
+    **fields: Any,
+) -> Answer:
+    """Call a route; bytes among the *fields* are encoded."""
+    sent = {"Content-Type": "application/json"} | (headers or {})
+    if token:
+        sent["Authorization"] = f"Bearer {token}"
+    encoded = {name: b64(one) if isinstance(one, bytes) else one for name, one in fields.items()}
+    if tls is None:
+        connection = http.client.HTTPConnection("127.0.0.1", node.rest_port, timeout=TIMEOUT_S)
+    else:
+        connection = http.client.HTTPSConnection(
+            "localhost", node.rest_port, timeout=TIMEOUT_S, context=tls
+        )
+    try:
+        connection.request("POST", f"/console/api/{route}", json.dumps(encoded), sent)
+        answer = connection.getresponse()
+        return Answer(answer.status, json.loads(answer.read()))
+    finally:
+        connection.close()
+
+
+def names(answer: Answer, of: str = "tables") -> list[bytes]:
+    """Return the names of tables or of entries."""
+    assert answer.status == 200, answer
+    found = answer.fields[of]
+    return [b64decode(name_of(one)) for one in found]
+
+
+def name_of(entry: Any) -> str:
+    """Return the name of a table, or of a key that has something beside it or hasn't."""
+    if isinstance(entry, dict):
+        return str(entry["name"])
+    return str(entry if isinstance(entry, str) else entry[0])

@@ -1,0 +1,197 @@
+"""The console is no way around what guards the clients' port."""
+
+import ssl
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from regatta.config import FLAGS, load
+from regatta.pb.regatta_pb2 import PutRequest
+from regatta.server.console.authorization import why_closed
+from regatta.server.console.endpoints import Endpoints
+from testing.authority import Authority, Identified, client_context
+from testing.daemon import KV, Certificate, Daemon
+from tests.integration.auth import files
+from tests.integration.auth.files import subject
+from tests.integration.console.requests import ask, names
+
+CA, OTHER_CA = "--api.ca-filename=ca.crt", "--rest.ca-filename=other.crt"
+SAME_CA = "--rest.ca-filename=./ca.crt"
+RIGHTS, HTTPS = "--api.access-filename=access.yaml", "--rest.address=https://127.0.0.1:1"
+
+
+@pytest.mark.parametrize(
+    ("flags", "is_local", "reason"),
+    [
+        ([], True, ""),
+        ([], False, "other machines can reach"),
+        ([RIGHTS], False, ""),
+        (["--api.address=unix:///run/regatta.sock"], True, "Unix socket"),
+        (["--api.address=unix:///run/regatta.sock", RIGHTS], True, ""),
+        ([CA], True, "must show certificates"),
+        ([CA, RIGHTS], True, "must show certificates"),
+        ([CA, HTTPS], True, "must show certificates"),
+        ([CA, HTTPS, OTHER_CA], True, "must show certificates"),
+        ([CA, HTTPS, SAME_CA], False, ""),
+        ([HTTPS, OTHER_CA], False, "other machines can reach"),
+    ],
+)
+def test_it_is_closed_where_clients_have_to_show_more(
+    flags: list[str], is_local: bool, reason: str
+) -> None:
+    given, _ = FLAGS.read(flags)
+    found = why_closed(load(given), is_local=is_local)
+    assert reason in found if reason else found == ""
+
+
+@pytest.mark.long
+def test_others_than_this_machine_see_nothing_without_rights(stopped_daemon: Daemon) -> None:
+    stopped_daemon.flags = (f"--rest.address=http://0.0.0.0:{stopped_daemon.rest_port}",)
+    stopped_daemon.start()
+    for route in Endpoints.routes:
+        answer = ask(stopped_daemon, route, table=b"t")
+        assert answer.status == 403
+        assert "--api.access-filename" in answer.problem
+
+
+@pytest.fixture(scope="module")
+def guarded(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+    """A node with the subjects of tests.integration.auth.files, and some tables."""
+    directory = tmp_path_factory.mktemp("guarded")
+    rights = files.write_all(directory / "access.yaml")
+    flags = f"--api.access-filename={rights}", "--console.write"
+    with Daemon(directory, certificate, *flags) as node, node.channel() as channel:
+        for table in (b"orders", b"others", b"tmp"):
+            for key in (b"eu/1", b"us/1"):
+                request = PutRequest(table=table, key=key, value=b"v")
+                KV(channel).put(request, metadata=[("authorization", "Bearer operator")])
+        yield node
+
+
+@pytest.mark.long
+def test_strangers_are_asked_for_a_token(guarded: Daemon) -> None:
+    for route in (*Endpoints.routes, "no-such"):
+        assert ask(guarded, route, table=b"orders", key=b"eu/1").status == 401
+        assert ask(guarded, route, "wrong", table=b"orders", key=b"eu/1").status == 401
+
+
+@pytest.mark.long
+def test_sizes_need_read_or_admin_permission_on_the_whole_table(guarded: Daemon) -> None:
+    for token, expected in {"reader": 0, "writer": 0, "keeper": 2, "operator": 2}.items():
+        table = ask(guarded, "tables", token).fields["tables"][-1]
+        assert (table["key_count"], table["has_sizes"]) == (expected, expected > 0)
+        assert bool(table["data_bytes"]) == table["has_sizes"]
+
+
+@pytest.mark.long
+def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
+    orders = {"table": b"orders"}
+    assert names(ask(guarded, "tables", "operator")) == [b"orders", b"others", b"tmp"]
+    assert names(ask(guarded, "tables", "reader")) == [b"orders"]
+    assert names(ask(guarded, "keys", "reader", **orders, prefix=b"eu/"), "entries") == [b"eu/1"]
+    for prefix in (b"", b"us/", b"e"):
+        assert ask(guarded, "keys", "reader", **orders, prefix=prefix).status == 403
+    # No page begins before its prefix.
+    page = ask(guarded, "keys", "reader", **orders, prefix=b"eu/", after=b"a")
+    assert names(page, "entries") == [b"eu/1"]
+    assert names(ask(guarded, "search", "reader", **orders, text="1", prefix=b"eu/"), "keys") == [
+        b"eu/1"
+    ]
+    for prefix in (b"", b"us/", b"e"):
+        assert ask(guarded, "search", "reader", **orders, text="1", prefix=prefix).status == 403
+    assert ask(guarded, "revision", "reader", **orders).status == 200
+    assert ask(guarded, "revision", "reader", table=b"others").status == 404
+    assert ask(guarded, "pair", "reader", **orders, key=b"eu/1").status == 200
+    assert ask(guarded, "pair", "reader", **orders, key=b"us/1").status == 403
+    assert ask(guarded, "pair", "writer", **orders, key=b"eu/1").status == 403
+    known = {"key": b"eu/1", "revision": 2}
+    assert ask(guarded, "put", "reader", **orders, **known).status == 403
+    # It is compared with what was there, and so takes both rights.
+    assert ask(guarded, "put", "writer", **orders, **known).status == 403
+    known |= ask(guarded, "put", "operator", **orders, **known).fields
+    assert ask(guarded, "delete", "reader", **orders, **known).status == 403
+    assert ask(guarded, "settings", "reader").status == 403
+    assert ask(guarded, "settings", "operator").status == 200
+    assert "led_count" not in ask(guarded, "members", "reader").fields["members"][0]
+
+
+@pytest.fixture(scope="module")
+def clients(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
+    """The directories of a node's and of some clients' certificates."""
+    authority = Authority(tmp_path_factory.mktemp("clients"))
+    found = {name: authority.client(name) for name in ("alice", "bob")}
+    return found | {"node": authority.node("localhost", "127.0.0.1")}
+
+
+def start(directory: Path, own: Path, client: Path, *flags: str) -> Daemon:
+    """Return a node, not started, that speaks TLS on both ports."""
+    node = Daemon(directory, Identified(own / "server.crt", own / "server.key", client), *flags)
+    node.flags += (f"--rest.address=https://127.0.0.1:{node.rest_port}",)
+    return node
+
+
+@pytest.mark.long
+def test_certificates_count_as_for_clients(tmp_path: Path, clients: dict[str, Path]) -> None:
+    own, alice, bob = clients["node"], clients["alice"], clients["bob"]
+    rights = {"reader": subject([{"rights": "read", "table": "orders"}], cn="alice")}
+    access = files.write(tmp_path / "access.yaml", rights)
+    ca = own / "ca.crt"
+    flags = f"--api.ca-filename={ca}", f"--rest.ca-filename={ca}", f"--api.access-filename={access}"
+    with start(tmp_path, own, alice, *flags) as node:
+        assert names(ask(node, "tables", tls=client_context(ca, alice))) == []
+        answer = ask(node, "tables", tls=client_context(ca, bob))
+        assert (answer.status, "bob" in answer.problem) == (403, True)
+        with pytest.raises(ssl.SSLError):
+            ask(node, "tables", tls=client_context(ca))
+
+
+@pytest.mark.long
+def test_a_name_counts_only_if_the_clients_authority_has_signed_it(
+    tmp_path: Path, clients: dict[str, Path]
+) -> None:
+    (tmp_path / "operators").mkdir()
+    operators = Authority(tmp_path / "operators")
+    own, alice = clients["node"], operators.client("alice")
+    rights = {"reader": subject([{"rights": ["read", "admin"]}], "token", cn="alice")}
+    access = files.write(tmp_path / "access.yaml", rights)
+    ca = operators.directory / "ca.crt"
+    flags = f"--rest.ca-filename={ca}", f"--api.access-filename={access}"
+    with start(tmp_path, own, clients["alice"], *flags) as node:
+        tls = client_context(own / "ca.crt", alice)
+        assert ask(node, "tables", tls=tls).status == 401
+        assert ask(node, "tables", "token", tls=tls).status == 200
+
+
+@pytest.mark.long
+def test_clients_with_other_names_than_the_allowed_one_see_nothing(
+    tmp_path: Path, clients: dict[str, Path]
+) -> None:
+    own, alice, bob = clients["node"], clients["alice"], clients["bob"]
+    ca = own / "ca.crt"
+    flags = f"--api.ca-filename={ca}", f"--rest.ca-filename={ca}", "--api.allowed-cn=alice"
+    with start(tmp_path, own, alice, *flags) as node:
+        assert ask(node, "settings", tls=client_context(ca, alice)).status == 200
+        answer = ask(node, "settings", tls=client_context(ca, bob))
+        assert (answer.status, "--api.allowed-cn" in answer.problem) == (403, True)
+
+
+@pytest.mark.long
+def test_who_comes_by_a_proxy_needs_a_token(stopped_daemon: Daemon, guarded: Daemon) -> None:
+    stopped_daemon.start()
+    by_proxy = {"X-Forwarded-For": "192.0.2.1"}
+    assert ask(stopped_daemon, "tables").status == 200
+    answer = ask(stopped_daemon, "tables", headers=by_proxy)
+    assert (answer.status, "by a proxy" in answer.problem) == (403, True)
+    assert ask(guarded, "tables", "operator", headers=by_proxy).status == 200
+
+
+@pytest.mark.long
+def test_pages_of_other_sites_are_refused(guarded: Daemon) -> None:
+    for headers in (
+        {"Origin": "https://evil.example"},
+        {"Sec-Fetch-Site": "same-site"},
+        {"Host": "evil.example"},
+    ):
+        answer = ask(guarded, "put", "operator", headers=headers, table=b"orders", key=b"k")
+        assert answer.status == 403

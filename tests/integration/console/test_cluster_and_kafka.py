@@ -1,0 +1,178 @@
+"""The pages of what a node has to do with others: a cluster, followers, and topics."""
+
+import re
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from regatta.pb.regatta_pb2 import PutRequest
+from testing.broker import Broker
+from testing.daemon import KV, Certificate, Daemon
+from testing.nodes import make_nodes, running
+from testing.waiting import wait_until
+from tests.integration.console.page_objects import keep_picture, opened
+from tests.integration.console.requests import ask
+from tests.integration.daemon.scrape import fetch
+from tests.integration.kafka.records import Account, Writer
+from tests.integration.replication.clusters import sites, wait_until_equal
+
+
+@pytest.mark.long
+def test_a_cluster_shows_who_is_gone_and_behind(browser: Browser, tmp_path: Path) -> None:
+    tables = [b"table_%d" % number for number in range(6)]  # so that each node leads some
+    nodes = make_nodes(tmp_path, 3)
+    give_hosts(nodes)
+    for node, name in zip(nodes, ("one", "two", "<b>three</b>"), strict=True):
+        node.flags += (f"--memberlist.node-name={name}",)
+    with running(nodes), nodes[0].channel() as channel:
+        kv = KV(channel)
+
+        def write() -> None:
+            for name in tables:
+                kv.put(PutRequest(table=name, key=b"k", value=b"v"))
+
+        write()
+        wait_until(lambda: leads_some(nodes[0]), "node 1 leads no table")
+        with opened(browser, nodes[0], "overview") as page:
+            expect(page.locator("#node")).to_have_text("one Ready")
+            page.get_by_role("link", name="two").click()  # its own console
+            expect(page.locator("#node")).to_have_text("two Ready")
+            expect(page).to_have_title("Overview · two · Regatta")
+            page.go_back()
+            page.get_by_role("link", name="Cluster").click()
+            expect(page.get_by_text("reachable", exact=True)).to_have_count(3)
+            nodes[2].kill_9()
+            expect(page.locator("#node")).to_have_text("one Needs attention")
+            write()
+            gone = page.get_by_role("row").filter(has_text="unreachable")
+            expect(gone.get_by_role("cell").first).to_have_text("<b>three</b>")
+            expect(gone.get_by_role("cell").nth(6)).to_have_text(re.compile("[1-9]"))
+            led = page.get_by_role("row").filter(has_text="table_").filter(has_text="<b>three</b>:")
+            expect(led.get_by_role("cell").nth(1).first).to_have_text("one")
+            keep_picture(page, "cluster-of-three")
+            nodes[1].kill_9()
+            page.get_by_role("link", name="Overview").click()
+            expect(page.locator("#node")).to_have_text("one Not ready")
+            expect(page.get_by_role("alert")).to_contain_text("leader")
+            assert "leader" in fetch(nodes[0], "/readyz").text
+            keep_picture(page, "not-ready")
+
+
+@pytest.mark.long
+def test_a_follower_shows_its_tables_and_a_leader_its_followers(
+    browser: Browser, tmp_path: Path, certificate: Certificate
+) -> None:
+    for site in sites(tmp_path, certificate):
+        core = site.node("core")
+        site.start(core, region := site.node("region", leaders=(core,)))
+        there, here = site.client(core), site.client(region)
+        for name in "first", "<b>second":
+            there.table(name).put("key", "1")
+            wait_until_equal(there, here, name)
+        with opened(browser, core, "replication") as page:
+            cells = page.get_by_role("row").last.get_by_role("cell")
+            expected = [r"127\.0\.0\.1:\d+", "[0-9a-f]{8}", "2", ".*s", "following"]
+            expect(cells).to_have_text([re.compile(f"^{one}$") for one in expected])
+        here.hold("first")
+        with opened(browser, region, "replication") as page:
+            rows = page.get_by_role("row")
+            expect(rows.nth(1)).to_have_text(re.compile("^first.*is held"))
+            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*followed$"))
+            keep_picture(page, "follower")
+            core.kill_9()
+            expect(page.locator("main .warning")).to_contain_text("Not connected")
+
+
+def give_hosts(nodes: list[Daemon]) -> None:
+    """Have each node on an address of its own, with the same port for operators."""
+    for number, node in enumerate(nodes, 1):
+        flags = " ".join(node.flags)
+        for host, other in enumerate(nodes, 1):
+            flags = flags.replace(
+                f"127.0.0.1:{other.raft_port}", f"127.0.0.{host}:{other.raft_port}"
+            )
+        node.flags = (
+            *flags.split(),
+            f"--rest.address=http://127.0.0.{number}:{nodes[0].rest_port}",
+        )
+
+
+def test_a_certificate_that_expires_is_a_warning(browser: Browser, tmp_path: Path) -> None:
+    certificate = Certificate.make(tmp_path, ends_in_days=10.5)
+    with (
+        Daemon(tmp_path, certificate) as node,
+        opened(browser, node, "overview") as page,
+    ):
+        expect(page.locator("main .warning")).to_have_text("the certificate expires in 10 days")
+
+
+def test_a_node_that_waits_for_others_says_so(browser: Browser, tmp_path: Path) -> None:
+    node = make_nodes(tmp_path, 3)[0]
+    node.launch()
+    try:
+        wait_until(lambda: is_answering(node), "the console doesn't answer")
+        with opened(browser, node, "overview", fails=("503",)) as page:
+            expect(page.locator("#node")).to_have_text("This node Not ready")
+            expect(page.get_by_role("alert")).to_contain_text("are most nodes up")
+            keep_picture(page, "waiting")
+    finally:
+        node.kill_9()
+
+
+def is_answering(node: Daemon) -> bool:
+    """Tell whether a node that is starting has its port for operators."""
+    try:
+        return ask(node, "health").status == 503
+    except OSError:
+        return False
+
+
+def leads_some(node: Daemon) -> bool:
+    """Tell whether node 1 leads a table, as *node* sees it, and has all of them."""
+    tables = ask(node, "tables").fields["tables"]
+    return len(tables) == 6 and any(one["leader"] == 1 for one in tables)
+
+
+def test_topics_say_when_no_broker_answers(
+    browser: Browser, tmp_path: Path, certificate: Certificate
+) -> None:
+    topics = ",".join(["orders", *(f"topic_{number:02}" for number in range(11))])
+    flags = "--kafka.brokers=127.0.0.1:1", f"--kafka.topics={topics}"
+    with Daemon(tmp_path, certificate, *flags) as node, opened(browser, node, "kafka") as page:
+        expect(page.get_by_role("heading", name="orders")).to_contain_text("lag unknown")
+        expect(page.locator("main .warning")).to_contain_text("--kafka.brokers")
+        expect(page.locator("#node")).to_contain_text("Needs attention")
+        page.get_by_label("Filter topics").fill("C_07")
+        expect(page.get_by_role("heading", level=2)).to_have_text(["topic_07 lag unknown"])
+        page.locator("#node").click()
+        expect(page.locator("main .warning")).to_contain_text("no Kafka broker is connected")
+
+
+@pytest.mark.long
+def test_topics_show_how_far_they_are(
+    browser: Browser,
+    broker: Broker,
+    tmp_path: Path,
+    certificate: Certificate,
+) -> None:
+    topic = "console-orders"
+    broker.create_topic(topic, 3)
+    writer = Writer(broker.address, Account())
+    for partition in range(3):
+        writer.send_all(topic, partition, [(b"key_%d" % n, b"value") for n in range(100)])
+    flags = f"--kafka.brokers={broker.address}", f"--kafka.topics={topic}"
+    with Daemon(tmp_path, certificate, *flags, "--console.write") as node:
+        with opened(browser, node, "kafka") as page:
+            expect(page.get_by_role("heading", name=topic)).to_contain_text("up to date")
+            expect(page.get_by_role("row")).to_have_count(4)
+            expect(page.get_by_role("row").last).to_have_text("21001000")
+            keep_picture(page, "topics")
+            expect(page.locator("#node")).to_contain_text("Ready")
+            broker.kill_9()
+            expect(page.locator("#node")).to_contain_text("Needs attention")
+            expect(page.get_by_role("heading", name=topic)).to_contain_text("lag unknown")
+        with opened(browser, node, f"browse/{topic}") as page:  # which only its topic writes to
+            expect(page.get_by_role("treeitem").first).to_be_visible()
+            expect(page.get_by_role("button", name="New key")).to_have_count(0)
+            expect(page.get_by_text("written by Kafka")).to_be_visible()

@@ -1,0 +1,65 @@
+"""Runs member commands, and replaces nodes."""
+
+import subprocess
+
+from regatta.pb.regatta_pb2 import ListMembersRequest, MemberStatus
+from testing.daemon import Daemon
+from testing.nodes import call_members, make_joining_node
+from testing.waiting import TIMEOUT_S
+
+PATCHED = """\
+import sys
+from regatta.cluster.peer import identity
+identity.features = {features}
+from regatta.cli.main import main
+sys.exit(main())"""
+
+
+def members(node: Daemon) -> dict[int, MemberStatus]:
+    """Return the members as a node has them, by id."""
+    listed = call_members(node, "List", ListMembersRequest())
+    return {one.id: one for one in listed.members}
+
+
+def command(node: Daemon, *arguments: object) -> subprocess.CompletedProcess[str]:
+    """Run `regatta members` against a node."""
+    return subprocess.run(
+        node.asking("members", *arguments),
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+        check=False,
+    )
+
+
+def change(node: Daemon, *arguments: object) -> str:
+    """Run it until all tables have followed, and return what it says."""
+    done = command(node, *arguments, "--wait")
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def is_known(nodes: list[Daemon]) -> bool:
+    """Tell whether all nodes are in the catalogue's record, with what they say of themselves."""
+    found = members(nodes[0])
+    return len(found) == len(nodes) and all(one.version for one in found.values())
+
+
+def put_in_place(nodes: list[Daemon], asked: Daemon, old: int, new: int) -> Daemon:
+    """Replace a node through the member *asked*, and return the new node."""
+    made = make_joining_node(nodes, new)
+    made.launch()
+    nodes.append(made)
+    change(asked, "replace", old, new, f"127.0.0.1:{made.raft_port}")
+    made.wait_until_serving()
+    return made
+
+
+class Patched(Daemon):
+    """A node of a version with other features."""
+
+    features = 0
+
+    def command(self) -> list[str]:
+        python, _, _, *flags = super().command()
+        return [python, "-c", PATCHED.format(features=self.features), *flags]

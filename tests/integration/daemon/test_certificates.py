@@ -1,0 +1,165 @@
+"""Whole nodes whose clients, operators and other nodes show certificates."""
+
+import argparse
+import asyncio
+import shutil
+import socket
+import ssl
+import time
+from pathlib import Path
+from urllib.error import HTTPError, URLError
+from urllib.request import Request, urlopen
+
+import pytest
+
+from regatta.base.errors import StartError
+from regatta.cli.client import target
+from regatta.cli.client.connection import connected
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, StatusRequest, StatusResponse
+from regatta_client import Member
+from testing.authority import Authority, client_context, node_flags
+from testing.daemon import KV, Daemon, unary
+from testing.nodes import make_nodes, running
+from testing.waiting import TIMEOUT_S
+from tests.integration.daemon import handshakes
+from tests.integration.daemon.handshakes import outcome, read_during_handshakes
+
+pytestmark = pytest.mark.long
+authority, node = handshakes.authority, handshakes.node
+
+
+def test_a_storm_of_handshakes_is_sorted_out(node: Daemon, authority: Authority) -> None:
+    read_during_handshakes(node, authority)
+
+
+def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> None:
+    ca = authority.directory / "ca.crt"
+    url = f"https://localhost:{node.rest_port}"
+
+    def ask(path: str, context: ssl.SSLContext) -> str:
+        with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as answer:
+            return str(answer.read().decode())
+
+    # Those who say nothing take the place of no one who does.
+    silent = [socket.create_connection(("localhost", node.rest_port)) for _ in range(300)]
+    prometheus = client_context(ca, authority.directory / "prometheus")
+    assert "regatta_certificate_expiry_timestamp_seconds" in ask("/metrics", prometheus)
+    assert ask("/readyz", prometheus) == ""
+    with pytest.raises((URLError, ssl.SSLError), match="CERTIFICATE_REQUIRED"):
+        ask("/metrics", client_context(ca))
+    for connection in silent:
+        connection.close()
+    with pytest.raises(HTTPError, match="400"):
+        urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=TIMEOUT_S)
+
+
+def test_commands_show_a_certificate(node: Daemon, authority: Authority) -> None:
+    alice = authority.directory / "alice"
+    flags = [f"--address=localhost:{node.port}", f"--ca={alice / 'ca.crt'}"]
+    own = [f"--cert={alice / 'client.crt'}", f"--key={alice / 'client.key'}"]
+
+    def members(*arguments: str) -> list[Member]:
+        parser = argparse.ArgumentParser()
+        target.add_flags(parser)
+        with connected(parser.parse_args(arguments)) as client:
+            return client.members()
+
+    assert len(members(*flags, *own)) == 1
+    with pytest.raises(StartError, match="--cert and --key go together"):
+        members(*flags, own[0])
+    with pytest.raises(StartError, match="refused the client's certificate, or asks") as caught:
+        members(*flags)
+    assert "--cert and --key name the files" in caught.value.remedy
+
+
+def test_a_new_ca_counts_in_all_processes_without_a_restart(
+    node: Daemon, authority: Authority, tmp_path: Path
+) -> None:
+    newer = Authority(tmp_path / "newer")
+    ca = authority.directory / "ca.crt"
+    old = client_context(ca, authority.directory / "alice")
+    new = client_context(ca, newer.client("alice"))
+
+    async def outcomes(context: ssl.SSLContext) -> set[str]:
+        return set(await asyncio.gather(*[outcome(node.port, context) for _ in range(30)]))
+
+    async def scenario() -> None:
+        assert await outcomes(new) == {"TLSV1_ALERT_UNKNOWN_CA"}
+        trusted = node.certificate.certificate_path.with_name("ca.crt")
+        before = trusted.read_bytes()
+        trusted.write_bytes((newer.directory / "ca.crt").read_bytes())
+        await asyncio.sleep(1.1)
+        assert await outcomes(new) == {"200"}
+        assert await outcomes(old) == {"TLSV1_ALERT_UNKNOWN_CA"}
+        trusted.write_bytes(before)
+        await asyncio.sleep(1.1)
+        assert await outcomes(old) == {"200"}
+
+    asyncio.run(scenario())
+
+
+def put(node: Daemon, value: bytes) -> None:
+    """Write through a node, once it can."""
+    with node.channel() as channel:
+        KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=TIMEOUT_S)
+
+
+def read(node: Daemon) -> bytes:
+    """Return what was written last, by whatever node."""
+    with node.channel() as channel:
+        request = RangeRequest(table=b"t", key=b"k", linearizable=True)
+        return bytes(KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value)
+
+
+def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path) -> None:
+    first, second = Authority(tmp_path / "first"), Authority(tmp_path / "second")
+    nodes = make_nodes(tmp_path, 3)
+    places = [first.node(f"node-{number}") for number in range(1, 4)]
+    for node, place in zip(nodes, places, strict=True):
+        node.flags += tuple(node_flags(place))
+    with running(nodes):
+        put(nodes[0], b"1")
+        with urlopen(f"http://127.0.0.1:{nodes[0].rest_port}/metrics", timeout=TIMEOUT_S) as answer:
+            assert b"\nregatta_peer_certificate_expiry_timestamp_seconds " in answer.read()
+        both = b"".join((ca.directory / "nodes-ca.crt").read_bytes() for ca in (first, second))
+        for place in places:
+            (place / "nodes-ca.crt").write_bytes(both)
+        time.sleep(1.1)
+        for place in places:
+            fresh = second.node(place.name)
+            for name in ("node.crt", "node.key", "nodes-ca.crt"):
+                shutil.copy(fresh / name, place / name)
+        # The others have not been started anew: it takes their new certificates, and they its own.
+        nodes[2].restart()
+        put(nodes[2], b"2")
+        assert [read(node) for node in nodes] == [b"2"] * 3
+        nodes[0].wait_for_line("the certificate was replaced")
+
+        nodes[2].stop()
+        stranger = first.node("stranger")
+        (stranger / "nodes-ca.crt").write_bytes(both)  # so that it has nothing against the others
+        nodes[2].flags += tuple(node_flags(stranger))
+        nodes[2].launch()
+        nodes[2].wait_for_line("UNKNOWN_CA")
+        nodes[0].wait_for_line("a connection of another node is refused")
+
+
+def test_no_secret_is_shown_anywhere(stopped_daemon: Daemon) -> None:
+    secret, node = "hunter2", stopped_daemon
+    node.flags = (
+        *("--kafka.property", f"sasl.password={secret}"),
+        *(f"--kafka.property=ssl.key.password={secret}", "--api.workers=1"),
+    )
+    node.start()
+    with node.channel() as channel:
+        status = unary(channel, "regatta.v1.Cluster", "Status", StatusResponse)
+        config = str(status(StatusRequest(config=True), timeout=TIMEOUT_S).config)
+    with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
+        metrics = answer.read().decode()
+    processes = [path.read_text() for path in Path("/proc").glob("[0-9]*/cmdline")]
+    arguments = "".join(text for text in processes if str(node.directory) in text)
+    shown = {"config": config, "metrics": metrics, "log": node.stderr, "arguments": arguments}
+    assert "kafka.property" in config
+    assert "--kafka.property" in arguments
+    for place, text in shown.items():
+        assert secret not in text, place

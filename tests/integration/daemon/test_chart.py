@@ -1,0 +1,193 @@
+"""The command line that Helm charts for Regatta have starts this daemon, alone and as a cluster."""
+
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+
+from regatta.pb.regatta_pb2 import (
+    ListTablesRequest,
+    ListTablesResponse,
+    MemberListRequest,
+    MemberListResponse,
+    PutRequest,
+    RangeRequest,
+)
+from testing.daemon import KV, Certificate, Daemon, unary
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon.scrape import fetch
+
+pytestmark = pytest.mark.long
+
+
+class Pod(Daemon):
+    """A node as a pod runs it: bash makes its id of its name, and all settings are flags."""
+
+    def __init__(self, directory: Path, certificate: Certificate, number: int) -> None:
+        """Be the pod of that number, from 0, of a stateful set."""
+        directory.mkdir()
+        super().__init__(directory, certificate)
+        self.name = f"regatta-{number}"
+        self.members = f"1=127.0.0.1:{self.raft_port}"
+
+    def command(self) -> list[str]:
+        """Return what the container is started with."""
+        programs = self.directory / "bin"
+        programs.mkdir(exist_ok=True)
+        (programs / "regatta").write_text(f'#!/bin/sh\nexec {sys.executable} -m regatta "$@"\n')
+        (programs / "regatta").chmod(0o755)
+        path = f"{programs}:{os.environ['PATH']}"
+        line = " ".join(self.line().split())
+        return ["env", f"POD_NAME={self.name}", f"PATH={path}", "bash", "-c", line]
+
+    def line(self) -> str:
+        """Return the line for bash, with this machine's addresses in the place of the pods'."""
+        return f"""
+            export NODE_ID=$(expr $(echo "${{POD_NAME: -1}}") + 1);
+            regatta leader
+            --memberlist.address=0.0.0.0:7432
+            --memberlist.advertise-address=
+            --memberlist.members=dnssrv+regatta.tables.kv.svc.cluster.local
+            --memberlist.cluster-name=production
+            --memberlist.node-name={self.name}
+            --api.address=https://127.0.0.1:{self.port}
+            --api.advertise-address=https://{self.name}.example.com:8443
+            --api.cert-filename={self.certificate.certificate_path}
+            --api.key-filename={self.certificate.key_path}
+            --api.ca-filename=
+            --api.client-cert-auth=false
+            --api.allowed-cn=
+            --api.allowed-hostname=
+            --api.max-concurrent-connections=0
+            --api.max-concurrent-streams=0
+            --api.stream-workers=0
+            --api.reflection-api
+            --rest.address=127.0.0.1:{self.rest_port}
+            --raft.logdb=tan
+            --raft.snapshot-recovery-type=checkpoint
+            --raft.address=127.0.0.1:{self.raft_port}
+            --raft.listen-address=127.0.0.1:{self.raft_port}
+            --raft.node-id=${{NODE_ID}}
+            --raft.node-host-dir={self.directory}/raft
+            --raft.wal-dir=
+            --raft.initial-members={self.members}
+            --raft.state-machine-dir={self.directory}/state-machine
+            --raft.rtt=50ms
+            --raft.election-rtt=100
+            --raft.heartbeat-rtt=4
+            --raft.snapshot-entries=10000
+            --raft.compaction-overhead=5000
+            --raft.max-in-mem-log-size=6291456
+            --raft.max-recv-queue-size=0
+            --raft.max-send-queue-size=0
+            --storage.block-cache-size=796917760
+            --storage.table-cache-size=1024
+            --tables.enabled=true
+            --tables.token=
+            --tables.names=table-1,table-2
+            --tables.delete=
+            --replication.enabled=false
+            --replication.address=0.0.0.0:8444
+            --replication.cert-filename=/replication-cert/tls.crt
+            --replication.key-filename=/replication-cert/tls.key
+            --replication.ca-filename=
+            --replication.client-cert-auth=false
+            --replication.max-send-message-size-bytes=4194304
+            --replication.log-cache-size=0
+            --maintenance.enabled=false
+            --maintenance.token="""
+
+    def is_healthy(self) -> bool:
+        """Answer a probe."""
+        try:
+            return fetch(self, "/healthz").status == 200
+        except OSError:
+            return False
+
+    def ask(self, method: str, request: Any, answer: Any) -> Any:
+        """Return the answer of a unary method."""
+        service, name = method.split("/")
+        with self.channel() as channel:
+            return unary(channel, service, name, answer)(request, timeout=TIMEOUT_S)
+
+    def tables(self) -> list[str]:
+        """Return the names of all tables."""
+        listed = self.ask("regatta.v1.Tables/List", ListTablesRequest(), ListTablesResponse)
+        return [table.name for table in listed.tables]
+
+    def start_as_probed(self) -> None:
+        """Start, and return once a probe finds it healthy."""
+        self.launch()
+        wait_until(self.is_healthy, f"/healthz of {self.name}")
+
+
+@pytest.fixture
+def make_pods(tmp_path: Path, certificate: Certificate) -> Any:
+    pods: list[Pod] = []
+
+    def make(count: int) -> list[Pod]:
+        pods.extend(Pod(tmp_path / str(number), certificate, number) for number in range(count))
+        members = ",".join(f"{id_}=127.0.0.1:{pod.raft_port}" for id_, pod in enumerate(pods, 1))
+        for pod in pods:
+            pod.members = members
+        return pods
+
+    yield make
+    for pod in pods:
+        pod.kill_9()
+
+
+def test_a_pod_serves_as_its_flags_say(make_pods: Callable[[int], list[Pod]]) -> None:
+    (pod,) = make_pods(1)
+    pod.start_as_probed()
+    assert pod.tables() == ["table-1", "table-2"]
+    listed = pod.ask("regatta.v1.Cluster/MemberList", MemberListRequest(), MemberListResponse)
+    assert listed.cluster == "production"
+    (member,) = listed.members
+    assert (member.id, member.name) == ("1", "regatta-0")
+    assert list(member.clientURLs) == ["https://regatta-0.example.com:8443"]
+    with pytest.raises(grpc.RpcError) as caught:
+        pod.ask("regatta.v1.Maintenance/Hash", MemberListRequest(), MemberListResponse)
+    assert caught.value.code() is grpc.StatusCode.UNIMPLEMENTED
+    assert (pod.directory / "state-machine-1-1").is_dir()
+    assert pod.stop() == 0
+    warnings = [line for line in pod.stderr.splitlines() if "no effect" in line]
+    assert len(warnings) == len(set(warnings)) == 6
+    assert '"level":"debug"' not in pod.stderr
+
+
+def test_pods_that_start_one_after_the_other_make_a_cluster(
+    make_pods: Callable[[int], list[Pod]],
+) -> None:
+    pods = make_pods(3)
+    for pod in pods:  # the next one is only started when this one is healthy
+        pod.start_as_probed()
+    for pod in pods:
+        wait_until(lambda pod=pod: len(pod.tables()) == 2, f"tables of {pod.name}")
+        listed = pod.ask("regatta.v1.Cluster/MemberList", MemberListRequest(), MemberListResponse)
+        assert [member.name for member in listed.members] == [pod.name for pod in pods]
+    with pods[0].channel() as channel:
+        KV(channel).put(PutRequest(table=b"table-1", key=b"key", value=b"v"), timeout=TIMEOUT_S)
+    request = RangeRequest(table=b"table-1", key=b"key", linearizable=True)
+    with pods[2].channel() as channel:
+        assert KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value == b"v"
+
+
+def test_tables_are_deleted_at_the_start(stopped_daemon: Daemon) -> None:
+    for flags, names in (("--tables.names=a,b",), ["a", "b"]), (("--tables.delete=b,c",), ["a"]):
+        stopped_daemon.flags = flags
+        stopped_daemon.start()
+        with stopped_daemon.channel() as channel:
+            listing = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
+            listed = listing(ListTablesRequest(), timeout=TIMEOUT_S)
+        assert [table.name for table in listed.tables] == names
+        assert stopped_daemon.stop() == 0
+    stopped_daemon.flags = ("--tables.names=a/b",)
+    stopped_daemon.launch()
+    assert stopped_daemon.wait_for_end() == 2
+    problem = "tables.names: table must not contain '/' or control characters"
+    assert f"regatta: {problem}\nName another one.\n" in stopped_daemon.stderr

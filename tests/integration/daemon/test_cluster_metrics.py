@@ -1,0 +1,51 @@
+"""What nodes tell of each other, under the names that alerts look for."""
+
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from regatta.pb.peer_pb2 import PieceRequest
+from regatta.pb.regatta_pb2 import PutRequest, ResetRequest, ResetResponse
+from regatta.tables.snapshots.sender import Sender
+from testing.daemon import KV, unary
+from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon.scrape import scrape
+
+pytestmark = pytest.mark.long
+
+TRANSPORT = "dragonboat_transport_"
+
+
+def test_nodes_count_members_copies_and_who_is_gone(tmp_path: Path) -> None:
+    with cluster(tmp_path) as nodes:
+        with nodes[0].channel() as channel:
+            KV(channel).put(
+                PutRequest(table=b"table", key=b"key", value=b"value"), timeout=TIMEOUT_S
+            )
+        with nodes[1].channel() as channel:
+            reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
+            reset(ResetRequest(operation=ResetRequest.NODE), timeout=TIMEOUT_S)
+        assert scrape(nodes[1])(f"{TRANSPORT}received_snapshot_total") >= 1
+        given = [scrape(node)(f"{TRANSPORT}snapshot_send_success_total") for node in nodes]
+        assert given[1] == 0
+        assert given[0] + given[2] >= 1
+
+        before = scrape(nodes[0])
+        assert before("regatta_members", role="voter") == 3
+        assert before(f"{TRANSPORT}message_connections") == 2
+        assert [before("regatta_member_unfinished_tables", member=id_) for id_ in "123"] == [0] * 3
+        nodes[2].kill_9()
+        failed = f"{TRANSPORT}failed_message_connection_attempt_total"
+        wait_until(lambda: scrape(nodes[0])(failed) > before(failed), "a call that fails")
+        assert scrape(nodes[0])(f"{TRANSPORT}message_connections") == 1
+
+
+def test_a_piece_that_can_not_be_given_is_counted() -> None:
+    nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
+    sender = Sender(nothing, nothing, nothing)
+    asyncio.run(sender.answer(PieceRequest(group=10001).SerializeToString()))
+    assert (sender.sent_count, sender.failed_count) == (0, 1)

@@ -1,0 +1,187 @@
+"""Who belongs to the cluster and how tables are, as one node tells it and as three do."""
+
+import signal
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import grpc
+import pytest
+from google.protobuf.message import Message
+
+from regatta import __version__
+from regatta.pb import regatta_pb2 as pb
+from testing.daemon import Certificate, Daemon, unary
+from testing.nodes import cluster
+from testing.waiting import TIMEOUT_S, wait_until
+
+
+class Calls:
+    """Unary calls of one node, by method: calls("KV/Put", request)."""
+
+    def __init__(self, node: Daemon) -> None:
+        self.node = node
+        self.channel = node.channel()
+
+    def __call__(self, method: str, request: Message) -> Any:
+        service, _, name = method.partition("/")
+        kind = pb.DESCRIPTOR.services_by_name[service].methods_by_name[name].output_type
+        call = unary(self.channel, f"regatta.v1.{service}", name, getattr(pb, kind.name))
+        return call(request, timeout=TIMEOUT_S)
+
+
+def refusal(calls: Calls, method: str, request: Message) -> tuple[str, str]:
+    """Return the code and the text that a call ends with."""
+    with pytest.raises(grpc.RpcError) as caught:
+        calls(method, request)
+    return caught.value.code().name, caught.value.details() or ""
+
+
+@pytest.fixture(scope="module")
+def alone(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Calls]:
+    """A node by itself."""
+    with Daemon(tmp_path_factory.mktemp("alone"), certificate) as node:
+        yield Calls(node)
+
+
+@pytest.fixture(scope="module")
+def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Calls]]:
+    """Three nodes, where only Create makes tables."""
+    directory = tmp_path_factory.mktemp("three")
+    with cluster(directory, 3, "--tables.auto-create=false") as nodes:
+        yield [Calls(node) for node in nodes]
+
+
+@pytest.mark.long
+def test_a_node_alone_is_its_own_cluster(alone: Calls) -> None:
+    answer = alone("Cluster/MemberList", pb.MemberListRequest())
+    (member,) = answer.members
+    assert (answer.cluster, member.id) == ("default", "1")
+    assert member.clientURLs == [f"https://127.0.0.1:{alone.node.port}"]
+    (listed,) = alone("Members/List", pb.ListMembersRequest()).members
+    assert (listed.id, listed.role, listed.is_there) == (1, "voter", True)
+    code, text = refusal(alone, "Members/Add", pb.AddMemberRequest(id=2, address="b:1"))
+    assert (code, "--raft.initial-members" in text) == ("FAILED_PRECONDITION", True)
+
+
+@pytest.mark.long
+def test_the_status_has_every_table_and_settings_if_asked(alone: Calls) -> None:
+    alone("KV/Put", pb.PutRequest(table=b"table", key=b"key", value=b"value"))
+    status = alone("Cluster/Status", pb.StatusRequest())
+    assert (status.id, status.version) == ("1", __version__)
+    assert not status.HasField("config")
+    assert not status.errors
+    table = status.tables["table"]
+    assert (table.leader, table.raftIndex, table.raftAppliedIndex) == ("1", 2, 2)
+    assert table.dbSize > 0
+    config = alone("Cluster/Status", pb.StatusRequest(config=True)).config
+    assert config["api.address"] == f"127.0.0.1:{alone.node.port}"
+    assert config["tables.auto-create"] == "true"
+
+
+def test_clients_take_the_version_for_a_new_one() -> None:
+    major, minor = __version__.split(".")[:2]
+    assert (int(major), int(minor)) >= (0, 5)
+
+
+@pytest.mark.long
+def test_every_node_tells_the_same_members(three: list[Calls]) -> None:
+    urls = [[f"https://127.0.0.1:{calls.node.port}"] for calls in three]
+    ports = [[f"127.0.0.1:{calls.node.raft_port}"] for calls in three]
+
+    def seen(calls: Calls) -> list[tuple[str, list[str], list[str]]]:
+        members = calls("Cluster/MemberList", pb.MemberListRequest()).members
+        return [(one.id, list(one.peerURLs), list(one.clientURLs)) for one in members]
+
+    expected = list(zip("123", ports, urls, strict=True))
+    for calls in three:
+        # What clients call a node by, it says itself when it has come.
+        wait_until(lambda calls=calls: seen(calls) == expected, "all members")
+        listed = calls("Members/List", pb.ListMembersRequest()).members
+        assert [(one.id, one.role) for one in listed] == [(1, "voter"), (2, "voter"), (3, "voter")]
+
+
+@pytest.mark.long
+def test_every_node_has_the_table_at_the_same_index(three: list[Calls]) -> None:
+    three[0]("Tables/Create", pb.CreateTableRequest(name="indexes"))
+    written = three[1]("KV/Put", pb.PutRequest(table=b"indexes", key=b"key"))
+
+    def state(calls: Calls) -> tuple[str, int]:
+        table = calls("Cluster/Status", pb.StatusRequest()).tables["indexes"]
+        return table.leader, table.raftAppliedIndex
+
+    expected = str(written.header.raft_leader_id), written.header.revision
+    for calls in three:
+        wait_until(lambda calls=calls: state(calls) == expected, "the write on every node")
+
+
+@pytest.mark.long
+def test_a_node_leads_a_table_that_it_was_given(three: list[Calls]) -> None:
+    three[0]("Tables/Create", pb.CreateTableRequest(name="given"))
+    put = pb.PutRequest(table=b"given", key=b"key")
+    leader = three[0]("KV/Put", put).header.raft_leader_id
+    wanted = leader % 3 + 1
+    request = pb.TransferRequest(table="given", id=wanted)
+    assert three[0]("Members/Transfer", request).table_count == 1
+    wait_until(lambda: three[0]("KV/Put", put).header.raft_leader_id == wanted, "the new leader")
+    assert refusal(three[0], "Members/Transfer", pb.TransferRequest(id=7))[0] == "NOT_FOUND"
+
+
+FIRST_USES: dict[str, Callable[[str], Message]] = {
+    "KV/Range": lambda name: pb.RangeRequest(table=name.encode(), key=b"key", linearizable=True),
+    "KV/Put": lambda name: pb.PutRequest(table=name.encode(), key=b"key"),
+    "KV/DeleteRange": lambda name: pb.DeleteRangeRequest(table=name.encode(), key=b"key"),
+    "KV/Txn": lambda name: pb.TxnRequest(table=name.encode()),
+    "Tables/Delete": lambda name: pb.DeleteTableRequest(name=name),
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("method", FIRST_USES)
+def test_a_new_table_is_known_to_a_node_that_was_behind(three: list[Calls], method: str) -> None:
+    name, maker, behind = method.replace("/", " "), three[0], three[1]
+    behind.node.process.send_signal(signal.SIGSTOP)
+    try:
+        maker("Tables/Create", pb.CreateTableRequest(name=name))
+    finally:
+        behind.node.process.send_signal(signal.SIGCONT)
+    behind(method, FIRST_USES[method](name))
+
+
+@pytest.mark.long
+def test_reads_that_may_be_old_find_a_new_table_as_well(three: list[Calls]) -> None:
+    for number in range(6):
+        three[number % 3]("Tables/Create", pb.CreateTableRequest(name=f"read {number}"))
+        request = pb.RangeRequest(table=b"read %d" % number, key=b"\0", range_end=b"\0")
+        assert three[(number + 1) % 3]("KV/Range", request).count == 0
+
+
+@pytest.mark.long
+def test_what_was_made_and_deleted_is_listed_so_on_every_node(three: list[Calls]) -> None:
+    def names(calls: Calls) -> set[str]:
+        return {table.name for table in calls("Tables/List", pb.ListTablesRequest()).tables}
+
+    for number in range(6):
+        name, calls, other = f"listed {number}", three[number % 3], three[(number + 1) % 3]
+        calls("Tables/Create", pb.CreateTableRequest(name=name))
+        assert name in names(other)
+        code, text = refusal(other, "Tables/Create", pb.CreateTableRequest(name=name))
+        assert (code, text) == ("INVALID_ARGUMENT", "table already exists")
+        calls("Tables/Delete", pb.DeleteTableRequest(name=name))
+        assert name not in names(other)
+
+
+@pytest.mark.long
+def test_a_node_that_is_left_alone_still_tells_what_it_knows(tmp_path: Path) -> None:
+    with cluster(tmp_path) as nodes:
+        calls = Calls(nodes[0])
+        calls("Tables/Create", pb.CreateTableRequest(name="known"))
+        for node in nodes[1:]:
+            node.kill_9()
+        (table,) = calls("Tables/List", pb.ListTablesRequest()).tables
+        assert table.name == "known"
+        assert calls("KV/Range", pb.RangeRequest(table=b"known", key=b"key")).count == 0
+        missing = refusal(calls, "KV/Range", pb.RangeRequest(table=b"unknown", key=b"key"))
+        assert missing == ("NOT_FOUND", "table not found")
+        assert len(calls("Cluster/MemberList", pb.MemberListRequest()).members) == 3
+        assert "known" in calls("Cluster/Status", pb.StatusRequest()).tables

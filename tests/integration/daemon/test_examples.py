@@ -1,0 +1,50 @@
+"""What README.md and docs/examples.md show of curl and grpcurl is what a new node answers."""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from testing.daemon import Certificate, Daemon
+from testing.prerequisites import grpcurl_path, needs_curl
+from testing.waiting import TIMEOUT_S
+
+pytestmark = pytest.mark.long
+
+ROOT = Path(__file__).parents[3]
+EXAMPLE = re.compile(r"```sh\n((?:curl|grpcurl) .*?)\n```\n```text\n(.*?)\n```", re.DOTALL)
+
+
+@pytest.fixture
+def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
+    """A new node, to which the example client has written."""
+    with Daemon(tmp_path, certificate, "--api.reflection-api") as daemon:
+        command = [sys.executable, str(ROOT / "docs/examples/client.py")]
+        command += [f"localhost:{daemon.port}", str(certificate.certificate_path)]
+        subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
+        yield daemon
+
+
+@needs_curl
+@pytest.mark.parametrize("document", ["README.md", "docs/examples.md"])
+def test_the_documents_show_what_a_new_node_answers(node: Daemon, document: str) -> None:
+    text = (ROOT / document).read_text()
+    path = os.environ["PATH"]
+    if "grpcurl" in text:
+        path = f"{grpcurl_path().parent}:{path}"
+    examples = EXAMPLE.findall(text)
+    assert examples
+    for command, output in examples:
+        here = command.replace(":8443", f":{node.port}")
+        done = subprocess.run(
+            ["bash", "-c", here],
+            env=os.environ | {"PATH": path},
+            capture_output=True,
+            timeout=TIMEOUT_S,
+            check=True,
+        )
+        assert done.stdout.decode().rstrip("\n") == output, command

@@ -1,0 +1,318 @@
+"""Nodes come into a cluster, leave it and move, while it serves."""
+
+import re
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import grpc
+import pytest
+
+from regatta.cli.subcommands.members import followed
+from regatta.pb.regatta_pb2 import MemberStatus, PutRequest
+from regatta_client.cluster import to_member_status
+from testing.daemon import KV, Certificate, Daemon, free_port
+from testing.nodes import cluster, make_joining_node, make_nodes, running
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon.members import (
+    Patched,
+    change,
+    command,
+    is_known,
+    members,
+    put_in_place,
+)
+from tests.integration.daemon.node_calls import keys, metrics, put, readiness
+
+EXTRA = 1 << 20  # a feature that no version has
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
+    """Three nodes that serve, and any that a test adds to the list."""
+    with cluster(tmp_path) as nodes:
+        yield nodes
+
+
+@pytest.mark.parametrize(
+    ("copied_bytes", "copying_bytes", "shown"),
+    [
+        (0, 0, "3/4"),
+        (439 << 20, 1000 << 20, "3/4 (43% of 1,000 MiB)"),
+        (9, 8, "3/4 (100% of 1 MiB)"),
+    ],
+)
+def test_people_see_how_far_a_copy_is(copied_bytes: int, copying_bytes: int, shown: str) -> None:
+    status = MemberStatus(table_count=3, unfinished_count=1)
+    status.copied_bytes, status.copying_bytes = copied_bytes, copying_bytes
+    assert followed(to_member_status(status)) == shown
+
+
+@pytest.mark.long
+def test_a_new_node_takes_the_place_of_one_that_is_lost(nodes: list[Daemon]) -> None:
+    for number in range(30):
+        put(nodes[number % 3], b"%02d" % number)
+    written = keys(nodes[0], linearizable=True)
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    lost = nodes[1]
+    lost.kill_9()
+    nodes.append(make_joining_node(nodes, 4))
+    new = nodes[3]
+    new.launch()
+    new.wait_for_line("node 4 is to be taken in: `regatta members add 4` does it")
+    said = change(nodes[0], "replace", 2, 4, f"127.0.0.1:{new.raft_port}")
+    assert "--raft.node-id=4" in said
+    new.wait_until_serving()
+    assert keys(new) == written
+    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost one to be forgotten")
+    # It has missed all of that, and is told so.
+    lost.launch()
+    assert lost.wait_for_end() == 0
+    assert "this one was removed from the cluster" in lost.stderr
+    refused = command(nodes[0], "add", 2, f"127.0.0.1:{lost.raft_port}")
+    assert refused.returncode == 1
+    assert "node 2 was removed, and its id never comes back" in refused.stderr
+    # Two of the three go on without the third.
+    nodes[2].kill_9()
+    put(new, b"after")
+    assert keys(nodes[0], linearizable=True) == [*written, b"after"]
+
+
+@pytest.mark.long
+def test_a_node_that_is_removed_answers_its_calls_before_it_ends(nodes: list[Daemon]) -> None:
+    put(nodes[2], b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    removed = nodes[2]
+    with removed.channel() as channel, ThreadPoolExecutor(20) as pool:
+        calls = [pool.submit(put_until_gone, channel, number) for number in range(20)]
+        change(nodes[0], "remove", 3)
+        assert removed.wait_for_end() == 0
+        ends = {call.result() for call in calls}
+    assert all("failed to connect" in end for end in ends), ends  # and none is cut off
+    assert removed.stderr.count("the node stops for good") == 1
+    # Whoever starts it once more, such as a service manager, finds that it is no failure either.
+    removed.launch()
+    assert removed.wait_for_end() == 0
+
+
+def put_until_gone(channel: grpc.Channel, number: int) -> str:
+    """Put a pair again and again until nobody answers; return what is said then."""
+    pair = PutRequest(table=b"table", key=b"%d" % number, value=b"value")
+    while True:
+        try:
+            KV(channel).put(pair, timeout=TIMEOUT_S)
+        except grpc.RpcError as error:
+            return str(error.details())
+
+
+@pytest.mark.long
+def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) -> None:
+    nodes = make_nodes(tmp_path, 3)
+    elsewhere = f"--raft.listen-address=127.0.0.1:{free_port()}"  # than it says
+    nodes[2].flags = (*nodes[2].flags, elsewhere)
+    try:
+        for node in nodes:
+            node.launch()
+        for node in nodes[:2]:
+            node.wait_until_serving()
+        put(nodes[0], b"key")
+        for number in (1, 2):  # a new connection counts as a sign of life for a moment
+            nodes[2].wait_for_line(f"connected to node {number}")
+        reason = re.compile("node 3 can't lead now: nodes 1, 2 can't call it")
+        wait_until(
+            lambda: reason.search(command(nodes[0], "transfer", 3).stderr),
+            "node 3 to say whom it hears",
+        )
+        assert metrics(nodes[0])['regatta_member_can_lead{member="3"}'] == 0
+    finally:
+        for node in nodes:
+            node.kill_9()
+
+
+@pytest.mark.long
+def test_a_node_that_was_added_by_mistake_leaves_again(nodes: list[Daemon]) -> None:
+    put(nodes[0], b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    done = command(nodes[1], "add", 4, f"127.0.0.1:{free_port()}")
+    assert done.returncode == 0, done.stderr
+
+    def waits() -> bool:
+        status = members(nodes[1])[4]
+        known = status.is_there, status.unfinished_count, status.waits_for
+        return known == (False, 2, "node 4")
+
+    wait_until(waits, "both groups to wait for the node")
+    put(nodes[0], b"more")  # nobody waits for it
+    change(nodes[2], "remove", 4)
+    assert members(nodes[2]).keys() == {1, 2, 3}
+
+
+@pytest.mark.long
+def test_what_would_end_the_quorum_is_refused(nodes: list[Daemon]) -> None:
+    put(nodes[0], b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    nodes[2].kill_9()
+    wait_until(lambda: not members(nodes[0])[3].is_there, "node 3 to be missed")
+    refused = command(nodes[0], "remove", 2)
+    assert refused.returncode == 1
+    assert re.search("would vote then, 1, 3, these can't be reached: 3. Start", refused.stderr)
+    unknown = command(nodes[0], "remove", 7)
+    assert "there is no node 7 in this cluster" in unknown.stderr
+    change(nodes[0], "remove", 3)
+    assert members(nodes[0]).keys() == {1, 2}
+
+
+@pytest.mark.long
+def test_a_node_moves_to_another_port(nodes: list[Daemon]) -> None:
+    put(nodes[0], b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    moved = nodes[2]
+    moved.stop()
+    moved.raft_port = free_port()
+    address = f"127.0.0.1:{moved.raft_port}"
+    own = "--raft.address", "--raft.listen-address"
+    moved.flags = tuple(flag for flag in moved.flags if not flag.startswith(own))
+    moved.start()
+    wait_until(lambda: members(nodes[0])[3].address == address, "the new address")
+    nodes[0].kill_9()  # so the other two have to reach each other
+    put(nodes[1], b"more")
+    assert keys(moved, linearizable=True) == [b"key", b"more"]
+
+
+@pytest.mark.long
+def test_the_first_list_is_enough_for_a_new_node(nodes: list[Daemon]) -> None:
+    """Of that one node is left, which does not lead."""
+    first, second, third = nodes
+    put(first, b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    put_in_place(nodes, first, 2, 4)
+    put_in_place(nodes, first, 3, 5)
+    first.restart()
+    new = make_joining_node([first, second, third], 6)
+    nodes.append(new)
+    new.launch()
+    change(first, "add", 6, f"127.0.0.1:{new.raft_port}")
+    new.wait_until_serving()
+    assert keys(new, linearizable=True) == [b"key"]
+
+
+@pytest.mark.long
+def test_a_node_that_was_away_finds_those_that_came_meanwhile(nodes: list[Daemon]) -> None:
+    first, second, away = nodes
+    put(first, b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    away.stop()
+    fourth = put_in_place(nodes, second, 1, 4)
+    command(second, "transfer", 4)
+    away.start()
+    put(fourth, b"more")
+    wait_until(lambda: keys(away, linearizable=True) == [b"key", b"more"], "what it has missed")
+    away.stop()
+    fifth = put_in_place(nodes, fourth, 2, 5)
+    sixth = put_in_place(nodes, fifth, 4, 6)
+    # It has known nodes 2 and 4.
+    others = [flag for flag in away.flags if not flag.startswith("--raft.initial-members")]
+    away.flags = (*others, f"--raft.initial-members=6=127.0.0.1:{sixth.raft_port}")
+    away.start()
+    put(sixth, b"now")
+    assert keys(away, linearizable=True) == [b"key", b"more", b"now"]
+
+
+@pytest.mark.long
+def test_a_new_node_takes_the_address_of_the_one_that_is_lost(nodes: list[Daemon]) -> None:
+    put(nodes[0], b"key")
+    wait_until(lambda: is_known(nodes), "a record of the members")
+    lost = nodes[1]
+    lost.kill_9()
+    new = make_joining_node(nodes, 4)
+    nodes.append(new)
+    new.raft_port = lost.raft_port
+    place = f"127.0.0.1:{new.raft_port}"
+    done = command(nodes[0], "replace", 2, 4, place)
+    assert done.returncode == 0, done.stderr
+    assert f"=127.0.0.1:{nodes[0].raft_port},3=" in done.stdout  # and not where node 2 was
+    new.start()
+    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost one to be forgotten")
+    nodes[2].kill_9()
+    put(new, b"more")
+    assert keys(nodes[0], linearizable=True) == [b"key", b"more"]
+
+
+@pytest.mark.smoke
+def test_one_node_becomes_three(tmp_path: Path) -> None:
+    first = Daemon(tmp_path / "node-1", Certificate.make(tmp_path))
+    first.directory.mkdir()
+    nodes = [first]
+    with running(nodes):
+        put(first, b"key")
+        alone = command(first, "add", 2, "127.0.0.1:1")
+        assert "start it with --raft.initial-members=1=<its address>" in alone.stderr
+        first.stop()
+        first.flags = (f"--raft.initial-members=1=127.0.0.1:{first.raft_port}",)
+        first.start()
+        put(first, b"more")
+        wait_until(lambda: is_known(nodes), "a record of the members")
+        for number in (2, 3):
+            nodes.append(make_joining_node(nodes, number))
+            nodes[-1].launch()
+            change(first, "add", number, f"127.0.0.1:{nodes[-1].raft_port}")
+            nodes[-1].wait_until_serving()
+        first.kill_9()
+        put(nodes[2], b"without it")
+        assert keys(nodes[1], linearizable=True) == [b"key", b"more", b"without it"]
+
+
+@pytest.mark.long
+def test_what_an_older_version_does_not_know_waits_until_all_are_newer(tmp_path: Path) -> None:
+    nodes = make_nodes(tmp_path, 3)
+    for node in nodes:
+        node.__class__ = Patched  # the same node, of another version
+        node.features = 1 | EXTRA  # type: ignore[attr-defined]
+    older = nodes[2]
+    older.features = 0  # type: ignore[attr-defined]
+    with running(nodes):
+        put(older, b"key")
+        refused = command(nodes[0], "add", 4, "127.0.0.1:1")
+        assert "node 3 has a version that can't change members: start a newer" in refused.stderr
+        older.features = 1  # type: ignore[attr-defined]
+        older.restart()
+        wait_until(lambda: is_known(nodes), "a record of the members")
+        put(older, b"more")  # it need not know the extra one, as long as that is not in use
+        older.features = 1 | EXTRA  # type: ignore[attr-defined]
+        older.restart()
+        time.sleep(2.5)  # by now it is
+        older.stop()
+        older.features = 1  # type: ignore[attr-defined]
+        older.launch()
+        nodes[0].wait_for_line("which lacks what the cluster uses by now: start a newer one there")
+        lonely = "no leader is known of the catalogue"
+        wait_until(lambda: lonely in readiness(older), "the node to find nobody")
+        assert keys(nodes[1], linearizable=True) == [b"key", b"more"]
+
+
+@pytest.mark.long
+def test_a_drained_node_leads_nothing_until_it_is_taken_back(nodes: list[Daemon]) -> None:
+    for number in range(8):
+        with nodes[0].channel() as channel:
+            pair = PutRequest(table=b"table %d" % number, key=b"key", value=b"1")
+            KV(channel).put(pair, timeout=TIMEOUT_S)
+    wait_until(lambda: is_known(nodes), "a record of the members")
+
+    def led(node: int) -> int:
+        return members(nodes[0])[node].led_count
+
+    wait_until(lambda: sum(map(led, (1, 2, 3))) == 8, "leaders")
+    assert command(nodes[0], "transfer", 2).returncode == 0
+    wait_until(lambda: led(2) == 8, "node 2 to lead all tables")
+    assert re.search("^2 +voter, drained", command(nodes[0], "drain", 2).stdout, re.MULTILINE)
+    wait_until(lambda: led(2) == 0, "others to lead")
+    refused = command(nodes[0], "transfer", 2)
+    assert "node 2 can't lead now: it is drained" in refused.stderr
+    nodes[1].restart()
+    nodes[0].restart()  # which leaves its tables to others
+    wait_until(lambda: sum(map(led, (1, 3))) == 8, "others to lead again")
+    assert led(2) == 0
+    command(nodes[0], "undrain", 2)
+    wait_until(lambda: not command(nodes[0], "transfer", 2).returncode, "it to be taken back")
+    wait_until(lambda: led(2) == 8, "node 2 to lead all tables")

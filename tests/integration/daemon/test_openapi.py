@@ -1,0 +1,116 @@
+"""The OpenAPI description is that of the routes, and what a daemon answers is as it says."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from copy import deepcopy
+from pathlib import Path
+from typing import Any
+
+import pytest
+from jsonschema import ValidationError
+from openapi_schema_validator import OAS31Validator
+from openapi_spec_validator import validate
+
+from regatta.server.api.rest import ROUTES, WATCH
+from testing.daemon import Daemon
+from tests.integration.daemon.rest import Answer, send_http1
+
+FILE = Path(__file__).parents[3] / "docs/openapi/regatta.json"
+DESCRIPTION: dict[str, Any] = json.loads(FILE.read_text())
+
+PAIR = {"table_text": "table", "key_text": "key"}
+# In this order, so that there is something to answer.
+REQUESTS: list[tuple[str, dict[str, Any]]] = [
+    ("/v1/tables/create", {"name": "table", "config": {}}),
+    ("/v1/kv/put", PAIR | {"value_text": "old"}),
+    ("/v1/kv/put", PAIR | {"value": "AP8=", "prev_kv": True}),
+    ("/v1/kv/range", PAIR),
+    ("/v1/kv/range", {"table": "dGFibGU=", "key": "AA==", "range_end": "AA==", "limit": "5"}),
+    ("/v1/kv/put", PAIR | {"value_text": "1", "ttl_ms": "60000"}),
+    ("/v1/kv/touch", PAIR | {"ttl_ms": "90000"}),
+    ("/v1/kv/increment", PAIR | {"by": "2"}),
+    ("/v1/kv/touch", PAIR | {"add_ttl_ms": "90000"}),
+    ("/v1/kv/increment", PAIR | {"by": "2", "ttl_ms": "60000"}),
+    ("/v1/kv/range", PAIR),
+    ("/v1/tables/list", {}),
+    ("/v1/maintenance/hash", {}),
+    ("/v1/kv/deleterange", PAIR | {"prev_kv": True}),
+    ("/v1/tables/raiserevision", {"name": "table", "above": "1000"}),
+    ("/v1/tables/delete", {"name": "table"}),
+    ("/v1/maintenance/reset", {"operation": "NODE"}),
+]
+
+
+@pytest.mark.long
+def test_the_description_is_what_its_program_makes() -> None:
+    program = FILE.with_name("generate.py")
+    made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)
+    assert FILE.read_text() == made.stdout, "run make openapi"
+
+
+def test_the_description_is_valid_and_has_every_route() -> None:
+    validate(DESCRIPTION)
+    assert list(DESCRIPTION["paths"]) == [*ROUTES, WATCH]
+
+
+def strict(node: Any) -> Iterator[dict[str, Any]]:
+    """Yield every schema of an object, so that it can be closed to other fields."""
+    if isinstance(node, dict):
+        if "properties" in node:
+            yield node
+        for item in node.values():
+            yield from strict(item)
+
+
+@pytest.fixture(scope="module")
+def closed() -> dict[str, Any]:
+    """The description, but that no object may have other fields than it names."""
+    made = deepcopy(DESCRIPTION)
+    for schema in strict(made["components"]["schemas"]):
+        schema["additionalProperties"] = False
+    return made
+
+
+def check(closed: dict[str, Any], message: str, value: Any) -> None:
+    """Raise ValidationError if *value* is no such message."""
+    schema = closed | {"$ref": f"#/components/schemas/{message}"}
+    OAS31Validator(schema).validate(value)
+
+
+def name_of(content: dict[str, Any]) -> str:
+    """Return the name of the message that is the content of a body."""
+    return str(content["content"]["application/json"]["schema"]["$ref"]).rpartition("/")[2]
+
+
+def send(daemon: Daemon, path: str, request: Any) -> Answer:
+    return send_http1(daemon, "POST", path, {}, json.dumps(request).encode())
+
+
+@pytest.mark.parametrize("options", ["", "?text=1", "?defaults=1", "?text=1&defaults=1"])
+@pytest.mark.long
+def test_a_daemon_answers_what_the_description_says(
+    daemon: Daemon, closed: dict[str, Any], options: str
+) -> None:
+    assert {path for path, _ in REQUESTS} == set(ROUTES)
+    for path, request in REQUESTS:
+        operation = DESCRIPTION["paths"][path]["post"]
+        check(closed, name_of(operation["requestBody"]), request)
+        answer = send(daemon, path + options, request)
+        assert answer.status == 200, answer.body
+        check(closed, name_of(operation["responses"]["200"]), answer.json)
+
+
+@pytest.mark.long
+def test_errors_are_as_the_description_says(daemon: Daemon, closed: dict[str, Any]) -> None:
+    for path in ROUTES:
+        answer = send(daemon, path, [])
+        assert answer.status == 400
+        operation = DESCRIPTION["paths"][path]["post"]
+        check(closed, name_of(operation["responses"]["default"]), answer.json)
+
+
+def test_an_answer_with_another_field_would_be_noticed(closed: dict[str, Any]) -> None:
+    with pytest.raises(ValidationError, match="deletd"):
+        check(closed, "DeleteRangeResponse", {"deletd": "1"})

@@ -1,0 +1,404 @@
+"""Most nodes are lost for good: one that is left begins a new cluster with all that it has."""
+
+import itertools
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import grpc
+import pytest
+
+from regatta.cluster.members.recovery import force_new_cluster
+from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
+from regatta.raft import (
+    ChangeKind,
+    ConfChange,
+    ConfState,
+    Entry,
+    encode_conf_change,
+    encode_conf_state,
+)
+from regatta.storage import RaftLog, ReadSnapshot, TableState
+from regatta.storage.opening import Stores, open_stores
+from regatta_client import Client, OutOfRange
+from testing.daemon import KV, Certificate, Daemon
+from testing.nodes import hash_of, make_joining_node, make_nodes
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon.filling import fill
+from tests.integration.daemon.members import is_known
+
+pytestmark = pytest.mark.long
+# Runs the command, and dies after a step of it.
+DYING = """
+import importlib, os, signal, sys
+from regatta.cli import main
+module = importlib.import_module(sys.argv[1])
+step = getattr(module, sys.argv[2])
+def last_step(*arguments, **named):
+    step(*arguments, **named)
+    os.kill(os.getpid(), signal.SIGKILL)
+setattr(module, sys.argv[2], last_step)
+cli.main(sys.argv[3:])
+"""
+# A node that gives others one piece of a table, and the next one after days.
+STINGY = """
+import sys
+from regatta.base import limits
+limits.copy_bytes_per_second = 1.0
+from regatta.cli.main import main
+sys.exit(main())
+"""
+# A node that makes no checkpoint before it stops.
+HASTY = STINGY.replace("copy_bytes_per_second = 1.0", "checkpoint_interval_s = 1000.0")
+# Logs keep all of the catalogue, and next to nothing of a table.
+FEW_OF_TABLES = (
+    "--raft.log-kept-bytes=100000",
+    "--raft.snapshot-entries=100",
+    "--raft.compaction-overhead=10",
+)
+TABLES = (b"one", b"two", b"three")
+NEW = "--raft.cluster-id=2"
+Written = dict[tuple[bytes, bytes], bytes]
+
+
+class StingyDaemon(Daemon):
+    """A node from which nobody gets all that it has."""
+
+    def command(self) -> list[str]:
+        """Return the command line."""
+        return [sys.executable, "-c", STINGY, *super().command()[3:]]
+
+
+class HastyDaemon(Daemon):
+    """A node whose newest tables are in its logs alone."""
+
+    def command(self) -> list[str]:
+        """Return the command line."""
+        return [sys.executable, "-c", HASTY, *super().command()[3:]]
+
+
+@pytest.fixture
+def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
+    """Three nodes that serve."""
+    nodes = make_nodes(tmp_path, 3)
+    try:
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            node.wait_until_serving()
+        yield nodes
+    finally:
+        for node in nodes:
+            node.kill_9()
+
+
+def write_until_killed(node: Daemon, written: Written, some: threading.Event) -> None:
+    """Put pairs, and note those that are acknowledged."""
+    with node.channel() as channel:
+        stub = KV(channel)
+        for number in range(1_000_000):
+            table, key = TABLES[number % 3], b"%06d" % (number % 300)
+            value = b"%d" % number
+            try:
+                stub.put(PutRequest(table=table, key=key, value=value), timeout=10)
+            except grpc.RpcError:
+                written.pop((table, key), None)  # it may have taken effect
+                return
+            written[table, key] = value
+            if number == 600:
+                some.set()
+
+
+def lose_most(nodes: list[Daemon]) -> Written:
+    """Kill all nodes while the first one takes writes; return what it has acknowledged."""
+    written: Written = {}
+    some = threading.Event()
+    writer = threading.Thread(target=write_until_killed, args=(nodes[0], written, some))
+    writer.start()
+    assert some.wait(TIMEOUT_S)
+    for node in nodes:
+        node.process.send_signal(signal.SIGKILL)
+    for node in nodes:
+        node.wait_for_end()
+    writer.join()
+    return written
+
+
+def recover(
+    node: Daemon, *flags: str, program: tuple[str, ...] = ("-m", "regatta")
+) -> subprocess.CompletedProcess[str]:
+    """Run the command with the flags of a node."""
+    command = node.command()
+    given = command[command.index("--dev-mode") + 1 :]
+    return subprocess.run(
+        [sys.executable, *program, "recover", *given, *flags],
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+    )
+
+
+def members(node: Daemon, *words: str) -> str:
+    """Run `regatta members` against a node."""
+    flags = [
+        f"--address=https://localhost:{node.port}",
+        f"--ca={node.certificate.certificate_path}",
+    ]
+    done = subprocess.run(
+        [sys.executable, "-m", "regatta", "members", *words, *flags],
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def check_all_there(node: Daemon, written: Written) -> None:
+    with node.channel() as channel:
+        stub = KV(channel)
+        for (table, key), value in written.items():
+            request = RangeRequest(table=table, key=key, linearizable=True)
+            (pair,) = stub.range(request, timeout=TIMEOUT_S).kvs
+            assert pair.value == value
+
+
+def new_node(place: Path, number: int, known: Daemon) -> Daemon:
+    """Return a node that joins one that is there."""
+    place.mkdir()
+    node = Daemon(place, known.certificate)
+    node.flags = (
+        *(f"--raft.node-id={number}", NEW),
+        f"--raft.initial-members=1=127.0.0.1:{known.raft_port}",
+    )
+    return node
+
+
+def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_path: Path) -> None:
+    written = lose_most(nodes)
+    survivor, former, lost = nodes
+    shutil.rmtree(lost.directory)
+    done = recover(survivor, "--force-new-cluster", NEW)
+    assert done.returncode == 0, done.stderr
+    assert "LOST" in done.stdout
+    assert "two" in done.stdout
+    survivor.flags = (NEW, f"--raft.initial-members=1=127.0.0.1:{survivor.raft_port}")
+    survivor.start()
+    check_all_there(survivor, written)
+    added = [new_node(tmp_path / f"new-{number}", number, survivor) for number in (4, 5)]
+    try:
+        for number, node in zip((4, 5), added, strict=True):
+            members(survivor, "add", str(number), f"127.0.0.1:{node.raft_port}")
+            node.launch()
+        for node in added:
+            node.wait_until_serving()
+        assert "all tables have followed" in members(survivor, "list", "--wait")
+        with added[1].channel() as channel:
+            for table in TABLES[0], b"created later":
+                request = PutRequest(table=table, key=b"later", value=b"later")
+                assert 10**15 < KV(channel).put(request, timeout=TIMEOUT_S).header.revision < 2**53
+        wait_until(lambda: len({hash_of(node) for node in (survivor, *added)}) == 1, "equal hashes")
+        # Two of the three go on without it, as in any cluster.
+        survivor.kill_9()
+        check_all_there(added[0], written | {(TABLES[0], b"later"): b"later"})
+        survivor.start()
+        # One of the former cluster comes back.
+        former.launch()
+        former.wait_for_line("node 1 refuses: expected cluster 2, and 1 came")
+        survivor.wait_for_line("is refused: expected cluster 2, and 1 came")
+        assert "node 2" not in members(survivor, "list")
+    finally:
+        for node in added:
+            node.kill_9()
+
+
+STEPS = (
+    ("regatta.cli.subcommands.recover", "mark"),
+    ("regatta.cli.subcommands.recover", "move"),
+    ("regatta.cluster.members.recovery", "apply_logs"),
+    ("regatta.cluster.members.recovery", "raise_revisions"),
+    ("regatta.cluster.members.recovery", "replace_members"),
+    ("regatta.cluster.members.recovery", "force_new_cluster"),
+)
+
+
+def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
+    nodes: list[Daemon], tmp_path: Path
+) -> None:
+    node, saved = nodes[0], tmp_path / "saved"
+    assert "another regatta is running on" in recover(node, "--force-new-cluster", NEW).stderr
+    written = lose_most(nodes)
+    shutil.copytree(node.directory, saved)
+    old_flags = node.flags
+    new_flags = (NEW, f"--raft.initial-members=1=127.0.0.1:{node.raft_port}")
+    for step in STEPS:
+        shutil.rmtree(node.directory)
+        shutil.copytree(saved, node.directory)
+        node.flags = old_flags
+        dying = recover(node, "--force-new-cluster", NEW, program=("-c", DYING, *step))
+        assert dying.returncode == -signal.SIGKILL, dying.stderr
+        # Neither the old cluster nor the new one gets it before it is done.
+        for flags in (old_flags, new_flags):
+            node.flags = flags
+            node.launch()
+            assert node.wait_for_end() == 1, step
+        node.flags = old_flags
+        done = recover(node, "--force-new-cluster", NEW)
+        assert done.returncode == 0, done.stderr
+        node.flags = new_flags
+        node.start()
+        check_all_there(node, written)
+        node.kill_9()
+
+
+def test_it_is_refused_where_there_is_a_better_way(nodes: list[Daemon]) -> None:
+    node, nowhere = nodes[0], nodes[0].directory / "nowhere"
+    node.kill_9()
+    done = recover(node, "--force-new-cluster", NEW)
+    assert done.returncode == 1
+    assert "nodes 2, 3 answer, so that most of nodes 1, 2, 3 are there" in done.stderr
+    for flags, expected in (
+        ((NEW,), "nothing is done without --force-new-cluster"),
+        (("--force-new-cluster",), "--raft.cluster-id must be given"),
+        (("--force-new-cluster", "--raft.cluster-id=1"), "cluster 1 is not new"),
+        (("--force-new-cluster", NEW, "--raft.node-id=7"), "there is no data of node 7"),
+        (("--dry-run", f"--raft.wal-dir={nowhere}"), "there is no log in"),
+    ):
+        done = recover(node, *flags)
+        assert (done.returncode, expected in done.stderr) == (2, True), done.stderr
+    assert not nowhere.exists()
+    assert "(the catalogue)" in recover(node, "--dry-run").stdout
+    # Nothing has changed: it is one of the three again.
+    node.start()
+    wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal hashes")
+
+
+def test_changes_of_the_old_members_have_no_effect(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    """One is in the log, and nobody here knows whether it was committed."""
+    daemon = Daemon(tmp_path, certificate)
+    with daemon:
+        with daemon.channel() as channel:
+            KV(channel).put(
+                PutRequest(table=TABLES[0], key=b"before", value=b"1"), timeout=TIMEOUT_S
+            )
+        daemon.stop()
+        stores = open_stores(tmp_path / "raft", tmp_path / "state-machine-1-1")
+        try:
+            append_change(stores)
+            before = tables_of(stores)
+            force_new_cluster(stores, 1)
+            after = tables_of(stores)
+            assert {one.membership for one in after} == {encode_conf_state(ConfState((1,)))}
+            for old, new in zip(before, after, strict=True):
+                assert new.applied_index == old.applied_index + 1
+                assert (new.incarnation != old.incarnation) == bool(new.name)
+        finally:
+            stores.close()
+        daemon.start()
+        with daemon.channel() as channel:
+            KV(channel).put(
+                PutRequest(table=TABLES[0], key=b"after", value=b"1"), timeout=TIMEOUT_S
+            )
+        check_all_there(daemon, {(TABLES[0], b"before"): b"1", (TABLES[0], b"after"): b"1"})
+
+
+def tables_of(stores: Stores) -> list[TableState]:
+    with ReadSnapshot(stores.data) as snapshot:
+        return snapshot.groups()
+
+
+def append_change(stores: Stores) -> None:
+    """Have each log take a node in, as its last entry."""
+    kind, change = encode_conf_change(ConfChange(((ChangeKind.ADD_NODE, 2),)))
+    log = RaftLog(stores.log, -1)
+    for group, state in log.states().items():
+        entry = Entry(state.term, log.last_index(group) + 1, kind, change)
+        log.group(group, state).append([entry])
+    log.close()
+    log.run()
+    RaftLog(stores.log, -1).replay()
+
+
+def is_compacted(node: Daemon, table: str) -> bool:
+    """Write more to a table, and return whether a node's log lacks its first entries by now."""
+    with Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    ) as db:
+        db.table(table).put("more", bytes(100_000))
+        try:
+            with db.table(table).watch(since=2):
+                return False
+        except OutOfRange:
+            return True
+
+
+@pytest.mark.parametrize("is_new", [True, False], ids=["new member", "tables made while away"])
+def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
+    tmp_path: Path, is_new: bool
+) -> None:
+    nodes = make_nodes(tmp_path, 2 if is_new else 3, *FEW_OF_TABLES)
+    for node in nodes[:2]:
+        node.__class__ = StingyDaemon
+    try:
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            node.wait_until_serving()
+        if is_new:
+            nodes.append(make_joining_node(nodes, 3, *FEW_OF_TABLES))
+        new = nodes[2]
+        new.kill_9()
+        fill(nodes[0], 1000, 2000, tables=6)
+        for node, number in itertools.product(nodes[:2], range(6)):
+            wait_until(partial(is_compacted, node, f"table {number}"), "a short log")
+        new.launch()
+        if is_new:
+            wait_until(lambda: is_known(nodes[:2]), "a record of the members")
+            members(nodes[0], "add", "3", f"127.0.0.1:{new.raft_port}")
+        for group in range(10001, 10007):
+            new.wait_for_line(f"group {group} is copied from another node")
+        for node in nodes:
+            node.kill_9()
+        done = recover(new, "--force-new-cluster", NEW)
+        assert done.returncode == 1
+        assert "tables that were yet to be copied to node 3: " in done.stderr
+        missing = done.stderr.splitlines()[0].rpartition(": ")[2].split(", ")
+        done = recover(new, "--force-new-cluster", NEW, "--accept-missing-tables")
+        assert done.returncode == 0, done.stderr
+        new.flags = ("--raft.node-id=3", NEW)
+        new.start()
+        table = missing[-1].encode()
+        with new.channel() as channel:
+            stub = KV(channel)
+            everything = RangeRequest(table=table, key=b"\0", range_end=b"\0", count_only=True)
+            assert stub.range(everything, timeout=TIMEOUT_S).count == 0
+            stub.put(PutRequest(table=table, key=b"key", value=b"new"), timeout=TIMEOUT_S)
+        check_all_there(new, {(table, b"key"): b"new"})
+    finally:
+        for node in nodes:
+            node.kill_9()
+
+
+def test_tables_that_only_the_logs_have_are_told(tmp_path: Path, certificate: Certificate) -> None:
+    with HastyDaemon(tmp_path, certificate) as daemon:
+        with daemon.channel() as channel:
+            for table in TABLES:
+                KV(channel).put(PutRequest(table=table, key=b"key", value=b"1"), timeout=TIMEOUT_S)
+        daemon.kill_9()
+        before = recover(daemon, "--dry-run").stdout
+        assert [line.split()[:2] for line in before.splitlines()[4:7]] == [
+            ["one", "2"],
+            ["three", "2"],
+            ["two", "2"],
+        ]
+        # Nothing has changed.
+        assert recover(daemon, "--dry-run").stdout == before
+        daemon.start()
+        check_all_there(daemon, {(table, b"key"): b"1" for table in TABLES})

@@ -1,0 +1,208 @@
+"""A node that the logs of others can't bring up to date gets a copy of each table."""
+
+from contextlib import suppress
+
+import grpc
+import pytest
+
+from regatta.pb.regatta_pb2 import (
+    DeleteTableRequest,
+    DeleteTableResponse,
+    ListTablesRequest,
+    ListTablesResponse,
+    PutRequest,
+    RaiseRevisionRequest,
+    RaiseRevisionResponse,
+    RangeRequest,
+    ResetRequest,
+    ResetResponse,
+)
+from testing.daemon import KV, Daemon, unary
+from testing.nodes import hash_of
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon import filling
+from tests.integration.daemon.filling import TABLE, fill, stop_during_copy, writing
+from tests.unit.storage.storage import damage
+
+pytestmark = pytest.mark.long
+nodes = filling.nodes
+
+
+def is_copying(node: Daemon) -> bool:
+    return node.stderr.count("is copied from another node") > node.stderr.count("is there as of")
+
+
+def count_anew(node: Daemon) -> int:
+    return node.stderr.count("is there anew as of entry")
+
+
+def is_equal(nodes: list[Daemon]) -> bool:
+    return len({hash_of(node) for node in nodes}) == 1
+
+
+def test_a_node_that_is_new_gets_what_logs_have_no_more(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 3000, 1000)
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    assert "is copied from another node" in nodes[2].stderr
+    # From there on the log has all.
+    fill(nodes[2], 100, 100)
+    wait_until(lambda: is_equal(nodes), "equal hashes after that")
+    nodes[2].kill_9()
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
+
+
+def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:
+    """Each piece is of another moment; the entries between make a whole of them."""
+    fill(nodes[0], 3000, 6000)
+    with writing(nodes[0]):
+        nodes[2].start()
+        nodes[2].wait_for_line("is there as of entry")
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+
+
+def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
+    def raise_revision(above: int) -> bool:
+        with nodes[0].channel() as channel, suppress(grpc.RpcError):
+            call = unary(channel, "regatta.v1.Tables", "RaiseRevision", RaiseRevisionResponse)
+            return bool(
+                call(RaiseRevisionRequest(name=TABLE.decode(), above=above), timeout=TIMEOUT_S)
+            )
+        return False
+
+    nodes[2].start()
+    fill(nodes[0], 1, 6)
+    wait_until(lambda: raise_revision(1), "the versions of all members")
+    nodes[2].stop()
+    copy_count = nodes[2].stderr.count("is there as of entry")
+    fill(nodes[0], 3000, 6000)
+    assert raise_revision(10**9)
+    with writing(nodes[0]):
+        nodes[2].start()
+        wait_until(lambda: nodes[2].stderr.count("is there as of entry") > copy_count, "the copy")
+    found = []
+    for node in nodes[2], nodes[0]:
+        with node.channel() as channel:
+            stub = KV(channel)
+            written = stub.put(PutRequest(table=TABLE, key=b"last"), timeout=TIMEOUT_S)
+            assert written.header.revision > 10**9
+            keys = RangeRequest(table=TABLE, key=b"0", range_end=b"1", keys_only=True)
+            found.append(
+                {one.key: one.mod_revision for one in stub.range(keys, timeout=TIMEOUT_S).kvs}
+            )
+    assert found[0] == found[1]
+    assert max(found[0].values()) > 10**9
+
+
+def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None:
+    """Also the one that leads; reads and writes go on meanwhile."""
+    fill(nodes[0], 3000, 2000, tables=3)
+    fill(nodes[0], 3000, 2000)
+    nodes[2].start()
+    wait_until(lambda: not is_copying(nodes[2]), "the copies that it needs anyway")
+    with writing(nodes[1]), writing(nodes[2]):
+        for node in nodes:
+            with node.channel() as channel:
+                reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
+                reset(ResetRequest(), timeout=TIMEOUT_S)
+            wait_until(lambda node=node: count_anew(node) == 4, "a line for each table")
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    with nodes[2].channel() as channel:
+        assert (
+            KV(channel).range(RangeRequest(table=TABLE, key=b"001000"), timeout=TIMEOUT_S).count
+            == 1
+        )
+    for node in nodes:
+        node.kill_9()
+    for node in nodes:
+        node.launch()
+    for node in nodes:
+        node.wait_until_serving()
+    wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
+
+
+def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 6000, 6000)
+    fill(nodes[0], 10, 10, tables=2)
+    with nodes[0].channel() as channel:
+        reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
+        asked = reset.future(ResetRequest(), timeout=TIMEOUT_S)
+        nodes[0].wait_for_line("is copied from another node")
+        delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
+        delete(DeleteTableRequest(name=TABLE.decode()), timeout=TIMEOUT_S)
+        asked.result()
+    wait_until(lambda: is_equal(nodes[:2]), "equal hashes")
+
+
+def test_a_damaged_table_is_taken_anew(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 3000, 1000)
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    assert nodes[2].stop() == 0
+    damage(nodes[2].environments()[1], b"1234" * 100)
+    nodes[2].start()
+    nodes[2].wait_for_line("table table is damaged")
+    nodes[2].wait_for_line("table table is whole again")
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+
+
+def test_a_copy_goes_on_after_crashes(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 6000, 6000)
+    for wait_s in (0.7, 0.8, 0.9, 1.0, 1.1) * 2:
+        nodes[2].launch()
+        nodes[2].is_running(wait_s)
+        nodes[2].kill_9()
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+
+
+def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 6000, 6000)
+    nodes[2].launch()
+    nodes[2].wait_for_line("group 10001 is copied from another node")
+    with nodes[0].channel() as channel:
+        header = KV(channel).put(PutRequest(table=TABLE, key=b"k"), timeout=TIMEOUT_S).header
+    sender, other = nodes[header.raft_leader_id - 1], nodes[2 - header.raft_leader_id]
+    sender.kill_9()
+    nodes[2].wait_for_line("group 10001 is there as of entry")
+    wait_until(lambda: is_equal([other, nodes[2]]), "equal hashes")
+    assert nodes[2].stderr.count("group 10001 is copied from another node") == 1
+
+
+def test_a_node_stops_while_a_copy_stands_still(nodes: list[Daemon]) -> None:
+    stop_during_copy(nodes)
+
+
+def test_many_tables_are_copied_two_at_a_time(nodes: list[Daemon]) -> None:
+    fill(nodes[0], 300, 1000, tables=20)
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+
+
+def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
+    nodes: list[Daemon],
+) -> None:
+    fill(nodes[0], 50, 100, tables=5)
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    nodes[2].kill_9()
+    with nodes[0].channel() as channel:
+        delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
+        for number in (0, 3):
+            delete(DeleteTableRequest(name=f"table {number}"), timeout=TIMEOUT_S)
+    fill(nodes[1], 1000, 1000, tables=7)  # so that no log has any of that
+    with nodes[0].channel() as channel:
+        delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
+        delete(DeleteTableRequest(name="table 5"), timeout=TIMEOUT_S)
+    nodes[2].start()
+    wait_until(lambda: is_equal(nodes), "equal hashes")
+    wait_until(lambda: tables_of(nodes[2]) == tables_of(nodes[0]), "the same tables")
+    assert "group 1000 is copied from" in nodes[2].stderr
+
+
+def tables_of(node: Daemon) -> list[tuple[str, str]]:
+    """Return names and groups."""
+    with node.channel() as channel:
+        every = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
+        return [(one.name, one.id) for one in every(ListTablesRequest(), timeout=TIMEOUT_S).tables]

@@ -1,0 +1,91 @@
+"""How many tables clients may make, and how fast."""
+
+import json
+from pathlib import Path
+
+import grpc
+import pytest
+
+from regatta.base import limits
+from testing.daemon import KV, Certificate, Daemon
+from tests.integration.daemon.rest import send_http1
+from tests.integration.daemon.tables import Table
+
+pytestmark = pytest.mark.long
+
+
+def refusal_of_new(daemon: Daemon, names: list[bytes]) -> tuple[int, str]:
+    """Write to each of the names; return how many were taken and the first refusal."""
+    with daemon.channel() as channel:
+        for number, name in enumerate(names):
+            try:
+                Table(KV(channel), name).put(b"key", b"value")
+            except grpc.RpcError as error:
+                return number, error.details() if is_exhausted(error) else str(error)
+    return len(names), ""
+
+
+def is_exhausted(error: grpc.RpcError) -> bool:
+    return bool(error.code() is grpc.StatusCode.RESOURCE_EXHAUSTED)
+
+
+def put_all(daemon: Daemon, names: list[bytes]) -> None:
+    assert refusal_of_new(daemon, names) == (len(names), "")
+
+
+def test_the_number_of_tables_is_bounded(tmp_path: Path, certificate: Certificate) -> None:
+    made, others = [b"made %d" % i for i in range(4)], [b"other %d" % i for i in range(3)]
+    daemon = Daemon(tmp_path, certificate, "--tables.max=4")
+    text = "there are 4 tables and --tables.max is {}: write to one that there is, or start the "
+    with daemon:
+        put_all(daemon, made)
+        for name in others:
+            assert refusal_of_new(daemon, [name]) == (0, text.format(4) + "node with more")
+        body = json.dumps({"table": "b3RoZXI=", "key": "a2V5"}).encode()
+        answer = send_http1(daemon, "POST", "/v1/kv/put", {}, body)
+        assert answer.status == 429
+        assert "there are 4 tables and --tables.max is 4" in answer.json["message"]
+        put_all(daemon, made)
+        assert daemon.stop() == 0
+        # More than it may have now: it works and takes no new ones, and with more it does.
+        daemon.flags = ("--tables.max=2", "--api.workers=1")
+        daemon.start()
+        put_all(daemon, made)
+        assert refusal_of_new(daemon, others) == (0, text.format(2) + "node with more")
+        assert daemon.stop() == 0
+        daemon.flags = ("--tables.max=5",)
+        daemon.start()
+        put_all(daemon, made)
+        assert refusal_of_new(daemon, others) == (
+            1,
+            "there are 5 tables and --tables.max is 5: write to one that there is, or start the "
+            "node with more",
+        )
+
+
+def test_new_tables_come_no_faster_than_they_may(tmp_path: Path, certificate: Certificate) -> None:
+    with Daemon(tmp_path, certificate, "--tables.max-made-per-second=1") as daemon:
+        names = [b"table %d" % i for i in range(500)]
+        taken, text = refusal_of_new(daemon, names)
+        assert taken >= limits.tables_made_burst_s
+        assert text == (
+            "tables are being made too fast: --tables.max-made-per-second is 1; "
+            "try again in a second"
+        )
+        put_all(daemon, names[:taken])
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_readers_see_tables_as_they_are_made_and_emptied(
+    tmp_path: Path, certificate: Certificate, workers: int
+) -> None:
+    with Daemon(tmp_path, certificate, f"--api.workers={workers}") as daemon:
+        channels = [daemon.channel() for _ in range(4)]  # some of them to the reader process
+        tables = [[Table(KV(channel), b"%d" % i) for channel in channels] for i in range(30)]
+        for number, same in enumerate(tables):
+            same[number % 4].put(b"key", b"value")
+            assert [len(one.range(b"key").kvs) for one in same] == [1] * 4
+            tables[number // 2][0].delete(b"\0", b"\0")
+            assert [len(one.range(b"key").kvs) for one in tables[number // 2]] == [0] * 4
+        for channel in channels:
+            channel.close()

@@ -1,0 +1,209 @@
+"""What a node tells the watchers of a table."""
+
+import re
+import threading
+import time
+from collections.abc import Iterator
+
+import grpc
+import pytest
+
+from testing.daemon import KV, Daemon
+from testing.waiting import wait_until
+from tests.faults.nemesis.follower import Follower, judge
+from tests.faults.nemesis.written import EVERYTHING, Change, Log, Written
+from tests.integration.daemon.filling import FLAGS as SHORT_LOGS
+from tests.integration.daemon.tables import Table, op_delete, op_put
+from tests.integration.daemon.watches import Watch, told
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
+    with shared_daemon.channel() as channel:
+        yield channel
+
+
+def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: Table) -> None:
+    begun_s = time.monotonic()
+    table.put(b"rests")
+    with Watch(channel, table.name, key=b"rests", progress_interval_ms=100) as watch:
+        begin = watch.next()
+        assert not begin.HasField("lag_ms")
+        revision = table.put(b"other").header.revision
+        [*earlier, last] = watch.until(revision)
+        assert not any(one.changes for one in (*earlier, last))
+        assert last.revision == revision
+        assert last.lag_ms <= 1000 * (time.monotonic() - begun_s)
+
+
+@pytest.mark.smoke
+def test_all_changes_of_a_revision_come_together(channel: grpc.Channel, table: Table) -> None:
+    table.put_all(b"a", b"b", b"c")
+    with Watch(channel, table.name) as watch:
+        watch.next()
+        operations = op_put(b"d", b"1"), op_delete(b"a", b"c"), op_put(b"e", b"2")
+        revision = table.txn(success=operations).header.revision
+        response = watch.next()
+        assert (response.revision, response.more) == (revision, False)
+        assert [told(change) for change in response.changes] == [
+            (revision, b"d", b"1"),
+            (revision, b"a", None),
+            (revision, b"b", None),
+            (revision, b"e", b"2"),
+        ]
+
+
+def test_a_large_revision_comes_in_parts(channel: grpc.Channel, table: Table) -> None:
+    before = table.put(b"key").header.revision
+    values = {b"%d" % number: b"%d" % number * 500_000 for number in range(5)}
+    large = table.txn(success=[op_put(*pair) for pair in values.items()]).header.revision
+    last = table.put(b"last").header.revision
+    with Watch(channel, table.name, since_revision=before) as watch:
+        [_, *parts, _] = responses = watch.until(last)
+    changes = [one.put for response in responses for one in response.changes]
+    assert {pair.key: pair.value for pair in changes} == {**values, b"last": b""}
+    assert [part.more for part in parts] == [True] * (len(parts) - 1) + [False]
+    assert {part.revision for part in parts} == {large}
+
+
+@pytest.mark.smoke
+def test_a_state_beside_writers_is_exact(channel: grpc.Channel, table: Table) -> None:
+    """It takes several responses, and the writer changes what is sent already and what is not."""
+    keys, large = [b"%02d" % number for number in range(60)], bytes(50_000)
+    written = Written()
+    first = table.txn(success=[op_put(key, large) for key in keys])
+    written.note(first.header.revision, *(Change(key, large) for key in keys))
+    done = threading.Event()
+
+    def write() -> None:
+        for number in range(100):
+            key = keys[number * 7 % len(keys)]
+            value = None if number % 5 == 0 else b"%d" % number
+            answer = table.delete(key) if value is None else table.put(key, value)
+            written.note(answer.header.revision, Change(key, value))
+        done.set()
+
+    follower = Follower("a watcher", EVERYTHING, state=True)
+    follower.next_request(written.newest)
+    writer = threading.Thread(target=write)
+    writer.start()
+    with Watch(channel, table.name, state=True, progress_interval_ms=10) as watch:
+        while not done.is_set() or follower.end < written.newest:
+            follower.take(watch.next())
+    writer.join()
+    assert judge(Log([written]), [follower]) == []
+
+
+def test_a_change_behind_many_of_other_keys_is_told(channel: grpc.Channel, table: Table) -> None:
+    """More of them than are looked at in one step."""
+    first = table.put(b"key").header.revision
+    for number in range(40):
+        table.put(b"other", b"%d" % number * 50_000)
+    middle = table.put(b"key", b"middle").header.revision
+    for number in range(40):
+        table.put(b"other", b"%d" % number * 50_000)
+    with Watch(channel, table.name, key=b"key", since_revision=first) as watch:
+        last = table.put(b"key", b"last").header.revision
+        assert watch.changes(last) == [(middle, b"key", b"middle"), (last, b"key", b"last")]
+
+
+def test_a_slow_watch_delays_no_other_on_its_connection(
+    channel: grpc.Channel, table: Table
+) -> None:
+    large = {b"large %d" % number: bytes(2_000_000) for number in range(5)}
+    for pair in large.items():
+        table.put(*pair)
+    with (
+        Watch(channel, table.name, state=True) as slow,
+        Watch(channel, table.name, key=b"small") as quick,
+    ):
+        quick.next()
+        slow.next()
+        written = []
+        for number in range(50):
+            revision = table.put(b"small", b"%d" % number).header.revision
+            written.append((revision, b"small", b"%d" % number))
+            assert quick.changes(revision) == written[-1:]
+        pairs: dict[bytes, bytes | None] = {}
+        for response in slow.until(revision):
+            pairs.update((one.key, one.value) for one in response.pairs)
+            pairs.update(told(one)[1:] for one in response.changes)
+        assert pairs == {**large, b"small": b"49"}
+
+
+@pytest.fixture
+def forgetful(stopped_daemon: Daemon) -> Daemon:
+    """A node whose log has the last entries only."""
+    stopped_daemon.flags = SHORT_LOGS
+    stopped_daemon.start()
+    return stopped_daemon
+
+
+def first_known(channel: grpc.Channel, table: Table) -> int:
+    """Return the oldest revision that watchers can be told, as the error says it."""
+    with Watch(channel, table.name, since_revision=1) as watch:
+        code, text = watch.first_error()
+    assert code in ("", "OUT_OF_RANGE")
+    found = re.search(r"after 1 are no longer known, the oldest is (\d+): read the table", text)
+    return int(found[1]) if found else 0
+
+
+def test_the_first_revision_that_is_known_is_whole(forgetful: Daemon) -> None:
+    with forgetful.channel() as channel:
+        table, written = Table(KV(channel), b"table"), []
+
+        def write_more() -> int:
+            for number in range(30):
+                key = b"%d" % (number // 2)
+                value = None if number % 2 else key * 5000
+                answer = table.delete(key) if value is None else table.put(key, value)
+                written.append((answer.header.revision, key, value))
+            return first_known(channel, table)
+
+        def are_told() -> bool:
+            """Watch from the oldest revision on, which may be another one meanwhile."""
+            first = first_known(channel, table)
+            with (
+                Watch(channel, table.name, since_revision=first - 1) as watch,
+                Watch(channel, table.name, since_revision=first - 2) as late,
+            ):
+                if watch.first_error() != ("", ""):
+                    return False
+                assert watch.changes(written[-1][0]) == [one for one in written if one[0] >= first]
+                assert late.end()[0] == "OUT_OF_RANGE"
+            return True
+
+        wait_until(write_more, "the end of old entries")
+        wait_until(are_told, "a watch from the oldest revision on")
+
+
+def test_who_is_too_slow_is_sent_the_state_anew(forgetful: Daemon) -> None:
+    """Without it, the error says what to do."""
+    with forgetful.channel() as channel:
+        table = Table(KV(channel), b"table")
+        table.put(b"gone")
+        with (
+            Watch(channel, table.name, state=True) as slow,
+            Watch(channel, table.name) as other,
+        ):
+            begin = [slow.next(), slow.next(), other.next()]
+            assert [one.state_begin for one in begin] == [True, False, False]
+            table.delete(b"gone")
+            for number in range(100):
+                last = table.put(b"%d" % (number % 8), b"%d" % number * 100_000).header.revision
+            pairs: dict[bytes, bytes | None] = {b"gone": b""}
+            count = 0
+            for response in slow.until(last):
+                if response.state_begin:
+                    pairs, count = {}, count + 1
+                pairs.update((one.key, one.value) for one in response.pairs)
+                pairs.update(told(one)[1:] for one in response.changes)
+            assert count
+            assert {key: value for key, value in pairs.items() if value is not None} == (
+                table.pairs()
+            )
+            code, text = other.end()
+            assert code == "OUT_OF_RANGE"
+            assert text.endswith("read the table anew, with state set")

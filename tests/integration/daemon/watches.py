@@ -1,0 +1,78 @@
+"""A watch as a test reads it, response by response."""
+
+from types import TracebackType
+from typing import Any, Self
+
+import grpc
+
+from regatta.pb.regatta_pb2 import WatchRequest, WatchResponse
+
+Told = tuple[int, bytes, bytes | None]  # revision, key, and value or None for a delete
+
+
+class Watch:
+    """A call of regatta.v1.Watch."""
+
+    def __init__(self, channel: grpc.Channel, table: bytes, **fields: Any) -> None:
+        """*fields* are those of the request, and maybe *metadata* and *timeout* of the call.
+
+        Nodes serve calls with a timeout in another way than those without one.
+        """
+        options = {name: fields.pop(name, None) for name in ("metadata", "timeout")}
+        call = channel.unary_stream(
+            "/regatta.v1.Watch/Watch",
+            request_serializer=WatchRequest.SerializeToString,
+            response_deserializer=WatchResponse.FromString,
+        )
+        request = WatchRequest(table=table, **fields)
+        self.call = call(request, **options)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self.call.cancel()
+
+    def next(self) -> WatchResponse:
+        """Return the next response."""
+        response: WatchResponse = next(self.call)
+        return response
+
+    def first_error(self) -> tuple[str, str]:
+        """Read the first response; return the error's code and text if there is one instead."""
+        try:
+            self.next()
+        except grpc.RpcError:
+            return self.call.code().name, self.call.details()
+        return "", ""
+
+    def until(self, revision: int) -> list[WatchResponse]:
+        """Return the next responses, up to the one that has all until *revision*."""
+        responses = [self.next()]
+        while responses[-1].revision < revision or responses[-1].more:
+            responses.append(self.next())
+        return responses
+
+    def changes(self, revision: int) -> list[Told]:
+        """Return the next changes, up to *revision*."""
+        return [told(one) for response in self.until(revision) for one in response.changes]
+
+    def end(self) -> tuple[str, str]:
+        """Return the error's code and text, once all that comes before it is read."""
+        try:
+            while True:
+                self.next()
+        except grpc.RpcError:
+            return self.call.code().name, self.call.details()
+
+
+def told(change: Any) -> Told:
+    """Return what a change says, without the revision of the pair's creation."""
+    if change.HasField("put"):
+        return change.put.mod_revision, change.put.key, change.put.value
+    return change.revision, change.deleted, None

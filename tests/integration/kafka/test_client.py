@@ -1,0 +1,328 @@
+"""What librdkafka is told, how wrong properties and files end the start, and questions to brokers.
+
+The brokers are librdkafka's mock cluster, and a real one for what that does not tell.
+"""
+
+import asyncio
+import datetime
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+from confluent_kafka.admin import AdminClient
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from regatta.base.errors import StartError, Unavailable
+from regatta.config.kafka_properties import REMEDIES, TlsFiles
+from regatta.kafka import client
+from regatta.kafka.client import check_client, client_properties, wait_for_topics
+from testing.broker import Broker
+from testing.waiting import TIMEOUT_S, wait_until, wait_until_async
+from tests.integration.kafka.consuming import NOBODY, dotted, properties
+from tests.integration.kafka.mock_cluster import MockCluster
+
+KEY_PASSWORD = "a passphrase"
+
+
+def refusal(tls: TlsFiles | None = None, **given: str) -> StartError:
+    """Return the error that the check ends with."""
+    with pytest.raises(StartError) as caught:
+        check_client(properties(tls=tls, **given), dotted(given))
+    assert caught.value.usage
+    assert caught.value.remedy
+    assert "\n" not in f"{caught.value}{caught.value.remedy}"
+    return caught.value
+
+
+def write_pair(directory: Path, name: str) -> None:
+    """Write a self-signed certificate and its key, plain and encrypted."""
+    key = ec.generate_private_key(ec.SECP256R1())
+    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
+    now = datetime.datetime.now(datetime.UTC)
+    certificate = (
+        x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number())
+        .not_valid_before(now - datetime.timedelta(days=1))
+        .not_valid_after(now + datetime.timedelta(days=1))
+        .sign(key, hashes.SHA256())
+    )
+    (directory / f"{name}.crt").write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
+    password = serialization.BestAvailableEncryption(KEY_PASSWORD.encode())
+    for suffix, encryption in (("key", serialization.NoEncryption()), ("encrypted", password)):
+        form = serialization.PrivateFormat.PKCS8
+        data = key.private_bytes(serialization.Encoding.PEM, form, encryption)
+        (directory / f"{name}.{suffix}").write_bytes(data)
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory: pytest.TempPathFactory) -> TlsFiles:
+    """A CA, a certificate and its key that librdkafka takes."""
+    directory = tmp_path_factory.mktemp("tls")
+    for name in ("ca", "own", "other"):
+        write_pair(directory, name)
+    (directory / "junk").write_text("junk")
+    lines = (directory / "ca.crt").read_text().splitlines()
+    (directory / "indented").write_text("".join(f"    {line}\n" for line in lines))
+    return TlsFiles(directory / "ca.crt", directory / "own.crt", directory / "own.key")
+
+
+def topics_of(cluster: MockCluster) -> set[str]:
+    """Return the names of all topics."""
+    admin = AdminClient({"bootstrap.servers": cluster.address, "log_level": 0})
+    return set(admin.list_topics(timeout=10).topics)
+
+
+@pytest.fixture
+def cluster() -> MockCluster:
+    """A cluster without topics."""
+    return MockCluster()
+
+
+# Properties.
+
+
+def test_the_consumer_sees_only_committed_records_and_commits_by_itself_alone() -> None:
+    told = properties()
+    assert told["bootstrap.servers"] == NOBODY
+    assert told["group.id"] == "group"
+    assert told["isolation.level"] == "read_committed"
+    assert told["enable.auto.commit"] == told["enable.auto.offset.store"] == "false"
+    assert told["auto.offset.reset"] == "error"
+    assert told["allow.auto.create.topics"] == "false"
+    assert "security.protocol" not in told
+
+
+def test_several_brokers_are_one_list() -> None:
+    told = client_properties(["a:1", "[::1]:2"], "group", 10.0, None, {})
+    assert told["bootstrap.servers"] == "a:1,[::1]:2"
+
+
+@pytest.mark.parametrize(
+    ("timeout_s", "told"),
+    [(10.0, "10000"), (1.5, "1500"), (0.3, "1000"), (1e-9, "1000"), (1e9, "2147483647")],
+)
+def test_the_dialling_limit_is_kept_within_what_librdkafka_takes(
+    timeout_s: float, told: str
+) -> None:
+    found = properties(timeout_s=timeout_s)
+    assert found["socket.connection.setup.timeout.ms"] == told
+    check_client(found, {})
+
+
+def test_a_given_property_counts_more_than_a_default_and_less_than_what_must_be() -> None:
+    told = properties(isolation_level="read_uncommitted", client_id="me", auto_offset_reset="x")
+    assert told["isolation.level"] == "read_uncommitted"
+    assert told["client.id"] == "me"
+    assert told["auto.offset.reset"] == "error"
+
+
+def test_tls_verifies_the_chain_and_not_the_host_name(files: TlsFiles) -> None:
+    told = properties(tls=files)
+    assert told["security.protocol"] == "ssl"
+    assert told["ssl.ca.location"] == str(files.ca)
+    assert told["ssl.endpoint.identification.algorithm"] == "none"
+    assert "enable.ssl.certificate.verification" not in told  # it is on by default
+    check_client(told, {})
+
+
+def test_what_the_consumer_stands_on_can_not_be_given() -> None:
+    assert client.FIXED.keys() | {"bootstrap.servers", "group.id"} <= REMEDIES.keys()
+
+
+# The check.
+
+
+@pytest.mark.parametrize(
+    ("given", "problem"),
+    [
+        ({"nope": "1"}, '--kafka.property: No such configuration property: "nope"'),
+        ({"session_timeout_ms": "abc"}, "--kafka.property: Invalid value for configuration prop"),
+        ({"session_timeout_ms": "-5"}, '--kafka.property: Configuration property "session.timeou'),
+        ({"security_protocol": "foo"}, '--kafka.property: Invalid value "foo" for configuration'),
+        ({"fetch_max_bytes": "10"}, "--kafka.property: `fetch.max.bytes` must be >= `message.max"),
+        (
+            {"security_protocol": "sasl_ssl", "sasl_mechanism": "PLAIN"},
+            "--kafka.property: sasl.username and sasl.password must be set",
+        ),
+        ({"default_topic_config": "a"}, "--kafka.property: 'str' object"),
+    ],
+)
+def test_a_wrong_property_is_told_in_one_line(given: dict[str, str], problem: str) -> None:
+    assert str(refusal(None, **given)).startswith(problem)
+
+
+@pytest.mark.parametrize("name", ["sasl.password", "ssl.key.password", "sasl.oauthbearer.config"])
+def test_secrets_are_not_in_errors(name: str) -> None:
+    given = {name: "hunter2", "security.protocol": "hunter2"}
+    with pytest.raises(StartError) as caught:
+        check_client(client_properties([NOBODY], "group", 10.0, None, given), given)
+    assert "hunter2" not in str(caught.value)
+    assert "***" in str(caught.value)
+
+
+def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
+    code = (
+        "from regatta.kafka import client\n"
+        "from regatta.kafka.client import *\n"
+        # A client without brokers has no look-up or connection to wait for.
+        "def without_brokers(properties, **options):\n"
+        "    assert 'bootstrap.servers' not in properties\n"
+        "    return Consumer(properties, **options)\n"
+        "client.Consumer = without_brokers\n"
+        "for given in ({'acks': '1'}, {'security.protocol': 'ssl', 'ssl.ca.location': '/no'}):\n"
+        "    told = client_properties(['no.such.host.invalid:1'], 'g', 1.0, None, given)\n"
+        "    try:\n"
+        "        check_client(told, given)\n"
+        "    except StartError as error:\n"
+        "        assert 'ssl.ca.location' in str(error)\n"
+    )
+    command = [sys.executable, "-c", code]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+@pytest.mark.parametrize(
+    ("field", "name", "problem"),
+    [
+        ("ca", "junk", "--kafka.server-cert-filename: PATH is not a PEM certificate"),
+        ("ca", "nowhere", "--kafka.server-cert-filename: can't read PATH: No such file"),
+        ("certificate", "junk", "--kafka.client-cert-filename: PATH is not a PEM certificate"),
+        ("certificate", "own.key", "--kafka.client-cert-filename: PATH is a private key, where"),
+        (
+            "ca",
+            "indented",
+            "--kafka.server-cert-filename: PATH has a certificate that is damaged, or",
+        ),
+        ("key", "junk", "--kafka.client-key-filename: PATH is not a PEM private key"),
+        ("key", "own.encrypted", "--kafka.client-key-filename: PATH is not a PEM private key"),
+        ("key", "other.key", "--kafka.client-key-filename: PATH does not belong to the certif"),
+    ],
+)
+def test_a_wrong_tls_file_is_named_with_its_flag(
+    files: TlsFiles, field: str, name: str, problem: str
+) -> None:
+    path = files.ca.parent / name
+    error = refusal(files._replace(**{field: path}))
+    assert str(error).startswith(problem.replace("PATH", str(path)))
+
+
+def test_an_encrypted_key_is_taken_with_its_password(files: TlsFiles) -> None:
+    encrypted = files._replace(key=files.key.with_suffix(".encrypted"))
+    check_client(properties(tls=encrypted, ssl_key_password=KEY_PASSWORD), {})
+    error = refusal(encrypted, ssl_key_password="wrong")
+    assert str(error).startswith("--kafka.client-key-filename: ")
+
+
+def test_a_tls_file_given_as_a_property_is_named_as_one(files: TlsFiles) -> None:
+    error = refusal(files, ssl_ca_location="/nowhere")
+    assert str(error).startswith("--kafka.property: ssl.ca.location failed: ")
+
+
+def test_a_client_that_knows_only_its_coordinator_is_given_up() -> None:
+    def check(*sources: str) -> None:
+        client.check_brokers({"brokers": {source: {"source": source} for source in sources}})
+
+    client.check_brokers({})  # before its first statistics
+    check("logical", "learned")
+    check("logical", "configured")
+    with pytest.raises(Unavailable, match="lost all brokers"):
+        check("logical")
+
+
+# Waiting for topics.
+
+
+@pytest.fixture
+def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Ask for missing topics ten times a second."""
+    monkeypatch.setattr(client, "ask_interval_s", 0.1)
+
+
+@pytest.mark.usefixtures("impatient")
+def test_waiting_ends_when_every_topic_has_a_partition(cluster: MockCluster) -> None:
+    told: list[str] = []
+
+    async def scene() -> None:
+        found = wait_for_topics(properties(cluster.address), ["a", "b"], told.append)
+        waiting = asyncio.create_task(found)
+        await wait_until_async(lambda: len(told) >= 3)
+        assert set(told) == {"waiting for a partition of a, b"}
+        assert topics_of(cluster) == set()  # asking creates nothing
+        cluster.produce("b", [(b"key", b"value")])
+        await wait_until_async(lambda: told[-1] == "waiting for a partition of a")
+        assert not waiting.done()
+        cluster.produce("a", [(b"key", b"value")])
+        await waiting
+
+    asyncio.run(scene())
+
+
+def test_a_search_outlives_a_client_without_brokers(
+    cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.produce("a", [(b"key", b"value")])
+    monkeypatch.setattr(client, "ask_timeout_s_min", 0.5)
+    given = {"group.id": "group"}
+    search = client.TopicSearch(given, ["a"])
+    search.ask()
+    given["bootstrap.servers"] = cluster.address
+
+    def is_found() -> bool:
+        search.ask()
+        return not search.missing
+
+    wait_until(is_found)
+
+
+def test_topics_that_are_there_are_found_at_once(
+    cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "ask_timeout_s_min", TIMEOUT_S)
+    monkeypatch.setattr(client, "ask_interval_s", 3600)  # there is no second request
+    cluster.produce("a", [(b"key", b"value")])
+    waiting = wait_for_topics(properties(cluster.address), ["a"], lambda text: None)
+    asyncio.run(asyncio.wait_for(waiting, TIMEOUT_S))
+
+
+def test_waiting_says_why_no_broker_answers() -> None:
+    told: list[str] = []
+
+    async def scene() -> None:
+        waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], told.append))
+        await wait_until_async(lambda: any("Connection refused" in line for line in told))
+        waiting.cancel()
+
+    asyncio.run(scene())
+    assert told[0] == "waiting for a partition of a"
+    assert told[-1].startswith("waiting for a partition of a: 127.0.0.1:1/bootstrap: Connect to ")
+    assert "Connection refused" in told[-1]
+
+
+def test_waiting_ends_at_once_when_it_is_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
+    has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
+
+    def ask(_: client.TopicSearch) -> None:
+        has_begun.set()
+        may_end.wait(TIMEOUT_S)
+        has_ended.set()
+
+    async def scene() -> None:
+        waiting = asyncio.create_task(wait_for_topics(properties(), ["a"], lambda text: None))
+        await wait_until_async(has_begun.is_set)
+        waiting.cancel()
+        await waiting
+
+    monkeypatch.setattr(client.TopicSearch, "ask", ask)
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(scene())
+    assert not has_ended.is_set()
+    may_end.set()
+
+
+def test_waiting_ends_with_a_topic_of_a_real_broker(broker: Broker, topic: str) -> None:
+    broker.create_topic(topic)
+    waiting = wait_for_topics(properties(broker.address), [topic], lambda text: None)
+    asyncio.run(waiting)

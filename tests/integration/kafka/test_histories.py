@@ -1,0 +1,150 @@
+"""Topics that have lost or dropped records when a node looks again, with a real broker."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+import regatta.kafka.consumer
+import regatta.kafka.descriptions
+import regatta.kafka.topic
+from regatta.kafka.client import BrokerAdmin, client_properties
+from regatta.kafka.consumer import Consumer
+from regatta.kafka.descriptions import describe
+from regatta.tables.engine import Engine
+from testing.broker import COMPACTED, Broker
+from testing.waiting import wait_until, wait_until_async
+from tests.integration.kafka.faults import Scene, TopicDaemon
+from tests.integration.kafka.reading import read
+from tests.integration.kafka.records import Account, Pair, Writer
+from tests.unit.cluster.replica.nodes import engine_in, pairs
+
+pytestmark = pytest.mark.long
+
+SMALL_BATCHES = {"batch.num.messages": 50}
+MARKERS_S = 5.0  # the least that the tests' consumers reckon with
+
+
+def numbered(name: str, count: int) -> list[Pair]:
+    return [(b"%s %d" % (name.encode(), number), b"value") for number in range(count)]
+
+
+@pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
+def test_a_broker_loses_its_newest_records(
+    broker: Broker,
+    daemon_of: Callable[..., TopicDaemon],
+    topic: str,
+    account: Account,
+    is_running: bool,
+) -> None:
+    broker.create_topic(topic)
+    Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
+    daemon = daemon_of([topic])
+    daemon.start()
+    Scene(broker, daemon, account).wait_until_consumed(topic)
+    if not is_running:
+        assert daemon.stop() == 0
+    broker.kill_9()
+    broker.lose_records(topic)
+    broker.start()
+    # More than were lost: the table's position is one of the new history, too.
+    Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("new", 2_000))
+    if not is_running:
+        daemon.start()
+    expected = dict(numbered("old", 1_000) + numbered("new", 2_000))
+    wait_until(lambda: daemon.table(topic) == expected, lambda: daemon.stderr)
+    assert daemon.has_logged("partition 0: the brokers have lost records ")
+    assert daemon.has_logged("to 999 after they were read")
+    assert daemon.stop() == 0
+
+
+class Node:
+    """A node that consumes one compacted topic, in this process."""
+
+    def __init__(self, directory: Path, broker: Broker, topic: str) -> None:
+        self.refill_count = 0  # of its last run
+        self._directory, self._topic = directory, topic
+        self._properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
+
+    def run_until(self, is_done: Callable[[Engine], bool]) -> None:
+        asyncio.run(self._run_until(is_done))
+
+    async def _run_until(self, is_done: Callable[[Engine], bool]) -> None:
+        async with engine_in(self._directory) as engine:
+            admin = BrokerAdmin(self._properties)
+            consumer = Consumer(
+                *(self._properties, [self._topic], engine, asyncio.get_running_loop()),
+                lambda timeout_s: describe(admin, [self._topic], timeout_s),
+            )
+            consumer.start()
+            try:
+                await wait_until_async(lambda: is_done(engine), 60.0)
+            finally:
+                await consumer.stop()
+            self.refill_count = consumer._topics[self._topic].refill_count
+
+
+def test_the_table_of_a_compacted_topic_drops_what_brokers_have_lost(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broker: Broker, topic: str, account: Account
+) -> None:
+    monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
+    table, node = topic.encode(), Node(tmp_path, broker, topic)
+    broker.create_topic(topic, config={"cleanup.policy": "compact"})
+    Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("old", 1_000))
+    node.run_until(lambda engine: any(one.next == 1_000 for one in engine.positions(table)))
+    broker.kill_9()
+    broker.lose_records(topic)
+    broker.start()
+    Writer(broker.address, account).send_all(topic, 0, numbered("new", 1_000))
+    kept = {record.key: record.value for record in read(broker.address, topic, 2_000, timeout_s=2)}
+    assert 1_000 < len(kept) < 2_000
+    node.run_until(lambda engine: pairs(engine, table) == kept)
+    assert node.refill_count == 1
+
+
+def drop_markers(broker: Broker, writer: Writer, topic: str) -> None:
+    """Write until the broker's cleaner has dropped the markers of deleted keys."""
+
+    def have_gone() -> bool:
+        for _ in range(2):  # ends a segment: only such are cleaned
+            writer.send_all(topic, 0, [(b"last", b"value")])
+        oldest = {"auto.offset.reset": "earliest"}
+        found = read(broker.address, topic, 10_000, properties=oldest, timeout_s=1.0)
+        return not any(record.value is None for record in found)
+
+    wait_until(have_gone, "the markers are gone")
+
+
+def test_markers_of_deleted_keys_go_while_a_node_is_down(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broker: Broker, topic: str, writer: Writer
+) -> None:
+    monkeypatch.setattr(regatta.kafka.topic, "markers_s_min", MARKERS_S)
+    monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
+    table, node = topic.encode(), Node(tmp_path, broker, topic)
+    broker.create_topic(topic, config=COMPACTED | {"delete.retention.ms": "1000"})
+    writer.send_all(topic, 0, numbered("kept", 100) + numbered("gone", 100))
+    node.run_until(lambda engine: any(one.complete_ms for one in engine.positions(table)))
+    stopped_s = time.monotonic()
+    writer.send_all(topic, 0, [(key, None) for key, _ in numbered("gone", 100)])
+    drop_markers(broker, writer, topic)
+    time.sleep(max(0.0, stopped_s + MARKERS_S + 1 - time.monotonic()))
+
+    expected = dict([*numbered("kept", 100), (b"last", b"value")])
+    counts: list[int] = []  # of pairs, as readers find them
+
+    def is_filled_anew(engine: Engine) -> bool:
+        found = pairs(engine, table)
+        counts.append(len(found))
+        return found == expected
+
+    node.run_until(is_filled_anew)
+    assert node.refill_count == 1
+    # The old table gets what is new and keeps what is deleted, until the new one is there.
+    assert counts[-2] == 201
+    assert set(counts) <= {200, 201, 101}
+
+    complete_ms = regatta.kafka.descriptions.unix_ms()
+    node.run_until(lambda engine: engine.positions(table)[0].complete_ms > complete_ms)
+    assert node.refill_count == 0

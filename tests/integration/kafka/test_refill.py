@@ -1,0 +1,119 @@
+"""A table that is filled anew while its topic goes on, with the broker inside librdkafka."""
+
+import asyncio
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from regatta.kafka.refill import Refill
+from regatta.tables.engine import Engine
+from testing.waiting import wait_until_async
+from tests.integration.kafka.consuming import (
+    NODES,
+    RECORD_COUNT,
+    TABLE,
+    TOPIC,
+    consuming,
+    foreign_batch,
+    numbered,
+    pairs_of,
+    position,
+    properties_of,
+    run,
+)
+from tests.integration.kafka.mock_cluster import MockCluster, partition_count
+from tests.unit.cluster.replica.neighbours import Neighbours
+from tests.unit.cluster.replica.nodes import apply_batch, engine_in, pairs
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def cluster() -> MockCluster:
+    return MockCluster()
+
+
+def key_count(engine: Engine) -> int:
+    with engine.snapshot() as snapshot:
+        table = snapshot.find(TABLE)
+    assert table is not None
+    return table.key_count
+
+
+@contextmanager
+def steady(cluster: MockCluster, first: int, pause_s: float) -> Iterator[list[int]]:
+    """Have records come all the time, the first one with the number *first*; tell how many came."""
+    ends, written = threading.Event(), [first]
+
+    def write() -> None:
+        for number in count(first):
+            if ends.wait(pause_s):
+                return
+            cluster.produce(TOPIC, numbered(number, number + 1))
+            written[0] = number + 1
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield written
+    finally:
+        ends.set()
+        thread.join()
+
+
+@pytest.mark.parametrize("pause_s", [0.0, 0.05])
+def test_a_table_is_filled_anew_while_records_come(
+    tmp_path: Path, cluster: MockCluster, pause_s: float
+) -> None:
+    cluster.produce(TOPIC, numbered(0, 20_000))
+
+    async def scene() -> None:
+        async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
+            await wait_until_async(lambda: position(engine).next == 20_000)
+            await apply_batch(engine, TABLE, foreign_batch(20_000, 20_000))
+            assert b"foreign" in pairs(engine, TABLE)  # which the topic doesn't have
+            with steady(cluster, 20_000, pause_s) as written:
+                loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
+                refill = Refill(engine, loop, properties_of(cluster), stored, b"", 1e9)
+                while not refill.is_over:
+                    assert key_count(engine) >= 20_000, "readers see an unfinished table"
+                    await asyncio.sleep(0.01)
+            await wait_until_async(lambda: position(engine).next == written[0])
+            assert pairs(engine, TABLE) == dict(numbered(0, written[0]))
+
+    run(scene)
+
+
+def test_a_table_is_filled_anew_that_two_nodes_fill(tmp_path: Path, cluster: MockCluster) -> None:
+    for partition in range(partition_count):
+        cluster.produce(TOPIC, list(pairs_of(partition).items()), partition)
+    expected = {key: value for n in range(partition_count) for key, value in pairs_of(n).items()}
+
+    async def fill(one: Engine, other: Engine) -> None:
+        await wait_until_async(lambda: key_count(one) == len(expected))
+        await apply_batch(one, TABLE, foreign_batch(RECORD_COUNT, RECORD_COUNT))
+        loop, stored = asyncio.get_running_loop(), one.positions(TABLE)
+        refill = Refill(one, loop, properties_of(cluster), stored, b"", 1e9)
+        cluster.produce(TOPIC, [(b"later", b"value")], partition_count - 1)
+        await wait_until_async(lambda: refill.is_over)
+        expected[b"later"] = b"value"
+        for engine in (one, other):
+            await wait_until_async(lambda engine=engine: pairs(engine, TABLE) == expected)
+
+    async def scene() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        one, other = nodes.engines[1], nodes.engines[2]
+        try:
+            async with consuming(one, cluster.address), consuming(other, cluster.address):
+                await wait_until_async(lambda: TABLE in one.tables)
+                await fill(one, other)
+        finally:
+            await nodes.close()
+        assert not nodes.failures
+
+    run(scene)

@@ -1,0 +1,82 @@
+"""A batch whose partition others have by now is refused, since its position is not the stored one.
+
+Two nodes of a cluster read a topic in one group. What the first one has read is held back until the
+group has given some of its partitions to the other one, and that has applied the same records.
+"""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+import regatta.kafka.consumer
+from regatta.tables.engine import Applied, Engine
+from testing.waiting import wait_until_async
+from tests.integration.kafka.consuming import NODES, RECORD_COUNT, TABLE, TOPIC, consuming, pairs_of
+from tests.integration.kafka.mock_cluster import MockCluster, partition_count
+from tests.unit.cluster.replica.neighbours import Neighbours
+from tests.unit.cluster.replica.nodes import pairs
+
+
+def hold_back(engine: Engine) -> asyncio.Event:
+    """Let no batch of a topic into a log until the event that is returned is set."""
+    propose, may_go = engine.propose_batch, asyncio.Event()
+
+    async def held(table: bytes, command: bytes, **options: bool) -> asyncio.Future[Applied]:
+        await may_go.wait()
+        return await propose(table, command, **options)
+
+    engine.propose_batch = held  # type: ignore[method-assign]
+    return may_go
+
+
+def applied(engine: Engine) -> dict[int, int]:
+    """Return how many records were applied, by partition."""
+    return {one.partition: one.applied for one in engine.positions(TABLE)}
+
+
+async def share_and_be_late(nodes: Neighbours, address: str) -> None:
+    """Have both nodes read all partitions, of which the first one loses some on the way."""
+    late, other = nodes.engines[1], nodes.engines[2]
+    may_go = hold_back(late)
+    expected = {key: value for n in range(partition_count) for key, value in pairs_of(n).items()}
+    all_applied = dict.fromkeys(range(partition_count), RECORD_COUNT)
+    async with consuming(late, address) as consumer:
+        read = consumer._topics[TOPIC]
+        await wait_until_async(lambda: read.record_count == partition_count * RECORD_COUNT)
+        async with consuming(other, address):
+            await wait_until_async(lambda: RECORD_COUNT in applied(other).values())
+            assert applied(other) != all_applied
+            may_go.set()
+            for engine in (late, other):
+                await wait_until_async(
+                    lambda engine=engine: len(applied(engine)) == partition_count
+                )
+            await wait_until_async(lambda: consumer._feed.is_empty)
+    for engine in (late, other):
+        await engine.catch_up(TABLE)
+        assert applied(engine) == all_applied
+        assert pairs(engine, TABLE) == expected
+
+
+@pytest.mark.long
+def test_a_batch_of_a_lost_partition_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(regatta.kafka.consumer, "settle_s", 0.1)  # nothing will come of waiting
+    # As with a live topic, each node reads only the partitions that the group assigns to it.
+    monkeypatch.setattr(regatta.kafka.consumer, "ends_of", lambda client, topic: {})
+    broker = MockCluster()
+    for partition in range(partition_count):
+        broker.produce(TOPIC, list(pairs_of(partition).items()), partition)
+
+    async def scene() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        try:
+            await share_and_be_late(nodes, broker.address)
+        finally:
+            await nodes.close()
+        assert not nodes.failures
+
+    asyncio.run(scene())

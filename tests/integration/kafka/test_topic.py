@@ -1,0 +1,146 @@
+import random
+
+import pytest
+
+from regatta.kafka._topic_batch import Cursor
+from regatta.kafka.backoff import Backoff
+from regatta.kafka.catch_up import CatchUp
+from regatta.kafka.topic import Topic
+from regatta.pb.mvcc_pb2 import Command
+from regatta.tables.engine import Position
+
+OLD, NEW = b"o" * 16, b"n" * 16
+
+
+@pytest.fixture
+def topic() -> Topic:
+    return Topic("orders", Backoff(random.Random(1)), CatchUp(0.0))
+
+
+def stored(next_offset: int, topic_id: bytes = b"") -> Position:
+    return Position("orders", 0, next_offset, 0, 0, topic_id)
+
+
+def test_without_a_position_a_partition_is_read_from_its_beginning(topic):
+    cursor = topic.set_cursor(0, None)
+    assert (cursor.previous, cursor.position, topic.done(0)) == (0, 0, 0)
+
+
+def test_reading_goes_on_from_the_stored_position(topic):
+    cursor = topic.set_cursor(0, stored(500))
+    assert (cursor.previous, cursor.position, topic.done(0)) == (500, 500, 500)
+
+
+def test_a_topic_made_anew_is_read_from_its_beginning(topic):
+    topic.id = NEW
+    position = stored(500, OLD)
+    assert topic.is_of_another(position)
+    cursor = topic.set_cursor(0, position)
+    assert (cursor.previous, cursor.position, cursor.topic_id) == (500, 0, NEW)
+
+
+@pytest.mark.parametrize(("now", "then"), [(NEW, b""), (b"", OLD), (OLD, OLD)])
+def test_a_topic_is_the_same_unless_both_ids_are_known(topic, now, then):
+    topic.id = now
+    assert not topic.is_of_another(stored(500, then))
+    assert topic.set_cursor(0, stored(500, then)).position == 500
+
+
+def test_only_a_first_refusal_is_tried_again_at_once(topic):
+    assert topic.fail(10.0, retry_at_once=True) == 0.0
+    assert topic.resume_at_s == 10.0
+    assert 0.25 <= topic.fail(10.0, retry_at_once=True) <= 0.75
+    assert topic.held
+
+
+def test_any_other_trouble_waits(topic):
+    assert topic.fail(10.0, retry_at_once=False) >= 0.25
+
+
+def test_the_end_of_a_partition_counts_as_done_only_when_all_before_is(topic):
+    cursor = topic.set_cursor(0, stored(500))
+    topic.reach_end(0, 503)
+    assert topic.uncommitted() == {0: 503}
+    cursor.position = 504  # another record came
+    assert topic.uncommitted() == {0: 500}
+
+
+def test_offsets_are_committed_once(topic):
+    topic.set_cursor(0, stored(500))
+    topic.committed |= topic.uncommitted()
+    assert topic.uncommitted() == {}
+
+
+def test_an_empty_topic_commits_nothing(topic):
+    topic.set_cursor(0, None)
+    assert topic.uncommitted() == {}
+
+
+# Whether the table has everything.
+
+DAY_MS = 86_400_000
+NOW_MS = 20_000 * DAY_MS
+
+
+def compacted(topic: Topic, complete_ms: int) -> Cursor:
+    """Have the topic drop markers after a day, and its table complete at that time."""
+    topic.markers_s = 86_400.0
+    return topic.set_cursor(0, stored(500)._replace(complete_ms=complete_ms))
+
+
+def test_a_table_is_complete_when_it_has_what_was_the_end(topic):
+    cursor = compacted(topic, 0)
+    topic.add_marks(NOW_MS, {0: 510, 1: 3}, [])
+    topic.update_completeness(NOW_MS + 1)
+    assert cursor.complete_ms == 0
+    topic.add_marks(NOW_MS + 30_000, {0: 600}, [])  # the first end has yet to be reached
+    cursor.position = topic.applied[0] = 510
+    topic.update_completeness(NOW_MS + 40_000)
+    assert cursor.complete_ms == NOW_MS
+
+
+@pytest.mark.parametrize(("gap_ms", "is_complete"), [(DAY_MS - 1, True), (DAY_MS + 1, False)])
+def test_a_table_that_has_missed_markers_stays_incomplete(topic, gap_ms, is_complete):
+    cursor = compacted(topic, NOW_MS - gap_ms)
+    topic.add_marks(NOW_MS - 1000, {0: 500}, [])
+    topic.update_completeness(NOW_MS)
+    assert cursor.complete_ms == (NOW_MS - 1000 if is_complete else NOW_MS - gap_ms)
+    assert topic.has_missed(NOW_MS - gap_ms, NOW_MS) != is_complete
+
+
+def test_a_table_that_was_filled_anew_is_complete(topic):
+    cursor = compacted(topic, NOW_MS - 2 * DAY_MS)
+    topic.add_marks(NOW_MS, {0: 500}, [stored(500)._replace(complete_ms=NOW_MS - 5)])
+    topic.update_completeness(NOW_MS + 1)
+    assert cursor.complete_ms == NOW_MS
+
+
+def test_markers_that_stay_for_ever_are_not_missed(topic):
+    topic.set_cursor(0, stored(500))
+    assert not topic.has_missed(1, NOW_MS)
+
+
+def test_a_table_is_told_now_and_then_that_it_is_complete(topic):
+    cursor = compacted(topic, NOW_MS)
+    assert topic.unproposed() == []
+    cursor.complete_ms = NOW_MS + 599_000
+    assert topic.unproposed() == []
+    cursor.complete_ms = NOW_MS + 600_000
+    assert topic.unproposed() == [cursor]
+    batch = topic.position_batch([cursor], with_epochs=True)
+    (part,) = Command.FromString(batch.command).sequence
+    assert (part.source.previous, part.source.next) == (500, 500)
+    assert part.source.complete_ms == NOW_MS + 600_000
+    assert batch.partitions == ((0, 500),)
+    assert topic.unproposed() == []
+
+
+def test_a_table_is_told_at_once_that_reading_has_gone_back(topic):
+    cursor = topic.set_cursor(0, stored(500)._replace(leader_epoch=3))
+    assert cursor.leader_epoch == 3
+    topic.move(cursor, 400)
+    assert topic.unproposed() == [cursor]
+    (part,) = Command.FromString(topic.position_batch([cursor], with_epochs=True).command).sequence
+    assert (part.source.previous, part.source.next) == (500, 400)
+    assert not part.source.HasField("leader_epoch")
+    assert topic.unproposed() == []

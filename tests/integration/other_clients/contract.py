@@ -1,0 +1,321 @@
+"""What clients of Regatta rely on: each method with a call that is fine, and each of its errors."""
+
+import struct
+from typing import Any, NamedTuple
+
+import cramjam
+from google.protobuf.message import Message
+
+from regatta.base.limits import MIB
+from regatta.pb import maintenance_pb2, regatta_pb2 as pb
+from regatta.pb.mvcc_pb2 import Command
+from regatta.pb.replication_pb2 import SnapshotChunk
+
+TABLE = b"present"
+TOO_LONG = b"k" * 1025
+LONG_END = {"key": b"key", "range_end": TOO_LONG}
+
+BAD, PRECONDITION = "INVALID_ARGUMENT", "FAILED_PRECONDITION"
+NO_TABLE_NAME, NO_KEY = (BAD, "table must be set"), (BAD, "key must be set")
+NO_TABLE = "NOT_FOUND", "table not found"
+FINE = "OK", ""
+
+TOKEN = "a secret"
+KNOWN = (("authorization", f"Bearer {TOKEN}"),)
+
+
+class Case(NamedTuple):
+    """A call and how it must end: with a code and the beginning of a text."""
+
+    method: str  # with its service
+    what: str  # is special about it
+    request: Message
+    outcome: tuple[str, str] = FINE
+    metadata: tuple[tuple[str, str], ...] = KNOWN
+    later: tuple[Message, ...] = ()  # further messages of a stream
+    package: str = "regatta.v1"
+
+
+def too_long(kind: str, field: str, size: int, size_max: int) -> tuple[str, str]:
+    """Return the refusal of a field; clients know its beginning."""
+    text = f"{kind} length exceeded max allowed value: {field} has {size} bytes, at most {size_max}"
+    return PRECONDITION, text
+
+
+def reads(method: str) -> list[Case]:
+    """Return the cases of Range or IterateRange."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        return Case(
+            method, what, pb.RangeRequest(**{"table": TABLE, "key": b"key"} | fields), outcome
+        )
+
+    filters = "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision"
+    both = "keys_only and count_only must not be set at the same time"
+    later = case("a later revision than there is", ("UNAVAILABLE", "this node has revision"))
+    recent = case("of at most 5 s of age")
+    no_age = case("of no age", (BAD, "regatta-max-age must be seconds"))
+    return [
+        case("a pair"),
+        case("no such key", key=b"none"),
+        case("every key, linearizable", key=b"\0", range_end=b"\0", linearizable=True),
+        case("negative limit", (BAD, "limit must be a positive number"), limit=-1),
+        case("keys_only, count_only", (BAD, both), keys_only=True, count_only=True),
+        *[case(name, **{name: 1}) for name in filters],
+        *[case(f"negative {name}", (BAD, f"{name} must not be"), **{name: -1}) for name in filters],
+        case("no table", NO_TABLE_NAME, table=b"", key=b""),
+        case("no key", NO_KEY, key=b""),
+        case("unknown table", NO_TABLE, table=b"none"),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+        case("range_end of 1025", too_long("key", "range_end", 1025, 1024), range_end=TOO_LONG),
+        later._replace(metadata=(*KNOWN, ("regatta-min-revision", "1000000"))),
+        recent._replace(metadata=(*KNOWN, ("regatta-max-age", "5"))),
+        no_age._replace(metadata=(*KNOWN, ("regatta-max-age", "soon"))),
+    ]
+
+
+def puts() -> list[Case]:
+    """Return the cases of Put."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        return Case(
+            "KV/Put", what, pb.PutRequest(**{"table": TABLE, "key": b"key"} | fields), outcome
+        )
+
+    size = 2 * MIB + 1
+    return [
+        case("a pair", value=b"value", prev_kv=True),
+        case("an empty value"),
+        case("a time to live", ttl_ms=60_000),
+        case("the old time to live", keep_ttl=True),
+        case("two times to live", (BAD, "ttl_ms and keep_ttl must not"), ttl_ms=1, keep_ttl=True),
+        case("no table", NO_TABLE_NAME, table=b"", key=b""),
+        case("no key", NO_KEY, key=b""),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+        case("value over 2 MiB", too_long("value", "value", size, size - 1), value=bytes(size)),
+        case(
+            "request over 4 MiB",
+            ("RESOURCE_EXHAUSTED", "grpc: received message larger than max"),
+            value=bytes(4 * MIB),
+        ),
+    ]
+
+
+def touches() -> list[Case]:
+    """Return the cases of Touch."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        request = pb.TouchRequest(**{"table": TABLE, "key": b"key", "ttl_ms": 1000} | fields)
+        return Case("KV/Touch", what, request, outcome)
+
+    return [
+        case("a pair without a deadline"),
+        case("a range", key=b"x", range_end=b"z"),
+        case("no table", NO_TABLE_NAME, table=b"", key=b""),
+        case("no key", NO_KEY, key=b""),
+        case("no time", (BAD, "ttl_ms must be set"), ttl_ms=0),
+        case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
+        case("a first TTL", key=b"none", ttl_ms=0, add_ttl_ms=1000),
+        case("both TTLs", (BAD, "ttl_ms and add_ttl_ms must not be set"), add_ttl_ms=1000),
+        case("a long first TTL", (BAD, "ttl_ms must be at most"), ttl_ms=0, add_ttl_ms=1 << 50),
+        case("unknown table", table=b"none"),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+        case("range_end of 1025", too_long("key", "range_end", 1025, 1024), **LONG_END),
+    ]
+
+
+def increments(method: str) -> list[Case]:
+    """Return the cases of Increment or IncrementWithTtl."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        request = pb.IncrementRequest(**{"table": TABLE, "key": b"number", "by": 2} | fields)
+        return Case(f"KV/{method}", what, request, outcome)
+
+    return [
+        case("a number"),
+        case("a TTL", key=b"number with a TTL", ttl_ms=3_600_000),
+        case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
+        case("no number", (PRECONDITION, "the value is not a whole number"), key=b"key"),
+        case("no table", NO_TABLE_NAME, table=b"", key=b""),
+        case("no key", NO_KEY, key=b""),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+    ]
+
+
+def deletes() -> list[Case]:
+    """Return the cases of DeleteRange."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        request = pb.DeleteRangeRequest(**{"table": TABLE, "key": b"none"} | fields)
+        return Case("KV/DeleteRange", what, request, outcome)
+
+    return [
+        case("no such key"),
+        case("a range, counted", key=b"x", range_end=b"z", count=True, prev_kv=True),
+        case("no table", NO_TABLE_NAME, table=b"", key=b""),
+        case("no key", NO_KEY, key=b""),
+        case("unknown table", table=b"none"),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+    ]
+
+
+def watches() -> list[Case]:
+    """Return the cases of Watch. One that is fine is ended by the client."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        return Case("Watch/Watch", what, pb.WatchRequest(**{"table": TABLE} | fields), outcome)
+
+    later = "UNAVAILABLE", "this node has revision"
+    other = "OUT_OF_RANGE", "since_revision: the table only has revision"
+    replaced = "OUT_OF_RANGE", "the table was restored or reset"
+    no_incarnation = BAD, "incarnation must be that of an earlier response, with 16 bytes"
+    return [
+        case("from now on"),
+        case("state and changes", state=True, newest_only=True, linearizable=True),
+        case("from a revision on", key=b"key", since_revision=2, progress_interval_ms=100),
+        case("no table", NO_TABLE_NAME, table=b""),
+        case("unknown table", NO_TABLE, table=b"none"),
+        case("range_end without a key", (BAD, "key must be set if range_end is"), range_end=b"k"),
+        case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
+        case("range_end of 1025", too_long("key", "range_end", 1025, 1024), **LONG_END),
+        case("a broken incarnation", no_incarnation, incarnation=b"1"),
+        case("another incarnation", replaced, incarnation=bytes(16), since_revision=2),
+        case("a later revision than there is", later, since_revision=1_000_000),
+        case("a revision that no node has", other, since_revision=1_000_000, linearizable=True),
+    ]
+
+
+def transactions() -> list[Case]:
+    """Return the cases of Txn."""
+
+    def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
+        return Case("KV/Txn", what, pb.TxnRequest(**{"table": TABLE} | fields), outcome)
+
+    def writing(key: bytes) -> list[dict[str, Any]]:
+        return [{"request_put": {"key": key, "value": b"value"}}]
+
+    return [
+        case("reads", compare=[{"key": b"key"}], success=[{"request_range": {"key": b"key"}}]),
+        case("writes", success=writing(b"key")),
+        case("no table", NO_TABLE_NAME, table=b""),
+        case("unknown table", NO_TABLE, table=b"none"),
+        case("writes without a key", NO_KEY, success=writing(b"")),
+        case("writes a key of 1025 bytes", (PRECONDITION, "key length"), success=writing(TOO_LONG)),
+    ]
+
+
+def tables() -> list[Case]:
+    """Return the cases of Tables, which leave none behind."""
+
+    def create(what: str, name: str, outcome: tuple[str, str] = FINE) -> Case:
+        return Case("Tables/Create", what, pb.CreateTableRequest(name=name), outcome)
+
+    def delete(what: str, name: str, outcome: tuple[str, str] = FINE) -> Case:
+        return Case("Tables/Delete", what, pb.DeleteTableRequest(name=name), outcome)
+
+    def raising(what: str, name: str, above: int, outcome: tuple[str, str] = FINE) -> Case:
+        request = pb.RaiseRevisionRequest(name=name, above=above)
+        return Case("Tables/RaiseRevision", what, request, outcome)
+
+    return [
+        create("a table", "made"),
+        create("the same again", "made", (BAD, "table already exists")),
+        create("no name", "", (BAD, "name must be set")),
+        Case("Tables/List", "all", pb.ListTablesRequest()),
+        raising("a table", "made", 50),
+        raising("no number", "made", 0, (BAD, "above must be between 1 and 5000000000000000")),
+        delete("the table", "made"),
+        delete("the same again", "made", (BAD, "table not found")),
+        delete("no name", "", (BAD, "name must be set")),
+    ]
+
+
+def backups() -> list[Case]:
+    """Return the cases of backups and restores, which leave the table as it was."""
+
+    def case(name: str, what: str, outcome: tuple[str, str], *messages: Message) -> Case:
+        method = f"Maintenance/{name}"
+        return Case(method, what, messages[0], outcome, KNOWN, messages[1:], "maintenance.v1")
+
+    def backup(what: str, table: bytes, outcome: tuple[str, str] = FINE) -> Case:
+        return case("Backup", what, outcome, maintenance_pb2.BackupRequest(table=table))
+
+    def reset(what: str, outcome: tuple[str, str], **fields: Any) -> Case:
+        return case("Reset", what, outcome, maintenance_pb2.ResetRequest(**fields))
+
+    put = Command(table=TABLE, kv={"key": b"key", "value": b"value"}).SerializeToString()
+    records = bytes(cramjam.snappy.compress(struct.pack("<Q", len(put)) + put))
+    info = maintenance_pb2.RestoreMessage(info={"table": TABLE})
+    sound, broken = (
+        maintenance_pb2.RestoreMessage(chunk=SnapshotChunk(data=data, len=len(data)))
+        for data in (records, records[:-1])
+    )
+    damaged = BAD, "the backup is damaged"
+    return [
+        backup("a table", TABLE),
+        backup("no table", b"", NO_TABLE),
+        backup("unknown table", b"none", NO_TABLE),
+        case("Restore", "a table", FINE, info, sound),
+        case("Restore", "a damaged backup", damaged, info, broken),
+        case("Restore", "no info", (BAD, "first message should contain info"), sound),
+        case("Restore", "info twice", (BAD, "chunk expected"), info, info),
+        reset("a node that is alone", (PRECONDITION, "no other node has"), table=TABLE),
+        reset("no table", NO_TABLE_NAME),
+        reset("unknown table", NO_TABLE, table=b"none"),
+    ]
+
+
+def strangers() -> list[Case]:
+    """Return the calls of who has no token, or a wrong one."""
+    requests: dict[str, Message] = {
+        "Tables/List": pb.ListTablesRequest(),
+        "Members/List": pb.ListMembersRequest(),
+        "Maintenance/Hash": pb.HashRequest(),
+    }
+    errors = {
+        "": "Request unauthenticated with bearer",
+        "Basic a": "Request unauthenticated with bearer",
+        "secret": "Bad authorization string",
+        "Bearer wrong": "Invalid token",
+    }
+    return [
+        Case(
+            *(method, f"authorization: {header}", request, ("UNAUTHENTICATED", text)),
+            metadata=(("authorization", header),) if header else (),
+        )
+        for method, request in requests.items()
+        for header, text in errors.items()
+    ]
+
+
+CASES = [
+    *puts(),
+    *touches(),
+    *increments("Increment"),
+    *increments("IncrementWithTtl"),
+    *reads("KV/Range"),
+    *reads("KV/IterateRange"),
+    *watches(),
+    *transactions(),
+    *deletes(),
+    *tables(),
+    Case("Cluster/MemberList", "all", pb.MemberListRequest()),
+    Case("Cluster/Status", "with settings", pb.StatusRequest(config=True)),
+    Case("Members/List", "all", pb.ListMembersRequest()),
+    Case(
+        *("Members/Remove", "a node that is alone", pb.RemoveMemberRequest(id=1)),
+        (PRECONDITION, "this node is alone"),
+    ),
+    Case("Maintenance/Hash", "all", pb.HashRequest()),
+    Case(
+        *("Maintenance/Promote", "at no follower", pb.PromoteRequest()),
+        (PRECONDITION, "this cluster has no table of another one"),
+    ),
+    Case(
+        *("Maintenance/Hold", "at no follower", pb.HoldRequest()),
+        (PRECONDITION, "this cluster has no table of another one"),
+    ),
+    *backups(),
+    Case("Maintenance/Reset", "all", pb.ResetRequest()),
+    *strangers(),
+]

@@ -1,0 +1,106 @@
+"""Clients in Go and Java, made anew whenever their sources or our messages have changed."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import pytest
+
+from testing import java
+from testing.compiled import BUILD_S_MAX, locked
+from testing.daemon import Daemon
+from testing.go import go_program, run_go
+from testing.program import ProgramError
+
+HERE = Path(__file__).parent
+ROOT = HERE.parents[1]
+MESSAGES = ("regatta/pb/mvcc.proto", "regatta/pb/regatta.proto")
+RUN_TIMEOUT_S = 280.0
+
+
+def go_client() -> list[str]:
+    """Return the command that runs the client in Go."""
+    return [str(made("go", build_go) / "clients")]
+
+
+def java_client() -> list[str]:
+    """Return the command that runs the client in Java."""
+    if missing := [name for name in ("java", "mvn") if shutil.which(name) is None]:
+        pytest.skip("needs " + " and ".join({"java": "Java", "mvn": "Maven"}[n] for n in missing))
+    folder = made("java", build_java)
+    class_path = f"{folder / 'classes'}:{(folder / 'class-path').read_text().strip()}"
+    return ["java", *java.QUICK, "-cp", class_path, "Clients"]
+
+
+def made(language: str, build: Callable[[Path], None]) -> Path:
+    """Return the folder that a client was built in."""
+    sources = [path for path in (HERE / language).rglob("*") if path.is_file()]
+    sources += [ROOT / "proto" / name for name in MESSAGES]
+    text = b"".join(path.read_bytes() for path in sorted(sources))
+    folder = ROOT / "build/clients" / f"{language}-{hashlib.sha256(text).hexdigest()[:16]}"
+    with locked(folder):
+        if not (folder / "made").exists():
+            build(folder)
+            (folder / "made").touch()
+    return folder
+
+
+def build_go(folder: Path) -> None:
+    """Generate the Go package of our messages and build the client with it."""
+    try:
+        plugins = [go_program(name) for name in ("protoc-gen-go", "protoc-gen-go-grpc")]
+    except ProgramError as error:
+        pytest.skip(str(error))
+    shutil.copytree(HERE / "go", folder, dirs_exist_ok=True)
+    protoc = [sys.executable, "-m", "grpc_tools.protoc", f"-I{ROOT / 'proto'}"]
+    options = [f"--plugin={path}" for path in plugins]
+    run([*protoc, *options, f"--go_out={folder}", f"--go-grpc_out={folder}", *MESSAGES])
+    run_go("build", "-o", "clients", ".", directory=folder)
+
+
+def build_java(folder: Path) -> None:
+    """Have Maven do the same."""
+    class_path = f"-Dmdep.outputFile={folder / 'class-path'}"
+    goals = ["compile", "dependency:build-classpath"]
+    run(["mvn", "-q", "-B", "-f", str(HERE / "java"), f"-Dbuilt={folder}", class_path, *goals])
+
+
+def run(command: Sequence[str]) -> None:
+    """Run a command of a build. Raises ProgramError with what it says if it fails."""
+    done = subprocess.run(
+        command,
+        env=os.environ | java.MAVEN,
+        capture_output=True,
+        text=True,
+        timeout=BUILD_S_MAX,
+    )
+    if done.returncode != 0:
+        raise ProgramError(f"{command[0]} has failed:\n{done.stdout}{done.stderr}")
+
+
+def call_nodes(client: Sequence[str], nodes: Sequence[Daemon], **settings: object) -> str:
+    """Run a client against *nodes*; return what it says. Fails if one of its cases does.
+
+    *settings* are what its main file lists, such as token="secret".
+    """
+    told = {
+        "addresses": ",".join(f"localhost:{node.port}" for node in nodes),
+        "ca": nodes[0].certificate.certificate_path,
+        **settings,
+    }
+    # It tells of connections that a node has ended.
+    environment = {"GRPC_GO_LOG_SEVERITY_LEVEL": "error"}
+    environment |= {f"REGATTA_{name.upper()}": str(value) for name, value in told.items()}
+    done = subprocess.run(
+        client,
+        env=os.environ | environment,
+        capture_output=True,
+        text=True,
+        timeout=RUN_TIMEOUT_S,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout + done.stderr

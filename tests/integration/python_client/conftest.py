@@ -1,0 +1,56 @@
+"""Fixtures of the tests of the Python client: a node, and a client that is connected to it."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from regatta_client import Client, Table, compiled, messages
+from testing import fixtures
+from testing.daemon import Certificate, Daemon
+from tests.integration.python_client.shared_node import options
+
+certificate = fixtures.certificate
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Have each test run with the compiled modules and without, unless its module has ONE_WAY."""
+    if not hasattr(metafunc.module, "ONE_WAY"):
+        ways = ["compiled", pytest.param("grpc", marks=pytest.mark.long)]
+        metafunc.parametrize("way", ways, indirect=True, scope="module")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def way(request: pytest.FixtureRequest) -> Iterator[None]:
+    """How clients make unary calls, also those of other processes."""
+    assert compiled.is_used
+    with pytest.MonkeyPatch.context() as patch:
+        if getattr(request, "param", "") == "grpc":
+            patch.setenv(compiled.VARIABLE, "1")
+            patch.setattr(compiled, "is_used", False)
+            patch.setattr(compiled, "codec", messages)
+        yield
+
+
+@pytest.fixture(scope="module")
+def node(
+    tmp_path_factory: pytest.TempPathFactory, certificate: Certificate, way: None
+) -> Iterator[Daemon]:
+    """A node that the tests of a module share."""
+    with Daemon(tmp_path_factory.mktemp("node"), certificate) as daemon:
+        yield daemon
+
+
+@pytest.fixture
+def db(node: Daemon) -> Iterator[Client]:
+    """A client of it."""
+    with Client(**options(node)) as client:
+        yield client
+
+
+@pytest.fixture
+def table(db: Client, request: pytest.FixtureRequest) -> Table:
+    """A table that no other test uses, with three pairs."""
+    found = db.table(request.node.name)
+    for key in ("a", "ab", "b"):
+        found.put(key, f"value of {key}")
+    return found

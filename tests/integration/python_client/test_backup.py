@@ -1,0 +1,289 @@
+"""Backups and restores by the client; tests/integration/daemon/test_backup.py has the commands that use it."""
+
+import asyncio
+import json
+import random
+import re
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import ClassVar
+
+import cramjam
+import pytest
+
+from regatta_client import (
+    AsyncClient,
+    BackupListener,
+    Client,
+    CopiedTable,
+    NotFound,
+    Table,
+    Watcher,
+)
+from regatta_client.blocking import restore
+from regatta_client.frames import place_of
+from testing.daemon import Daemon
+from testing.waiting import TIMEOUT_S, wait_until
+
+
+class Notes(BackupListener):
+    """Keeps all that it is told."""
+
+    def __init__(self) -> None:
+        self.sizes: list[tuple[str, int, int]] = []
+        self.notes: list[str] = []
+        self.tables: list[CopiedTable] = []
+
+    def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
+        self.sizes.append((table, done_bytes, all_bytes))
+
+    def note(self, text: str) -> None:
+        self.notes.append(text)
+
+    def finished(self, table: CopiedTable) -> None:
+        self.tables.append(table)
+
+
+@pytest.fixture
+def filled(table: Table) -> Iterator[Table]:
+    """A table that has more than one message has room for."""
+    with table.batch() as batch:
+        for number in range(5000):
+            batch.put(f"{number:05}", f"{number * 7919:0300}")
+    yield table
+    table.delete_range(everything=True)
+
+
+@pytest.mark.smoke
+def test_a_table_comes_back_from_a_backup_and_what_has_changed_since(
+    db: Client, filled: Table, tmp_path: Path
+) -> None:
+    name, notes = filled.name.decode(), Notes()
+    (whole,) = db.backup(tmp_path, tables=[name], listener=notes)
+    assert whole == (name, filled.count(), filled.revision)
+    assert notes.sizes[-1] == (name, (tmp_path / f"{name}.bak").stat().st_size, 0)
+    filled.delete_range(prefix="0")
+    before = db.hash(filled.name)
+    (changed,) = db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
+    assert notes.tables == [whole, changed]
+    assert notes.sizes[-1][1] < 1000
+    filled.put("since", "")
+    (restored,) = db.restore(tmp_path, listener=notes)
+    assert notes.tables[-1] == restored
+    assert restored.key_count == changed.key_count == filled.count()
+    assert notes.sizes[-1][1] == notes.sizes[-1][2]
+    assert db.hash(filled.name) == before
+    # Now its log is another one.
+    db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
+    assert [note.endswith("all of it is taken") for note in notes.notes] == [True]
+    assert len(list(tmp_path.iterdir())) == 2
+
+
+@pytest.mark.long
+def test_the_old_names_of_a_listener_work(db: Client, filled: Table, tmp_path: Path) -> None:
+    class Old(Watcher):
+        """As in programs that were written for version 0.6."""
+
+        tables: ClassVar[list[CopiedTable]] = []
+
+        def finished(self, table: CopiedTable) -> None:
+            self.tables.append(table)
+
+    taken = db.backup(tmp_path, tables=[filled.name.decode()], watcher=Old())
+    assert Old.tables == taken
+    restored = db.restore(tmp_path, watcher=Old())
+    assert Old.tables == taken + restored
+
+
+@pytest.mark.long
+def test_backups_of_the_original_can_be_restored(db: Client, filled: Table, tmp_path: Path) -> None:
+    db.backup(tmp_path, tables=[filled.name.decode()])
+    before, path = db.hash(filled.name), tmp_path / "manifest.json"
+    (table,) = json.loads(path.read_text())["tables"]
+    known = {name: table[name] for name in ("name", "file_name", "md5")}
+    path.write_text(json.dumps({"started": "", "finished": "", "tables": [known]}))
+    filled.put("since", "")
+    db.restore(tmp_path)
+    assert db.hash(filled.name) == before
+    (again,) = db.backup(tmp_path, incremental=True, tables=[filled.name.decode()])
+    assert again.key_count == filled.count()
+
+
+@pytest.mark.long
+def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Path) -> None:
+    rewritten = []
+
+    async def run() -> None:
+        address, ca = f"localhost:{node.port}", node.certificate.certificate_path
+        async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
+            before, name = await db.hash(filled.name), filled.name.decode()
+            await db.backup(tmp_path, tables=[name], rewrite=rewritten.append)
+            await db.table(name).delete_range(everything=True)
+            assert await db.give_up_restore(tmp_path) == [name]
+            await db.restore(tmp_path)
+            assert await db.hash(filled.name) == before
+            with pytest.raises(LookupError):
+                await db.restore(tmp_path, tables=["none"])
+
+    asyncio.run(run())
+    assert rewritten == [tmp_path / f"{filled.name.decode()}.bak.part"]
+
+
+@pytest.mark.long
+def test_a_new_backup_takes_the_place_of_the_old_one_or_leaves_it(
+    db: Client, filled: Table, tmp_path: Path
+) -> None:
+    name = filled.name.decode()
+    db.backup(tmp_path, tables=[name])
+    old = {path.name for path in tmp_path.iterdir()}
+    with pytest.raises(NotFound, match="none: table not found"):
+        db.backup(tmp_path, tables=[name, "none"])
+    assert {path.name for path in tmp_path.iterdir()} == old
+    db.backup(tmp_path, tables=[name])
+    (new,) = {path.name for path in tmp_path.iterdir()} - {"manifest.json"}
+    assert new not in old
+
+
+@pytest.mark.long
+def test_tables_are_deleted_and_made_while_they_are_backed_up(db: Client, tmp_path: Path) -> None:
+    large, small = db.table("large"), db.table("small")
+    small.put("key", "value")
+    with large.batch() as batch:
+        for number in range(2000):
+            batch.put(str(number), bytes(20_000))
+
+    class Deleting(Notes):
+        def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
+            if not self.sizes:
+                db.tables.delete("small")
+                db.tables.delete("large")
+                large.put("new", "value")
+            super().progress(table, done_bytes, all_bytes)
+
+    notes = Deleting()
+    taken = {table.name: table.key_count for table in db.backup(tmp_path, listener=notes)}
+    assert taken["large"] == 1
+    assert "small" not in taken
+    assert notes.notes == [
+        "large: the table was deleted while it was backed up; trying again",
+        "small was deleted meanwhile, and is not in the backup",
+    ]
+
+
+@pytest.mark.long
+def test_a_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="no backup is in"):
+        db.backup(tmp_path, incremental=True)
+    db.backup(tmp_path, tables=[filled.name.decode()])
+    (path,) = tmp_path.glob("*.bak")
+    content = bytearray(path.read_bytes())
+    content[-1] ^= 1
+    path.write_bytes(content)
+    filled.put("since", "")
+    with pytest.raises(ValueError, match="corrupted"):
+        db.restore(tmp_path)
+    with pytest.raises(LookupError, match="has no table none"):
+        db.restore(tmp_path, tables=["none"])
+    assert "since" in filled
+    manifest = tmp_path / "manifest.json"
+    for damaged in ("[" * 100_000, re.sub(r'"index": \d+', '"index": "x"', manifest.read_text())):
+        manifest.write_text(damaged)
+        with pytest.raises(ValueError, match="is no manifest"):
+            db.backup(tmp_path, incremental=True)
+
+
+@pytest.mark.long
+def test_a_long_restore_that_breaks_is_given_as_much_time_as_a_short_one(
+    db: Client, node: Daemon, table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    patience_s = 10.0
+    monkeypatch.setattr(restore, "patience_s", patience_s)
+    with table.batch() as batch:
+        for number in range(500):
+            batch.put(str(number), random.randbytes(20_000))
+    before = db.hash(table.name)
+    db.backup(tmp_path, tables=[table.name.decode()])
+
+    class Breaking(Notes):
+        def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
+            if not self.sizes:
+                time.sleep(patience_s + 1)
+                node.kill_9()
+                node.start()
+            super().progress(table, done_bytes, all_bytes)
+
+    notes = Breaking()
+    db.restore(tmp_path, listener=notes)
+    assert notes.notes[0].endswith("trying again")
+    assert db.hash(table.name) == before
+
+
+def test_a_restore_goes_on_at_the_frame_that_has_the_position(tmp_path: Path) -> None:
+    files = [tmp_path / "1", tmp_path / "2"]
+    for path in files:
+        path.write_bytes(cramjam.snappy.compress(bytes(150_000)))
+    first = len(b"\xff\x06\x00\x00sNaPpY")
+    assert place_of(files, 0) == (0, first, 0)
+    assert place_of(files, 65_535) == (0, first, 0)
+    number, begin, reached = place_of(files, 140_000)
+    assert (number, reached) == (0, 2 * 65_536)
+    assert begin > first
+    assert place_of(files, 150_000) == (1, first, 150_000)
+    assert place_of(files, 300_000) == (2, 0, 300_000)
+
+
+@pytest.mark.long
+def test_a_backup_that_begins_while_another_is_written_is_refused(
+    db: Client, filled: Table, tmp_path: Path
+) -> None:
+    name = filled.name.decode()
+
+    class Second(BackupListener):
+        """Begins another backup in the midst of the first."""
+
+        def finished(self, table: CopiedTable) -> None:
+            with pytest.raises(ValueError, match=f"another backup is being written to {tmp_path}"):
+                db.backup(tmp_path, tables=[name])
+
+    db.backup(tmp_path, tables=[name], listener=Second())
+    db.restore(tmp_path)
+    db.backup(tmp_path, tables=[name])  # now there is none
+    assert {path.name for path in tmp_path.iterdir()} == {"manifest.json", f"{name}.1.bak"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("harm", [Path.unlink, lambda path: path.write_bytes(b"less")])
+def test_an_incremental_backup_replaces_files_that_are_gone_or_damaged(
+    db: Client, filled: Table, tmp_path: Path, harm: Callable[[Path], object]
+) -> None:
+    name, notes = filled.name.decode(), Notes()
+    db.backup(tmp_path, tables=[name])
+    harm(tmp_path / f"{name}.bak")
+    filled.put("since", "")
+    db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
+    assert [note.endswith(": all of it is taken") for note in notes.notes] == [True]
+    before = db.hash(filled.name)
+    db.restore(tmp_path)
+    assert db.hash(filled.name) == before
+
+
+@pytest.mark.long
+def test_a_restored_pair_has_the_time_that_it_had_left(
+    db: Client, table: Table, tmp_path: Path
+) -> None:
+    name = table.name.decode()
+    table.put("stays", "")
+    table.put("ends", "1", ttl_s=10)
+    db.backup(tmp_path, tables=[name])
+    time.sleep(1)
+    (again,) = db.backup(tmp_path, tables=[name], incremental=True)
+    assert again.key_count == 5
+    wait_until(lambda: not table.exists("ends"))
+    time.sleep(1)
+    db.restore(tmp_path)
+    pair = table.get("ends")
+    assert pair is not None
+    assert 0 < pair.deadline_ms - time.time() * 1000 < 9900
+    wait_until(lambda: not table.exists("ends"))
+    assert list(table.keys()) == [b"a", b"ab", b"b", b"stays"]

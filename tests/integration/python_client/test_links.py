@@ -1,0 +1,179 @@
+"""Links: in forked processes, when they end, and when they are slow to begin."""
+
+import asyncio
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+from regatta_client import (
+    AsyncClient,
+    Cancelled,
+    Client,
+    DeadlineExceeded,
+    Unavailable,
+    async_direct,
+    settings,
+)
+from testing.daemon import Certificate, Daemon
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.python_client.shared_node import options, stopped
+
+pytestmark = pytest.mark.long
+ONE_WAY = True
+BEGIN = """
+import os, sys
+from regatta_client import Client
+table = Client(sys.argv[1], ca=sys.argv[2], timeout_s=30).table("processes")
+table["key"] = "1"
+"""
+FORKS = """
+children = []
+for name in "abc":
+    if (child := os.fork()) == 0:
+        for number in range(100):
+            table[name] = f"{name}{number}"
+            assert table[name].decode() == f"{name}{number}"
+        assert next(table.scan(prefix=name)).key.decode() == name
+        sys.exit()
+    children.append(child)
+    assert table["key"] == b"1"
+print([os.waitpid(child, 0)[1] for child in children], table["key"], "grpc" in sys.modules)
+"""
+
+
+def program(node: Daemon, rest: str) -> list:
+    address, ca = f"localhost:{node.port}", node.certificate.certificate_path
+    return [sys.executable, "-W", "error::ResourceWarning", "-c", BEGIN + rest, address, ca]
+
+
+def test_forked_processes_go_on_with_the_client_of_their_parent(node: Daemon) -> None:
+    done = subprocess.run(program(node, FORKS), capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
+
+
+def test_a_child_can_scan_after_its_parent_has(node: Daemon) -> None:
+    command = program(node, f"assert list(table.scan())\n{FORKS}")
+    assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"[0, 0, 0] b'1' True\n"
+
+
+def test_a_call_can_be_made_while_the_program_ends(node: Daemon) -> None:
+    rest = """
+import atexit
+atexit.register(lambda: print(len(Client(sys.argv[1], ca=sys.argv[2]).members())))
+"""
+    assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"1\n"
+
+
+def test_ctrl_c_ends_a_call_and_the_client_goes_on(node: Daemon) -> None:
+    rest = f"""
+import signal, threading
+os.kill({node.process_id}, signal.SIGSTOP)
+while "T (stopped)" not in open("/proc/{node.process_id}/status").read(): pass
+try:
+    threading.Timer(0.2, signal.pthread_kill, [threading.get_ident(), signal.SIGINT]).start()
+    table.get("none")
+except KeyboardInterrupt:
+    os.kill({node.process_id}, signal.SIGCONT)
+    print(table["key"])
+"""
+    try:
+        assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"b'1'\n"
+    finally:
+        os.kill(node.process_id, signal.SIGCONT)
+
+
+def test_closing_a_client_cancels_its_calls(node: Daemon) -> None:
+    async def use() -> None:
+        db = AsyncClient(**options(node))
+        await db.status()
+        with stopped(node):
+            call = asyncio.create_task(db.status())
+            await asyncio.sleep(0.01)
+            await db.close()
+            with pytest.raises(Cancelled, match="the client was closed"):
+                await call
+
+    asyncio.run(use())
+    db = Client(**options(node))
+    db.status()
+    with stopped(node), ThreadPoolExecutor(1) as thread:
+        call = thread.submit(db.status)
+        (direct,) = db._nodes._directs.values()
+        wait_until(lambda: any(link.session.calls for link in direct._links), "the call")
+        db.close()
+        assert isinstance(call.exception(), Cancelled)
+
+
+def test_a_long_call_finds_out_that_its_node_is_gone(node: Daemon, monkeypatch) -> None:
+    monkeypatch.setattr(settings, "keepalive_s", 0.5)
+    monkeypatch.setattr(settings, "keepalive_timeout_s", 0.2)
+    monkeypatch.setattr(async_direct, "look_s_max", 0.1)
+
+    async def use() -> None:
+        async with AsyncClient(**options(node)) as db:
+            await db.status()
+            with stopped(node), pytest.raises(Unavailable):
+                await db.table("gone").put("key", "1")
+
+    asyncio.run(use())
+    with Client(**options(node)) as db:
+        db.status()
+        with stopped(node), pytest.raises(Unavailable):
+            db.table("gone").put("key", "1")
+
+
+def test_no_write_fails_or_comes_twice_while_connections_are_replaced(
+    tmp_path: Path, certificate: Certificate
+) -> None:
+    async def count(node: Daemon) -> None:
+        async with AsyncClient(**options(node)) as db:
+            sums, until_s = [], time.monotonic() + 0.7
+            while time.monotonic() < until_s:
+                sums += await asyncio.gather(*map(db.table("table").increment, ["tasks"] * 5))
+            assert sorted(sums) == list(range(1, len(sums) + 1))
+
+    with Daemon(tmp_path, certificate, "--api.max-connection-age=400ms") as node:
+        asyncio.run(count(node))
+        with Client(**options(node)) as db:
+            sums, until_s = [], time.monotonic() + 0.7
+            while time.monotonic() < until_s:
+                sums.append(db.table("table").increment("threads"))
+            node.restart()  # its connection is idle
+            sums.append(db.table("table").increment("threads"))
+        assert sums == list(range(1, len(sums) + 1))
+
+
+def test_a_node_is_reached_whose_connection_takes_longer_than_a_call_may(node: Daemon) -> None:
+    def pass_on(source: socket.socket, target: socket.socket) -> None:
+        with suppress(OSError):
+            while data := source.recv(1 << 16):
+                target.sendall(data)
+
+    def accept() -> None:
+        with suppress(OSError):
+            while near := stack.enter_context(server.accept()[0]):
+                time.sleep(0.6)
+                far = stack.enter_context(socket.create_connection(("127.0.0.1", node.port)))
+                for ends in (near, far), (far, near):
+                    threading.Thread(target=pass_on, args=ends, daemon=True).start()
+
+    def is_answered() -> bool:
+        with suppress(DeadlineExceeded):
+            return bool(db.members())
+        return False
+
+    with socket.create_server(("127.0.0.1", 0)) as server, ExitStack() as stack:
+        threading.Thread(target=accept, daemon=True).start()
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        with Client(**options(node, 0.25) | {"address": address}) as db:
+            assert not is_answered()
+            wait_until(is_answered, "an answer")

@@ -1,0 +1,165 @@
+"""The client reaches nodes in every way, and says what to do when it can't."""
+
+import socket
+from pathlib import Path
+
+import pytest
+
+from regatta_client import Client, DeadlineExceeded, NoConnection, PermissionDenied, Unauthenticated
+from testing.authority import Authority, Identified
+from testing.daemon import Certificate, Daemon, free_port
+from testing.waiting import TIMEOUT_S
+from tests.integration.auth import files
+from tests.integration.python_client.connecting import reaches
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("scheme", ["http", "unix", "unixs"])
+def test_a_client_speaks_what_the_node_speaks(
+    tmp_path: Path, certificate: Certificate, scheme: str
+) -> None:
+    place = f"127.0.0.1:{free_port()}" if scheme == "http" else str(tmp_path / "api.sock")
+    node = Daemon(tmp_path, certificate, f"--api.address={scheme}://{place}")
+    ca = certificate.certificate_path if scheme == "unixs" else None
+    node.launch()
+    try:
+        node.wait_for_line("gRPC and REST on")
+        assert reaches(f"{scheme}://{place}", ca=ca)
+    finally:
+        node.kill_9()
+
+
+@pytest.mark.long
+def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
+    authority = Authority(tmp_path / "authority")
+    other = authority.node("kv.example.com")  # signed by an authority, and for another host
+    flags = [f"--api.cert-filename={other}/server.crt", f"--api.key-filename={other}/server.key"]
+    node = Daemon(tmp_path, Certificate.make(tmp_path), *flags)
+    node.launch()
+    try:
+        node.wait_for_line("gRPC and REST on")
+        with pytest.raises(NoConnection):
+            reaches(f"localhost:{node.port}", ca=other / "ca.crt")
+        assert reaches(f"localhost:{node.port}", insecure=True)
+        assert reaches(f"127.0.0.1:{node.port}", insecure=True)
+    finally:
+        node.kill_9()
+    with pytest.raises(NoConnection, match="nobody listens there"):
+        reaches(f"localhost:{node.port}", insecure=True)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("days", "reason"), [((-9, -1), "has expired"), ((1, 9), "is not yet valid")]
+)
+def test_a_certificate_of_another_time_is_told(
+    tmp_path: Path, days: tuple[int, int], reason: str
+) -> None:
+    certificate = Certificate.make(tmp_path, *days)
+    node = Daemon(tmp_path, certificate)
+    node.launch()
+    try:
+        node.wait_for_line("gRPC and REST on")
+        for trusted in ({"insecure": True}, {"ca": certificate.certificate_path}):
+            with pytest.raises(NoConnection, match=f"its certificate {reason}"):
+                reaches(f"127.0.0.1:{node.port}", **trusted)  # type: ignore[arg-type]
+    finally:
+        node.kill_9()
+
+
+@pytest.mark.long
+def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate) -> None:
+    rights = files.write_all(tmp_path / "access.yaml")
+    ca = certificate.certificate_path
+    with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
+        address = f"https://localhost:{node.port}"
+        assert reaches(address, ca=ca, token="operator")
+        with Client(address, ca=ca, token="operator") as db:  # calls of all kinds bring it
+            db.backup(tmp_path)
+            ((name, key_count, revision),) = db.restore(tmp_path)
+            assert (name, key_count) == ("orders", 1)
+            assert revision >= db.table("orders").get("eu/1").mod_revision
+        with pytest.raises(PermissionDenied):
+            reaches(address, ca=ca, token="reader")
+        with pytest.raises(Unauthenticated):
+            reaches(address, ca=ca)
+    with pytest.raises(ValueError, match="others could read it"):
+        reaches("http://localhost:1", token="operator")
+    with pytest.raises(ValueError, match=r"`token` has more than .*: token\.strip\(\)"):
+        reaches("https://localhost:1", token="operator\n")
+
+
+@pytest.mark.long
+def test_a_node_knows_clients_by_certificate(tmp_path: Path) -> None:
+    authority = Authority(tmp_path / "authority")
+    own, client = authority.node("localhost", "127.0.0.1"), authority.client("orders")
+    certificate = Identified(own / "server.crt", own / "server.key", client)
+    with Daemon(tmp_path, certificate, f"--api.ca-filename={own / 'ca.crt'}") as node:
+        address, ca = f"https://localhost:{node.port}", client / "ca.crt"
+        assert reaches(address, ca=ca, cert=client / "client.crt", key=client / "client.key")
+        with pytest.raises(Unauthenticated, match="or asks for one"):
+            reaches(address, ca=ca)
+
+
+@pytest.mark.long
+def test_what_is_wrong_with_a_connection_is_told(node: Daemon, tmp_path: Path) -> None:
+    other = Certificate.make(tmp_path).certificate_path
+    ca = node.certificate.certificate_path
+    for address, trusted, reason in (
+        (f"https://localhost:{free_port()}", ca, "nobody listens there. Is the node running"),
+        (f"unix://{tmp_path}/none.sock", None, "there is no such socket"),
+        ("https://none.invalid:1", ca, "the host has no address"),
+        (f"https://localhost:{node.port}", other, "its certificate is not trusted. `ca` names"),
+        (f"https://localhost:{node.rest_port}", ca, "it speaks no TLS there"),
+        (f"http://localhost:{node.port}", None, "begin with https://"),
+    ):
+        with pytest.raises(NoConnection) as caught:
+            reaches(address, ca=trusted)
+        assert str(caught.value).startswith(f"no connection to {address}: ")
+        assert reason in str(caught.value)
+
+
+@pytest.mark.long
+def test_files_that_belong_to_something_else_are_told(node: Daemon, tmp_path: Path) -> None:
+    own, other = node.certificate, Certificate.make(tmp_path)
+    address, ca = f"127.0.0.1:{node.port}", own.certificate_path
+    with pytest.raises(ValueError, match="is not a PEM certificate"):
+        reaches(address, ca="/dev/null")
+    with pytest.raises(NoConnection, match="`cert` and `key` belong together"):
+        reaches(address, ca=ca, cert=ca, key=other.key_path)
+
+
+@pytest.mark.long
+def test_a_client_goes_past_a_node_that_is_not_there(node: Daemon, tmp_path: Path) -> None:
+    addresses = [f"https://localhost:{free_port()}", f"https://localhost:{node.port}"]
+    for number in range(2):  # either is asked first
+        with Client(addresses, ca=node.certificate.certificate_path) as db:
+            for _ in range(number):
+                db.status()
+            db.table("table").put("key", str(number))
+            assert db.table("table")["key"] == b"%d" % number
+            db.backup(tmp_path, tables=["table"])
+            db.restore(tmp_path)
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_write_does_not_wait_long_for_a_connection(scheme: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        address = f"{scheme}://127.0.0.1:{silent.getsockname()[1]}"
+        with pytest.raises(NoConnection, match="it doesn't answer"):
+            reaches(address, timeout_s=TIMEOUT_S)
+
+
+def test_no_time_at_all_is_a_time_limit_too() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        db = Client(f"http://127.0.0.1:{silent.getsockname()[1]}")
+        with db, pytest.raises(DeadlineExceeded):
+            db.table("table").delete_range(everything=True, timeout_s=0)
+
+
+@pytest.mark.parametrize(
+    "address", ["", [], "localhost", "https://localhost", "ftp://localhost:1", "http://a:1/path"]
+)
+def test_what_is_no_address_is_refused_at_once(address: str | list[str]) -> None:
+    with pytest.raises(ValueError, match="address"):
+        Client(address)

@@ -1,0 +1,161 @@
+"""The package of the client: what is made, what is shown, and what it needs."""
+
+import ast
+import inspect
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import regatta
+import regatta_client
+from regatta.pb import regatta_pb2 as messages_of_the_node
+from regatta_client.pb import regatta_pb2 as messages
+from testing.daemon import Daemon
+
+ONE_WAY = True
+ROOT = Path(__file__).parents[3]
+CLIENT = ROOT / "clients/python"
+PACKAGE = CLIENT / "regatta_client"
+EXAMPLE = re.compile(r"^```python\n(.*?)^```\n```text\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+EXAMPLES = EXAMPLE.findall((CLIENT / "README.md").read_text())
+
+FOR_THE_CLIENT_ITSELF = {"Mirror.wait_for_write: wait_for_write"}
+OLD_NAMES = {"Watcher": "BackupListener"}
+PROGRAM_WITH_OLD_NAMES = """
+from regatta_client import Client, CopiedTable, Watcher
+
+
+class Notes(Watcher):
+    def finished(self, table: CopiedTable) -> None:
+        print(table.name)
+
+
+def back_up(db: Client, notes: Watcher) -> None:
+    db.backup("backup", watcher=notes)
+    db.restore("backup", watcher=Notes())
+"""
+PROGRAM_WITH_HABITS = """
+from regatta_client import AsyncTable, Key, Table
+
+
+def use(table: Table) -> tuple[list[bytes], int, bytes]:
+    table["a"] = "1"
+    table[bytearray(b"b")] = memoryview(b"2")
+    table.update({"c": "3"})
+    table.update([(b"d", b"4")])
+    found = table.get("a", b"")
+    value: bytes = found if isinstance(found, bytes) else found.value
+    if "a" in table and table.txn(when=Key("a").exists()).succeeded:
+        del table["a"]
+    pairs: dict[bytes, bytes] = dict(table.items())
+    return [*table, *pairs], len(table), table.setdefault("e", value)
+
+
+async def use_later(table: AsyncTable) -> list[bytes]:
+    return [key async for key in table if await table[key]]
+"""
+
+
+def run(*command: str | Path, where: Path = ROOT) -> str:
+    """Run a command to its end, and return what it says."""
+    done = subprocess.run(command, cwd=where, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert not done.stderr
+    return done.stdout
+
+
+@pytest.mark.long
+def test_generated_modules_are_up_to_date(tmp_path: Path) -> None:
+    run(sys.executable, CLIENT / "make_blocking.py", tmp_path)
+    for directory in (tmp_path, tmp_path / "blocking"):
+        committed = PACKAGE / directory.relative_to(tmp_path)
+        for made in directory.glob("*.py"):
+            text = (committed / made.name).read_text()
+            assert made.read_text() == text, "run `make python-client`"
+    assert {path.name for path in (PACKAGE / "blocking").glob("*.py")} == {
+        path.name for path in (tmp_path / "blocking").iterdir()
+    }
+
+
+@pytest.mark.long
+def test_the_readme_shows_what_its_examples_print(node: Daemon, tmp_path: Path) -> None:
+    (tmp_path / "hack").mkdir()
+    shutil.copy(node.certificate.certificate_path, tmp_path / "hack/server.crt")
+    assert len(EXAMPLES) == (CLIENT / "README.md").read_text().count("```python")
+    for code, output in EXAMPLES:
+        (tmp_path / "example.py").write_text(code.replace(":8443", f":{node.port}"))
+        assert run(sys.executable, "example.py", where=tmp_path) == output
+
+
+@pytest.mark.long
+def test_type_checkers_find_nothing_in_the_examples(tmp_path: Path) -> None:
+    paths = [ROOT / "docs/examples/client.py"]
+    programs = [*(code for code, _ in EXAMPLES), PROGRAM_WITH_OLD_NAMES, PROGRAM_WITH_HABITS]
+    for number, code in enumerate(programs):
+        paths.append(tmp_path / f"example_{number}.py")
+        paths[-1].write_text(code)
+    run(sys.executable, "-m", "mypy", "--strict", *paths)
+    if shutil.which("node") is None:
+        pytest.skip("pyright needs node: apt-get install nodejs")
+    run(sys.executable, "-m", "pyright", "--pythonpath", sys.executable, PACKAGE, *paths)
+
+
+def test_every_public_name_is_where_type_checkers_look_for_it() -> None:
+    tree = ast.parse(Path(regatta_client.__file__).read_text())
+    shown = {
+        alias.name: node.module.removeprefix("regatta_client.")
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+        if alias.asname == alias.name
+    }
+    assert shown == regatta_client._PLACES
+    for name in regatta_client._PLACES:
+        assert getattr(regatta_client, name).__name__ == OLD_NAMES.get(name, name)
+
+
+def test_the_readme_names_every_public_call_and_its_options() -> None:
+    text = (CLIENT / "README.md").read_text()
+    named = set(re.findall(r"\w+", " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))))
+    db = regatta_client.Client()
+    names = "Client", "Table", "Batch", "Watch", "Mirror", "Lock", "Election", "Session"
+    kinds = [getattr(regatta_client, name) for name in names]
+    missing = set()
+    for kind in (*kinds, type(db.tables), type(db.membership)):
+        for name, member in inspect.getmembers(kind):
+            if name.startswith("_") and name != "__init__":
+                continue
+            parameters = inspect.signature(member).parameters if inspect.isfunction(member) else {}
+            options = [one.name for one in parameters.values() if one.kind is one.KEYWORD_ONLY]
+            words = {name, *options} - {"__init__"}
+            missing |= {f"{kind.__name__}.{name}: {word}" for word in words - named}
+    assert missing == FOR_THE_CLIENT_ITSELF
+
+
+@pytest.mark.long
+def test_the_client_needs_no_server_and_loads_nothing_before_it_is_used() -> None:
+    modules = [
+        ".".join(path.relative_to(CLIENT).with_suffix("").parts)
+        for path in (CLIENT / "regatta_client").rglob("*.py")
+    ]
+    program = (
+        "import sys; sys.modules['regatta'] = None; import importlib, regatta_client\n"
+        "assert not {'grpc', 'google.protobuf', 'asyncio'} & sys.modules.keys()\n"
+        f"for name in {modules}: importlib.import_module(name)\n"
+        "assert regatta_client.compiled.is_used"
+    )
+    run(sys.executable, "-c", program)
+
+
+def test_client_and_server_have_their_messages_in_one_process() -> None:
+    ours, theirs = messages.PutRequest(key=b"key"), messages_of_the_node.PutRequest(key=b"key")
+    assert ours.SerializeToString() == theirs.SerializeToString()
+    assert ours == theirs
+
+
+def test_client_and_server_have_one_version() -> None:
+    assert regatta_client.__version__ == regatta.__version__

@@ -1,0 +1,229 @@
+"""The blocking client under gevent, eventlet, gunicorn and uWSGI."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+
+from regatta_client import Table, compiled, green
+from testing.daemon import Daemon, free_port
+from testing.waiting import TIMEOUT_S, wait_until
+
+pytestmark = pytest.mark.long
+
+PATCHES = {
+    "gevent": "from gevent import monkey; monkey.patch_all()",
+    "eventlet": "import eventlet; eventlet.monkey_patch()",
+}
+CONNECT = f"""
+import os, sys, threading, time
+from regatta_client import Client
+db = Client(os.environ["FLAGS_ADDRESS"], ca=os.environ["FLAGS_CA"], timeout_s={TIMEOUT_S})
+table = db.table(os.environ["FLAGS_TABLE"])
+"""
+# Each wait ends only if another green thread runs meanwhile.
+COOPERATE = """
+def later(job, *arguments):
+    threading.Timer(0.1, job, arguments).start()
+
+assert [pair.key for pair in table.scan()] == [b"a", b"ab", b"b"]
+with table.mirror() as mirror, table.watch() as watch:
+    later(table.put, "a", "new")
+    change = next(watch)
+    mirror.wait_for(change.revision, 120)
+    assert mirror["a"] == change.value == b"new"
+    first, second = (db.lock(table.name) for _ in range(2))
+    first.acquire()
+    later(first.release)
+    assert second.acquire()
+    second.release()
+    later(watch.close)
+    assert list(watch) == []
+"""
+FORK = """
+mirror = table.mirror()
+if (child := os.fork()) == 0:
+    for number in range(20):
+        mirror.wait_for(table.put("a", str(number)).revision, 120)
+    os._exit(mirror["a"] != b"19")
+assert os.waitpid(child, 0)[1] == 0
+mirror.wait_for(table.put("b", "last").revision, 120)
+assert (mirror["a"], mirror["b"]) == (b"19", b"last")
+"""
+FORK_IN_WATCH = """
+watch, found = table.watch().__enter__(), []
+gevent.spawn(lambda: found.extend(change.key for change in watch))
+gevent.idle()  # until that greenlet waits
+child = os.fork()
+table.put("parent" if child else "child", "")
+while len(found) < 2:
+    time.sleep(0.01)
+assert sorted(found) == [b"child", b"parent"]
+if not child:
+    os._exit(0)
+assert os.waitpid(child, 0)[1] == 0
+"""
+# The first address closes each connection before the handshake, as a node does that is stopping.
+FAILED_HANDSHAKE = """
+import socket
+def refuse():
+    while True:
+        listener.accept()[0].close()
+
+listener = socket.create_server(("127.0.0.1", 0))
+threading.Thread(target=refuse, daemon=True).start()
+addresses = [f"127.0.0.1:{listener.getsockname()[1]}", os.environ["FLAGS_ADDRESS"]]
+other = Client(addresses, ca=os.environ["FLAGS_CA"], timeout_s=120).table(table.name)
+assert [next(other.watch(state=True)).key for _ in addresses] == [b"a", b"a"]
+"""
+GUNICORN = f"{sys.executable} -m gunicorn --workers=2 --bind=127.0.0.1:PORT flags_app:app"
+UWSGI = f"uwsgi --processes=2 --http-socket=127.0.0.1:PORT --module=flags_app:app -H {sys.prefix}"
+SERVERS = {
+    "gunicorn": GUNICORN,
+    "gunicorn, preload": f"{GUNICORN} --preload",
+    "gunicorn, gevent": f"{GUNICORN} --worker-class=gevent",
+    "gunicorn, preload, gevent": f"{GUNICORN} --preload --worker-class=gevent",
+    "uwsgi": f"{UWSGI} --enable-threads",
+    "uwsgi, master": f"{UWSGI} --enable-threads --master",
+    "uwsgi, lazy": f"{UWSGI} --enable-threads --master --lazy-apps",
+    "uwsgi, gevent": f"{UWSGI} --master --gevent=20 --gevent-monkey-patch",
+    "uwsgi, early gevent": f"{UWSGI} --master --gevent=20 --gevent-early-monkey-patch",
+}
+
+
+@pytest.fixture
+def variables(node: Daemon, table: Table, tmp_path: Path) -> dict[str, str]:
+    return os.environ | {
+        "FLAGS_ADDRESS": f"localhost:{node.port}",
+        "FLAGS_CA": str(node.certificate.certificate_path),
+        "FLAGS_TABLE": table.name.decode(),
+        "HOME": str(tmp_path),  # for gunicorn's control socket
+    }
+
+
+def run(variables: dict[str, str], *parts: str) -> subprocess.CompletedProcess:
+    command = [sys.executable, "-c", "\n".join(parts)]
+    return subprocess.run(command, env=variables, capture_output=True, text=True, timeout=TIMEOUT_S)
+
+
+@pytest.mark.parametrize("program", [COOPERATE, FORK], ids=["waits", "fork"])
+@pytest.mark.parametrize("library", PATCHES)
+def test_green_threads_work_or_fail_with_the_remedy(variables, library: str, program: str) -> None:
+    done = run(variables, PATCHES[library], CONNECT, program)
+    if library == "eventlet" and not compiled.is_used:
+        assert "use the compiled client" in done.stderr.splitlines()[-1]
+    else:
+        assert done.returncode == 0, done.stderr
+        assert "Traceback" not in done.stderr
+
+
+def test_a_greenlet_keeps_watching_in_both_processes_of_a_fork(variables) -> None:
+    if not compiled.is_used:
+        pytest.skip("gRPC's library may hang in a forked child")
+    done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, FORK_IN_WATCH)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_a_watch_under_eventlet_survives_a_failed_handshake(variables) -> None:
+    if not compiled.is_used:
+        pytest.skip("eventlet needs the compiled client for watches")
+    done = run(variables, PATCHES["eventlet"], CONNECT, FAILED_HANDSHAKE)
+    assert done.returncode == 0, done.stderr
+
+
+def test_gevent_counts_as_unused_while_it_is_imported(monkeypatch) -> None:
+    monkeypatch.setitem(sys.modules, "gevent.monkey", ModuleType("gevent.monkey"))
+    assert not green.uses_gevent()
+
+
+def test_gevent_runs_more_watches_than_its_pool_has_threads(variables) -> None:
+    program = (
+        "watches = [table.watch().__enter__() for _ in range(30)]\n"
+        "table.put('a', 'new')\n"
+        "assert [next(watch).value for watch in watches] == [b'new'] * 30"
+    )
+    done = run(variables, PATCHES["gevent"], CONNECT, program)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_gevent_may_patch_after_the_first_call(variables) -> None:
+    done = run(variables, CONNECT, "table.get('a')", PATCHES["gevent"], COOPERATE)
+    assert done.returncode == 0, done.stderr
+
+
+def test_a_thread_that_began_before_gevent_patched_ends_silently(variables) -> None:
+    begin = "mirror = table.mirror()\nthreads = len(os.listdir('/proc/self/task'))"
+    end = (
+        "mirror.close()\nwhile len(os.listdir('/proc/self/task')) >= threads:\n    time.sleep(0.01)"
+    )
+    done = run(variables, CONNECT, begin, PATCHES["gevent"], end)
+    assert done.returncode == 0, done.stderr
+    assert "Traceback" not in done.stderr
+
+
+def test_a_restore_under_eventlet_fails_with_the_remedy(variables, tmp_path: Path) -> None:
+    program = f"db.backup({str(tmp_path)!r}, tables=[table.name.decode()])\nprint('saved')"
+    done = run(variables, PATCHES["eventlet"], CONNECT, program, f"db.restore({str(tmp_path)!r})")
+    assert done.stdout == "saved\n"
+    assert "Use gevent or real threads" in done.stderr.splitlines()[-1]
+
+
+@contextmanager
+def serving(command: str, variables: dict[str, str]) -> Iterator[int]:
+    port = free_port()
+    words = command.replace("PORT", str(port)).split()
+    if shutil.which(words[0]) is None:
+        pytest.skip(f"needs {words[0]}: pip install {words[0]}")
+    with subprocess.Popen(words, env=variables, cwd=Path(__file__).parent, process_group=0) as one:
+        try:
+            yield port
+        finally:
+            os.killpg(one.pid, signal.SIGKILL)
+
+
+def ask(port: int, path: str) -> dict:
+    with suppress(OSError, HTTPException):
+        connection = HTTPConnection("127.0.0.1", port, TIMEOUT_S)
+        try:
+            connection.request("GET", path)
+            return json.load(connection.getresponse())
+        finally:
+            connection.close()
+    return {}
+
+
+def workers_with(port: int, value: str, path: str = "/") -> set[int]:
+    """Wait until two workers have answered with a value."""
+    workers = set()
+
+    def are_two() -> bool:
+        answers = threads.map(ask, [port] * 8, [path] * 8)
+        workers.update(one["worker"] for one in answers if one.get("a") == value)
+        return len(workers) >= 2
+
+    with ThreadPoolExecutor(8) as threads:
+        wait_until(are_two, f"two workers with {value!r}")
+    return workers
+
+
+@pytest.mark.parametrize("server", SERVERS)
+def test_the_mirror_of_each_worker_follows(variables, table: Table, server: str, capfd) -> None:
+    with serving(SERVERS[server], variables) as port:
+        workers = workers_with(port, "value of a")
+        table.put("a", "new")
+        assert workers_with(port, "new") == workers_with(port, "new", "/stored") == workers
+        if server != "uwsgi":  # which replaces no worker without a master
+            os.kill(min(workers), signal.SIGKILL)
+            table.put("a", "newest")
+            assert workers_with(port, "newest") != workers
+    assert "Traceback" not in capfd.readouterr().err

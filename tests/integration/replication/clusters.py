@@ -1,0 +1,167 @@
+"""Nodes that follow others, and what their tests ask of them."""
+
+import random
+import signal
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from regatta_client import (
+    Client,
+    Delete,
+    Key,
+    NoConnection,
+    OutOfRange,
+    Pair,
+    Put,
+    RegattaError,
+    Table,
+)
+from testing.daemon import Certificate, Daemon
+from testing.waiting import TIMEOUT_S, wait_until
+
+SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.compaction-overhead=10"
+
+
+class Site:
+    """Makes nodes and their clients, and ends them all."""
+
+    def __init__(self, directory: Path, certificate: Certificate, stack: ExitStack) -> None:
+        self.directory, self.certificate, self.stack = directory, certificate, stack
+
+    def node(self, name: str, *flags: str, leaders: tuple[Daemon, ...] = ()) -> Daemon:
+        """Return a node that is yet to be started."""
+        (place := self.directory / name).mkdir()
+        more = self.following(*leaders) if leaders else ()
+        node = Daemon(place, self.certificate, "--log-level=INFO", *more, *flags)
+        self.stack.callback(node.kill_9)
+        return node
+
+    def following(self, *leaders: Daemon) -> tuple[str, str]:
+        """Return the flags of a node that follows one of *leaders*."""
+        addresses = ",".join(f"localhost:{one.port}" for one in leaders)
+        return (
+            f"--replication.leader-address={addresses}",
+            f"--replication.ca-filename={self.certificate.certificate_path}",
+        )
+
+    def start(self, *nodes: Daemon) -> None:
+        for node in nodes:
+            node.launch()
+        for node in nodes:
+            node.wait_until_serving()
+
+    def client(self, *nodes: Daemon, **options: object) -> Client:
+        addresses = [f"localhost:{node.port}" for node in nodes]
+        client = Client(
+            addresses, ca=self.certificate.certificate_path, **{"timeout_s": TIMEOUT_S} | options
+        )
+        return self.stack.enter_context(client)
+
+
+def sites(directory: Path, certificate: Certificate) -> Iterator[Site]:
+    """Yield a site, for a fixture."""
+    with ExitStack() as stack:
+        yield Site(directory, certificate, stack)
+
+
+@contextmanager
+def standing_still(node: Daemon) -> Iterator[None]:
+    """Pause a node in this block."""
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
+
+
+def write_anything(table: Table, draw: random.Random) -> None:
+    key, other = (f"key {draw.randrange(30):02}" for _ in range(2))
+    value, ttl_s = str(draw.randrange(3)), draw.uniform(1000, 2000)
+    draw.choice(
+        [
+            lambda: table.put(key, value),
+            lambda: table.put(key, value, ttl_s=ttl_s),
+            lambda: table.put(key, value, keep_ttl=True),
+            lambda: table.delete(key),
+            lambda: table.delete_range(start=key, end=f"{key[:-1]}~"),
+            lambda: table.touch(key, ttl_s),
+            lambda: table.touch_range(start=key, ttl_s=ttl_s),
+            lambda: table.touch(key, ttl_s, add_ttl=True),
+            lambda: table.increment(key),
+            lambda: table.increment(key, ttl_s=ttl_s),
+            lambda: table.txn(
+                when=Key(key) == value,
+                then=[Put(other, "1", ttl_s=ttl_s), Delete(key)],
+                otherwise=[Put(key, "2"), Put(other, "0")],
+            ),
+        ]
+    )()
+
+
+def compact_beyond(table: Table, revision: int) -> None:
+    """Write 30 keys again and again, until a SHORT_LOG lacks the changes after a revision."""
+
+    def is_compacted() -> bool:
+        for number in range(30):
+            table.put(f"key {number}", "1")
+        try:
+            with table.watch(since=revision):
+                return False
+        except OutOfRange:
+            return True
+
+    wait_until(is_compacted, "a short log")
+
+
+def content(client: Client, name: str) -> list[Pair] | None:
+    """Return all pairs with their revisions and deadlines, None if they can't be read."""
+    with suppress(RegattaError):
+        return list(client.table(name).scan())
+    return None
+
+
+def wait_until_equal(leader: Client, follower: Client, name: str) -> list[Pair]:
+    """Return the pairs of a table once a follower has them, too.
+
+    The leader is asked each time, as its pairs may expire meanwhile.
+    """
+    expected = None
+
+    def is_equal() -> bool:
+        nonlocal expected
+        expected = content(leader, name)
+        return expected is not None and content(follower, name) == expected
+
+    wait_until(is_equal, f"table {name} at the follower")
+    return expected
+
+
+def state_of(follower: Client, name: str) -> str | None:
+    """Return what a table waits for, None if the follower doesn't know it."""
+    with suppress(NoConnection):  # it may have been restarted just now
+        tables = follower.replication().tables
+        return next((one.waits_for for one in tables if one.name == name), None)
+    return "it is not there"
+
+
+def wait_for_state(follower: Client, name: str, words: str) -> None:
+    wait_until(lambda: words in (state_of(follower, name) or ""), f"table {name}: {words}")
+
+
+def wait_for_problem(follower: Client, words: str) -> None:
+    wait_until(lambda: words in problem_of(follower), f"the problem: {words}")
+
+
+def problem_of(follower: Client) -> str:
+    """Return why a node doesn't follow; it may have been restarted just now."""
+    with suppress(NoConnection):
+        return follower.replication().problem
+    return "it is not there"
+
+
+def is_current_since(follower: Client, table: str, since_s: float) -> bool:
+    """Return whether the reported lag of a table began after *since_s*, a monotonic time."""
+    elapsed_s = time.monotonic() - since_s
+    return any(one.name == table and one.lag_s < elapsed_s for one in follower.replication().tables)

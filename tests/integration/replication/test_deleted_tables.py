@@ -1,0 +1,49 @@
+"""A table that the leader no longer has is deleted after its time, unless the leader has none."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.config import FLAGS, load
+from regatta.replication.follower_node import Follower
+from regatta.server.node.serve import link_of
+from testing.waiting import wait_until_async
+from tests.integration.replication.clusters import Site
+from tests.unit.cluster.replica.nodes import engine_in
+
+pytestmark = pytest.mark.long
+
+
+def test_a_table_goes_after_its_time_if_the_leader_has_others(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "gone_table_kept_s", 0.0)
+    core = site.node("core")
+    core.start()
+    there = site.client(core)
+    there.tables.create("gone")
+    settings = load(FLAGS.read(site.following(core))[0]).replication
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            follower = Follower(
+                engine,
+                link_of(settings),
+                local_tables=frozenset(),
+                copies_max=1,
+                copy_bytes_per_s=0,
+            )
+            await wait_until_async(lambda: not follower.lack)
+            there.tables.delete("gone")
+            await wait_until_async(lambda: follower.is_gone(b"gone"))
+            await asyncio.sleep(3 * limits.follower_beat_s)
+            assert b"gone" in engine.tables
+            there.tables.create("other")
+            await wait_until_async(
+                lambda: list(engine.tables.groups()) == list(follower.tables) == [b"other"]
+            )
+            await follower.close()
+
+    asyncio.run(run())

@@ -1,0 +1,93 @@
+"""Followers that are the Regatta written in Go get the same pairs."""
+
+import random
+from itertools import islice
+
+import grpc
+import pytest
+
+from regatta.pb import replication_pb2 as pb
+from testing.waiting import wait_until
+from tests.integration.auth import files
+from tests.integration.replication.clusters import Site, wait_until_equal, write_anything
+from tests.integration.replication.go_regatta import OriginalFollower
+
+pytestmark = pytest.mark.long
+
+
+def code_of(call) -> grpc.StatusCode:
+    with pytest.raises(grpc.RpcError) as caught:
+        call()
+    return caught.value.code()
+
+
+def test_any_write_arrives_as_puts_and_deletes_also_through_a_follower(site: Site) -> None:
+    core = site.node("core")
+    site.start(core, region := site.node("region", leaders=(core,)))
+    there, here, draw = site.client(core), site.client(region), random.Random(1)
+    table = there.table("table")
+    table.put("ends", "soon", ttl_s=1)
+    followers = [OriginalFollower(node, site.stack) for node in (core, region)]
+    for count in 1, 5, 600:
+        for _ in range(count):
+            write_anything(table, draw)
+        wait_until(lambda count=count: count < 600 or "ends" not in table, "the deadline")
+        expected = {pair.key: pair.value for pair in wait_until_equal(there, here, "table")}
+        assert all(
+            one.follow().items() - expected.items() <= {(b"ends", b"soon")} for one in followers
+        )
+    assert [one.pairs for one in followers] == [expected] * 2
+    assert [one.snapshot_count for one in followers] == [0, 1]
+
+
+def test_no_pair_of_a_snapshot_is_lost_and_changes_meanwhile_follow(site: Site) -> None:
+    site.start(core := site.node("core"))
+    table, follower = site.client(core).table("table"), OriginalFollower(core, site.stack)
+    draw = random.Random(1)
+    table.update({f"{number:05}": draw.randbytes(4000) for number in range(6000)})
+    chunks = follower.snapshot()
+    first = list(islice(chunks, 2))
+    table.delete_range(start="00000", end="00010")
+    table.update({"00020": "new", "05999": "new", "last": "new"})
+    follower.load([*first, *chunks])
+    assert b"00000" in follower.pairs
+    assert follower.follow() == dict(table.items())
+
+
+def test_a_table_that_is_another_one_is_copied_anew(site: Site) -> None:
+    site.start(core := site.node("core"))
+    there, follower = site.client(core), OriginalFollower(core, site.stack)
+    there.table("table").put("first", "1")
+    (backup := site.directory / "backup").mkdir()
+    there.backup(backup)
+    follower.follow()
+    there.tables.delete("table")
+    assert code_of(follower.follow) == grpc.StatusCode.NOT_FOUND
+    follower.index += 1  # it may have the entry that closed the table
+    there.table("table").put("second", "2")
+    assert follower.follow() == {b"second": b"2"}
+    there.restore(backup)
+    assert follower.follow() == {b"first": b"1"}
+    follower.index += 1
+    with pytest.raises(LookupError, match="behind"):
+        follower.follow()
+    unset = pb.ReplicateRequest(table=b"table")
+    call = follower.call("Log/Replicate", unset, pb.ReplicateResponse)
+    assert code_of(lambda: next(call)) == grpc.StatusCode.INVALID_ARGUMENT
+
+
+def test_the_list_has_what_may_be_read_and_is_never_empty(site: Site) -> None:
+    subjects = {
+        "region": files.subject([{"rights": "read", "table": "open"}], "region"),
+        "operator": files.subject(files.GRANTS["operator"], "operator"),
+    }
+    rights = files.write(site.directory / "rights.yaml", subjects)
+    site.start(core := site.node("core", f"--api.access-filename={rights}"))
+    there = site.client(core, token="operator")
+    follower = OriginalFollower(core, site.stack, "region")
+    there.table("table").put("key", "1")
+    assert code_of(follower.tables) == grpc.StatusCode.UNAVAILABLE
+    there.table("open").put("key", "1")
+    assert follower.tables() == ["open"]
+    assert code_of(follower.follow) == grpc.StatusCode.PERMISSION_DENIED
+    assert code_of(lambda: next(follower.snapshot())) == grpc.StatusCode.PERMISSION_DENIED

@@ -1,0 +1,102 @@
+"""Revisions keep rising when a leader is recovered or restored, and lost writes are noticed."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from regatta.cluster.members.recovery import force_new_cluster
+from regatta.storage.opening import open_stores
+from regatta_client import OutOfRange
+from testing.daemon import Daemon
+from testing.waiting import wait_until
+from tests.integration.replication.clusters import (
+    Site,
+    problem_of,
+    wait_for_state,
+    wait_until_equal,
+)
+
+pytestmark = pytest.mark.long
+
+
+def test_tokens_rise_and_lost_writes_are_noticed_after_a_recovery(site: Site) -> None:
+    core = site.node("core")
+    site.start(core, *(nodes := [site.node(name, leaders=(core,)) for name in ("behind", "ahead")]))
+    there, behind, ahead = map(site.client, (core, *nodes))
+    table = there.table("table")
+    kept = table.put("kept", "1").revision
+    wait_until_equal(there, behind, "table")
+    behind.hold()
+    assert core.stop() == 0
+    survivor = site.directory / "survivor"
+    shutil.copytree(core.directory, survivor)
+    core.start()
+    lost = max(table.put("lost", "1").revision for _ in range(30))
+    with there.lock("job") as lock:  # in a table that the survivor lacks
+        token = lock.token
+    wait_until_equal(there, ahead, "table")
+    with table.mirror() as mirror:
+        core.kill_9()
+        shutil.rmtree(core.directory)
+        survivor.rename(core.directory)
+        for _ in range(2):  # as after an interruption
+            recover(core)
+        core.start()
+        assert lost < table.put("new", "1").revision < 2**53
+        wait_until(lambda: set(mirror) == {b"kept", b"new"}, "the mirror's new state")
+    assert table.get("kept").mod_revision == kept
+    with there.lock("job") as lock:
+        assert lock.token > token
+    for since in kept, lost:
+        with pytest.raises(OutOfRange), table.watch(since=since) as changes:
+            next(changes)
+    wait_for_state(ahead, "table", "changes that the leader has lost")
+    assert "lost" in ahead.table("table")
+    behind.release()
+    wait_until_equal(there, behind, "table")
+
+
+def recover(node: Daemon) -> None:
+    stores = open_stores(*node.environments())
+    try:
+        force_new_cluster(stores, 1)
+    finally:
+        stores.close()
+
+
+def test_tokens_rise_through_restores_and_a_promotion_between_them(
+    site: Site, tmp_path: Path
+) -> None:
+    core, last = site.node("core"), site.node("last")
+    site.start(core, last, region := site.node("region", leaders=(core,)))
+    there, here, new = map(site.client, (core, region, last))
+    there.table("table").put("key", "1")
+    wait_until_equal(there, here, "table")
+    for name in "first", "second":
+        (tmp_path / name).mkdir()
+    there.backup(tmp_path / "first")
+    with here.table("table").mirror() as mirror:
+        there.restore(tmp_path / "first")
+        restored = there.table("table").put("restored", "1").revision
+        wait_until(lambda: mirror.revision >= restored, "the mirror of the follower")
+    wait_until_equal(there, here, "table")
+    here.hold()
+    assert region.stop() == 0
+    with there.lock("job") as lock:  # in a table that the follower never gets
+        tokens = [lock.token]
+    core.kill_9()
+    region.start()
+    wait_until(lambda: problem_of(here), "the loss of the leader")
+    here.promote(force=True)
+    with here.lock("job") as lock:
+        tokens.append(lock.token)
+    here.backup(tmp_path / "second", tables=["table"])
+    with here.lock("job") as lock:
+        tokens.append(lock.token)
+    written = here.table("table").put("after the backup", "1").revision
+    new.restore(tmp_path / "second")
+    with new.lock("job") as lock:
+        tokens.append(lock.token)
+    assert tokens == sorted(set(tokens))
+    assert restored < written < new.table("table").get("key").mod_revision < 2**53

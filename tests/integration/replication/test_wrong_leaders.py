@@ -1,0 +1,216 @@
+"""No leader that is empty, older or away deletes or rewinds a follower's table, or stops reads."""
+
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from regatta_client import Client, DeadlineExceeded, FailedPrecondition, Unavailable
+from testing.daemon import Daemon
+from testing.waiting import wait_until
+from tests.integration.auth import files
+from tests.integration.daemon.scrape import fetch
+from tests.integration.replication.clusters import (
+    SHORT_LOG,
+    Site,
+    compact_beyond,
+    content,
+    is_current_since,
+    problem_of,
+    standing_still,
+    wait_for_problem,
+    wait_for_state,
+    wait_until_equal,
+)
+from tests.integration.replication.directories import put_back
+
+pytestmark = pytest.mark.long
+
+
+class Two:
+    """A core and a follower that has its table."""
+
+    def __init__(self, site: Site) -> None:
+        self.site, self.core = site, site.node("core")
+        self.follower = site.node("follower", "--raft.compare-interval=0.5s", leaders=(self.core,))
+        site.start(self.core, self.follower)
+        self.here = site.client(self.follower)
+        self.write("first")
+        wait_until_equal(self.there(), self.here, "table")
+
+    def there(self) -> Client:
+        """Return a new client of the core, which may have been restarted."""
+        client = self.site.client(self.core)
+        wait_until(lambda: not problem_of(client), "the core")
+        return client
+
+    def write(self, *keys: str) -> None:
+        table = self.there().table("table")
+        for key in keys:
+            table.put(key, "1")
+
+    def keys(self) -> list[bytes]:
+        wait_until(lambda: content(self.here, "table"), "the follower")
+        return list(self.here.table("table").keys())
+
+
+@pytest.fixture
+def two(site: Site) -> Two:
+    return Two(site)
+
+
+def copy_directories(node: Daemon, to: Path) -> None:
+    node.stop()
+    shutil.copytree(node.directory, to)
+    node.start()
+
+
+def test_a_leader_that_has_lost_its_directories_is_not_followed(two: Two) -> None:
+    put_back(two.core, None)
+    two.write("of another cluster", "second", "third")
+    wait_for_problem(two.here, "of another cluster")
+    assert two.keys() == [b"first"]
+    assert "regatta_replication_connected 0.0" in fetch(two.follower, "/metrics").text
+    with pytest.raises(Unavailable, match=r"nothing was written: .* of another cluster"):
+        two.here.table("table").put("key", "1")
+    two.here.tables.delete("table")
+    assert len(wait_until_equal(two.there(), two.here, "table")) == 3
+
+
+def test_an_older_leader_rewinds_nothing_however_far_it_comes(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost 1", "lost 2", "lost 3")
+    kept = wait_until_equal(two.there(), two.here, "table")
+    put_back(two.core, tmp_path / "copy")
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    two.follower.wait_for_line("the leader has only revision")
+    with pytest.raises(FailedPrecondition, match="nothing was written"):
+        two.here.table("table").put("key", "1")
+    two.follower.kill_9()
+    two.write(*"abcdefgh")
+    two.there().table("table").delete_range(everything=True)
+    two.there().tables.delete("table")
+    two.write("of a new table")
+    two.follower.start()
+    two.there().table("later").put("key", "1")
+    wait_until_equal(two.there(), two.here, "later")
+    assert content(two.here, "table") == kept
+    assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
+    assert "1 tables are not followed" in fetch(two.follower, "/readyz").text
+    two.here.tables.delete("table")
+    assert len(wait_until_equal(two.there(), two.here, "table")) == 1
+
+
+def test_another_history_with_the_same_revisions_is_noticed(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other", "later")
+    two.follower.start()
+    two.follower.wait_for_line("the leader has another write as revision")
+    assert two.keys() == [b"first", b"lost"]
+
+
+def test_a_difference_before_equal_entries_is_found_by_comparing(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost", "same")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other", "same")
+    two.follower.start()
+    wait_for_state(two.here, "table", "the leader has another pair for the key lost, or none")
+    assert "regatta_replication_stopped_tables 1.0" in fetch(two.follower, "/metrics").text
+    two.here.tables.delete("table")
+    wait_until_equal(two.there(), two.here, "table")
+    assert two.keys() == [b"first", b"other", b"same"]
+
+
+def test_a_differing_key_is_named_only_to_readers_of_the_table(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("secret", "same")
+    wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    put_back(two.core, tmp_path / "copy")
+    two.write("other", "same")
+    subjects = {one: files.subject([{"rights": one}], one) for one in ("read", "write")}
+    two.follower.flags += (f"--api.access-filename={files.write(tmp_path / 'acl', subjects)}",)
+    two.follower.start()
+    wait_for_state(two.site.client(two.follower, token="read"), "table", "the key secret")
+    [table] = two.site.client(two.follower, token="write").replication().tables
+    assert "differs from the leader's" in table.waits_for
+    assert "secret" not in table.waits_for
+
+
+def test_a_difference_that_the_log_has_forgotten_stops_the_copy(two: Two, tmp_path: Path) -> None:
+    copy_directories(two.core, tmp_path / "copy")
+    two.write("lost")
+    kept = wait_until_equal(two.there(), two.here, "table")
+    two.follower.kill_9()
+    two.core.flags += SHORT_LOG
+    put_back(two.core, tmp_path / "copy")
+    table = two.there().table("table")
+    compact_beyond(table, table.put("lost", "another value").revision)
+    two.follower.start()
+    wait_for_state(two.here, "table", "changes that the leader has lost")
+    assert content(two.here, "table") == kept
+
+
+def test_writes_that_time_out_stop_nothing(two: Two) -> None:
+    hasty = Client(
+        f"localhost:{two.follower.port}", ca=two.site.certificate.certificate_path, timeout_s=0.3
+    )
+    with hasty, standing_still(two.core):
+        for number in range(5):
+            with pytest.raises(DeadlineExceeded):
+                hasty.table("table").put(f"late {number}", "1")
+        assert two.keys() == [b"first"]
+    two.here.table("table").put("second", "2")
+    wait_until_equal(two.there(), two.here, "table")
+
+
+def test_a_table_stays_read_only_without_a_leader_until_it_is_restored(two: Two) -> None:
+    two.follower.kill_9()
+    two.follower.flags = ()
+    two.follower.start()
+    assert two.keys() == [b"first"]
+    for write in (lambda t: t.put("key", "1"), lambda t: t.delete_range(everything=True)):
+        with pytest.raises(FailedPrecondition, match="follows that of another cluster"):
+            write(two.here.table("table"))
+    (backup := two.site.directory / "backup").mkdir()
+    two.here.backup(backup)
+    two.here.restore(backup)
+    two.here.table("table").put("second", "2")
+    assert two.keys() == [b"first", b"second"]
+    two.follower.kill_9()
+    two.follower.flags = two.site.following(two.core)
+    two.follower.start()
+    wait_for_state(two.here, "table", "a table of this cluster has its name")
+    two.here.table("table").put("third", "3")
+    assert len(two.keys()) == 3
+    assert two.there().table("table").count() == 1
+
+
+def test_who_loses_its_parent_serves_its_children_and_takes_the_next(site: Site) -> None:
+    core, child = site.node("core"), site.node("child")
+    first, second = (site.node(name, leaders=(core,)) for name in ("first", "second"))
+    parent = site.node("parent", leaders=(first, child, second))
+    child.flags += site.following(parent)
+    site.start(core, first, parent)
+    there, here, below = site.client(core), site.client(parent), site.client(child)
+    there.table("table").put("key", "1")
+    wait_until_equal(there, here, "table")
+    for node in first, parent:
+        node.kill_9()
+    site.start(parent, child)
+    wait_until_equal(there, below, "table")
+    wait_for_problem(here, "has its tables from the cluster that asks")
+    wait_until(lambda: below.replication().tables[0].lag_s > 2, "the lag of the parent")
+    there.table("table").put("key", "2")
+    second.start()
+    wait_until_equal(there, below, "table")
+    now_s = time.monotonic()
+    wait_until(lambda: is_current_since(below, "table", now_s), "the end of the lag")

@@ -1,0 +1,63 @@
+"""Locks between the clients and nodes of the last release and of this version."""
+
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from regatta_client import Lock
+from testing.waiting import TIMEOUT_S
+from tests.integration.replication.clusters import Site
+from tests.integration.upgrade.releases import FOLDER, FORMAT_6, NEW, install
+
+pytestmark = pytest.mark.long
+TURNS = 15
+
+# The increment is not atomic, so that two holders at a time would lose a step.
+OLD_CLIENT = f"""
+import sys, time
+from regatta_client import Client
+
+db = Client(sys.argv[1], ca=sys.argv[2], timeout_s={TIMEOUT_S})
+lock, data = db.lock("job", ttl_s=3600), db.table("data")
+assert not hasattr(lock, "remaining_s")
+print(lock.acquire(0.1), lock.holder().create_revision, flush=True)
+with lock:
+    print(lock.token, flush=True)
+    input()
+for _ in range({TURNS}):
+    with lock:
+        count = int(data["count"])
+        time.sleep(0.005)
+        data["count"] = str(count + 1)
+"""
+
+
+@pytest.mark.parametrize("version", [FORMAT_6, NEW])
+def test_old_and_new_clients_exclude_each_other(site: Site, version: str) -> None:
+    def count(lock: Lock) -> None:
+        for _ in range(TURNS):
+            with lock:
+                data["count"] = str(int(data["count"]) + 1)
+
+    node = site.node("node")
+    install(version, node)
+    site.start(node)
+    db = site.client(node)
+    data, locks = db.table("data"), [db.lock("job", ttl_s=3600) for _ in range(3)]
+    data["count"] = "0"
+    python = "env", "--unset=PYTHONPATH", FOLDER / FORMAT_6 / ".venv/bin/python", "-I"
+    command = *python, "-c", OLD_CLIENT, f"localhost:{node.port}", site.certificate.certificate_path
+    with locks[0] as first:
+        old = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        site.stack.enter_context(old)
+        site.stack.callback(old.kill)
+        assert old.stdout.readline() == f"False {first.token}\n"
+    assert int(old.stdout.readline()) == first.holder().create_revision
+    assert not first.acquire(0.1)
+    with ThreadPoolExecutor() as pool:
+        counting = pool.map(count, locks)
+        old.communicate("\n", TIMEOUT_S)
+        list(counting)
+    assert (old.returncode, int(data["count"])) == (0, 4 * TURNS)
+    assert list(db.table("locks")) == []

@@ -1,0 +1,275 @@
+"""What is handed on: each client for itself, with bounds, and as bytes."""
+
+import asyncio
+import json
+import re
+import ssl
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import ngh2
+import pytest
+import uvloop
+
+from regatta.base import limits
+from regatta.base.http2 import Call
+from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, RangeRequest
+from regatta.server.net import listen
+from regatta.server.net.client_identity import Peer
+from regatta.server.net.rest_handler import RestAnswer
+from regatta.server.workers.forward import CallForwarder
+from testing.daemon import Certificate
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.integration.daemon.raw_http2 import connected, frame
+from tests.integration.daemon.tables import ZERO
+from tests.integration.workers.forwarding import (
+    LONG,
+    PUT,
+    TABLE,
+    begin,
+    by_the_process,
+    flush,
+    put,
+    put_beside_open_calls,
+)
+from tests.integration.workers.processes import Node
+
+
+@pytest.fixture(scope="module")
+def one(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Node]:
+    """A running daemon with one reader process."""
+    made = Node(tmp_path_factory.mktemp("node"), certificate, "--api.workers=1")
+    made.start()
+    made.wait_for_workers(1)
+    yield made
+    made.kill_9()
+
+
+@pytest.mark.long
+def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
+    put_beside_open_calls(one)
+
+
+@pytest.mark.long
+def test_answers_that_nobody_reads_are_in_nobody_elses_way(one: Node) -> None:
+    other = by_the_process(one)
+    for _ in range(8):
+        assert put(other, value=b"v" * 1_000_000) == "0"
+    attacker = by_the_process(one)
+    scan = RangeRequest(table=TABLE, key=ZERO, range_end=ZERO).SerializeToString()
+    (worker,) = one.worker_pids
+    before = resident_mib(worker)
+    for _ in range(300):
+        begin(attacker, b"/regatta.v1.KV/IterateRange", frame(scan), end=True)
+    flush(attacker)
+    for _ in range(20):
+        assert put(other) == "0"
+    assert resident_mib(worker) - before < 64
+    attacker.socket.close()
+
+
+def resident_mib(pid: int) -> float:
+    """Return the memory that a process has taken for itself."""
+    rows = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
+    return int(rows["RssAnon"].split()[0]) / 1024
+
+
+@pytest.mark.long
+def test_a_very_long_time_limit_is_one(one: Node) -> None:
+    connection = by_the_process(one)
+    assert put(connection, LONG) == "0"
+    rest = connection.ask("/v1/kv/range", b'{"table":"dGFibGU=","key":"aw=="}', None, more=[LONG])
+    assert rest[0][":status"] == "200"
+
+
+@pytest.mark.smoke
+def test_large_messages_pass_both_ways(one: Node) -> None:
+    connection = by_the_process(one)
+    value = bytes(range(256)) * 8192
+    assert put(connection, value=value) == "0"
+    read = RangeRequest(table=TABLE, key=b"k", linearizable=True, range_end=b"l")
+    headers, body = connection.ask("/regatta.v1.KV/Range", frame(read.SerializeToString()))
+    assert headers["grpc-status"] == "0"
+    assert value in body
+    body = json.dumps({"table": "dGFibGU=", "key": "a2s=", "value": "A" * 1_000_000}).encode()
+    assert connection.ask("/v1/kv/put", body, None)[0][":status"] == "200"
+    headers, body = connection.ask("/v1/kv/range", b'{"table":"dGFibGU=","key":"a2s="}', None)
+    assert headers[":status"] == "200"
+    assert "A" * 1_000_000 in body.decode()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("coding", ["gzip", "snappy", "zstd"])
+def test_answers_are_packed_by_the_node(one: Node, coding: str) -> None:
+    connection = by_the_process(one)
+    assert put(connection, value=b"v" * 500_000) == "0"
+    read = RangeRequest(table=TABLE, key=b"k", linearizable=True, range_end=b"l")
+    headers, body = connection.ask(
+        "/regatta.v1.KV/Range", frame(read.SerializeToString()), coding=coding
+    )
+    assert (headers["grpc-status"], headers["grpc-encoding"], body[0]) == ("0", coding, 1)
+    assert len(body) < 100_000
+
+
+@pytest.mark.long
+def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) -> None:
+    (worker,) = one.worker_pids
+    connection = by_the_process(one)
+    before = sockets_of(worker)
+    connections = [by_the_process(one) for _ in range(3)]
+    for made in connections:
+        begin(made, b"/regatta.v1.KV/Put", frame(PUT), end=False)
+        assert put(made) == "0"
+    new = sockets_of(worker) - before  # of clients before them, some may be on their way out
+    assert len(new) == 6
+    for made in connections:
+        made.socket.close()
+    wait_until(lambda: not sockets_of(worker) & new, "the sockets to close")
+    assert put(connection) == "0"
+
+
+def sockets_of(pid: int) -> set[str]:
+    """Return the sockets that a process has open, each with its number."""
+    found = set()
+    for entry in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(OSError):
+            found.add(str(entry.readlink()))
+    return {name for name in found if name.startswith("socket:")}
+
+
+@pytest.mark.long
+def test_what_a_client_resets_is_reset(one: Node) -> None:
+    connection = by_the_process(one)
+    streams = [begin(connection, b"/regatta.v1.KV/Put", frame(PUT), end=False) for _ in range(900)]
+    flush(connection)
+    for stream in streams:
+        connection.client.reset_stream(stream, ngh2.ErrorCode.CANCEL)
+    flush(connection)
+    for _ in range(3):
+        for _ in range(300):
+            begin(connection, b"/regatta.v1.KV/Put", frame(PUT), end=False)
+        assert put(connection) == "0"
+
+
+@pytest.mark.long
+def test_the_node_answers_what_is_wrong_as_if_asked_itself(one: Node) -> None:
+    connections = one.connections()
+    for body in (b"", frame(PUT) + frame(PUT), frame(PUT, flag=1), frame(b"\xff")):
+        answers = [made.ask("/regatta.v1.KV/Put", body) for made in connections.values()]
+        assert answers[0] == answers[1]
+        assert answers[0][0]["grpc-status"] != "0"
+    for path in ("/v1/kv/put", "/nowhere"):
+        answers = [made.ask(path, b"{", None) for made in connections.values()]
+        assert answers[0] == answers[1]
+
+
+def test_nobody_hands_on_more_than_he_leaves_to_others(tmp_path: Path) -> None:
+    forwarder = CallForwarder(tmp_path / "socket", set())
+    mine = 0
+    while forwarder.has_room(mine):
+        mine += 1
+        forwarder.count += 1
+    assert mine == limits.relayed_calls_max // 2
+    for others in range(1, 10):
+        taken = 0
+        while forwarder.has_room(taken):
+            taken += 1
+            forwarder.count += 1
+        assert taken > 0, others
+
+
+@pytest.mark.parametrize(
+    "peer",
+    [Peer(), Peer("10.0.0.1:4711"), Peer("[fe80::1%eth0]:1", 'a "b"\n\x00\u20ac' + "c" * 200)],
+)
+def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer) -> None:
+    async def scenario() -> tuple[Peer, ...]:
+        heard: list[Peer] = []
+
+        def connect(client: Peer) -> Callable[[Call], None]:
+            heard.append(client)
+            return lambda call: call.respond(200, [], b"")
+
+        async def rest(*_: object, peer: Peer) -> RestAnswer:
+            raise AssertionError("this is no HTTP/1.1")
+
+        node = await listen(tmp_path / "socket", 0, None, None, connect, rest)
+        node.is_relayed = True
+        async with asyncio.timeout(TIMEOUT_S):
+            answer = await CallForwarder(tmp_path / "socket", set()).rest(
+                "GET", "/", {}, b"", peer=peer
+            )
+        assert answer[0] == 200
+        await node.stop(0)
+        return tuple(heard)
+
+    (heard,) = uvloop.run(scenario())
+    assert (heard, heard.common_name) == (peer, peer.common_name)
+
+
+@pytest.mark.long
+def test_pages_of_other_sites_are_refused_by_a_process_as_well(one: Node) -> None:
+    connection = by_the_process(one)
+    read = frame(RangeRequest(table=TABLE, key=b"k").SerializeToString())
+    assert put(connection) == "0"
+    for more in ((b"origin", b"https://evil.example"), (b"sec-fetch-site", b"cross-site")):
+        assert put(connection, more) == "7"
+        assert connection.ask("/regatta.v1.KV/Range", read, more=(more,))[0]["grpc-status"] == "7"
+    assert connection.ask("/regatta.v1.KV/Range", read)[0]["grpc-status"] == "0"
+    connection.socket.close()
+
+
+def http1_by_the_process(node: Node) -> ssl.SSLSocket:
+    """Return a new connection for HTTP/1.1 that the reader process has."""
+    while True:
+        connection = connected(node, "http/1.1")
+        if node.process_of(connection.getsockname()[1]) != node.process_id:
+            return connection
+        connection.close()
+
+
+@pytest.mark.long
+def test_a_process_asks_for_the_body_that_a_client_has_announced(one: Node) -> None:
+    body = json.dumps({"table": "dGFibGU=", "key": "aw==", "value": "dg=="}).encode()
+    connection = http1_by_the_process(one)
+    connection.sendall(
+        b"POST /v1/kv/put HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\n"
+        b"Content-Length: %d\r\n\r\n" % len(body)
+    )
+    assert connection.recv(100) == b"HTTP/1.1 100 Continue\r\n\r\n"
+    connection.sendall(body)
+    assert connection.recv(100).startswith(b"HTTP/1.1 200 OK\r\n")
+    connection.close()
+    over_http2 = by_the_process(one)
+    expect = (b"expect", b"100-continue")
+    headers, _ = over_http2.ask("/v1/kv/put", body, "application/json", more=[expect])
+    assert headers[":status"] == "200"
+    over_http2.socket.close()
+
+
+@pytest.mark.long
+def test_the_log_tells_who_has_made_and_emptied_tables(one: Node) -> None:
+    for number, connection in enumerate(one.connections().values()):
+        client = f"127.0.0.1:{connection.socket.getsockname()[1]}"
+        table = b"new \xff\xc2\x9b%d" % number  # no text, and something that terminals obey
+        whole = DeleteRangeRequest(table=table, key=ZERO, range_end=ZERO).SerializeToString()
+        made = PutRequest(table=table, key=b"k", value=b"v").SerializeToString()
+        for path, request in (
+            ("/regatta.v1.KV/Put", made),
+            ("/regatta.v1.KV/DeleteRange", whole),
+            ("/regatta.v1.Maintenance/Reset", b""),
+        ):
+            assert connection.ask(path, frame(request))[0]["grpc-status"] == "0"
+        connection.socket.close()
+        shown = rf"new \xff\u009b{number}"
+        one.wait_for_line(f"{client} resets the node, tables to empty: ")
+        assert f"{client} empties table {shown}\n" in one.stderr
+        (created,) = re.findall(rf"created table {re.escape(shown)} .*\n", one.stderr)
+        assert created.endswith(f" for {client}\n")
+    over_http1 = http1_by_the_process(one)
+    client = f"127.0.0.1:{over_http1.getsockname()[1]}"
+    over_http1.sendall(b"POST /v1/maintenance/reset HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    assert over_http1.recv(100).startswith(b"HTTP/1.1 200 OK\r\n")
+    over_http1.close()
+    one.wait_for_line(f"{client} resets the node")

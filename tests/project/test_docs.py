@@ -1,0 +1,315 @@
+"""The documents keep up with the code, and what they say to type works."""
+
+import os
+import re
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import pytest
+from google.protobuf.struct_pb2 import Struct
+
+from regatta import __version__
+from regatta.base.errors import HTTP_STATUS, TOO_BUSY, Code, RegattaError
+from regatta.config import FLAGS
+from regatta.config.flags import BOOL, Flag
+from regatta.pb import maintenance_pb2, regatta_pb2, replication_pb2
+from regatta.server.api.rest import ROUTES
+from testing import java
+from tools.openapi import messages_in, tables as tables_of
+
+ROOT = Path(__file__).parents[2]
+PAGES = [
+    ROOT / "README.md",
+    *(
+        page
+        for folder in ("docs", "tests", "bench")
+        for page in sorted((ROOT / folder).rglob("*.md"))
+    ),
+]
+LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]*))?\)")
+HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
+MAKEFILE = (ROOT / "Makefile").read_text()
+# A piece of a page, and the name of the file that it is meant for.
+PIECE = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+COLOUR = re.compile(r"\x1b\[[\d;]*m")  # which Maven sets and ends
+READY = re.compile(r"gRPC and REST on https://[\w.]+:(\d+)")
+
+
+def row(flag: Flag) -> str:
+    """Return a flag's row in docs/configuration.md."""
+    is_off = flag.kind is BOOL and flag.default == "false"
+    default = "false" if is_off else f"`{flag.default}`" if flag.default else ""
+    return f"| `--{flag.name}` | {flag.kind.name} | {default} | {flag.help} |"
+
+
+def blocks(page: str, heading: str, language: str = "sh") -> list[str]:
+    """Return the pieces of code in *language* under a heading of a page."""
+    text = (ROOT / page).read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+def anchor(heading: str) -> str:
+    """Return the name by which links find a heading."""
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
+def shell(directory: Path, command: str) -> None:
+    """Run a command of a page as it stands."""
+    subprocess.run(["bash", "-ec", command], cwd=directory, check=True, timeout=20)
+
+
+@contextmanager
+def node(directory: Path, command: str) -> Iterator[int]:
+    """Run a node as a page says, on a free port, which is yielded once it serves."""
+    environment = {
+        "HOME": str(directory),
+        "PATH": os.environ["PATH"],
+        "PYTHONPATH": os.environ.get("PYTHONPATH", str(ROOT)),
+        "REGATTA_API_ADDRESS": "localhost:0",
+        "REGATTA_REST_ADDRESS": "http://127.0.0.1:0",
+    }
+    process = subprocess.Popen(
+        ["bash", "-ec", f"exec {command}"],
+        cwd=directory,
+        env=environment,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+    assert process.stdout is not None
+    try:
+        lines = []
+        for line in process.stdout:
+            lines.append(line)
+            if found := READY.search(line):
+                yield int(found[1])
+                return
+        pytest.fail("".join(lines))
+    finally:
+        process.terminate()
+        process.communicate(timeout=20)
+
+
+def shake_hands(port: int, authority: Path) -> None:
+    """Connect as strictly as the newest Python does."""
+    context = ssl.create_default_context(cafile=authority)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    address = ("localhost", port)
+    with (
+        socket.create_connection(address, timeout=10) as plain,
+        context.wrap_socket(plain, server_hostname="localhost"),
+    ):
+        pass
+
+
+def test_configuration_lists_every_flag_as_it_is() -> None:
+    lines = (ROOT / "docs/configuration.md").read_text().splitlines()
+    listed = [line for line in lines if line.startswith("| `--")]
+    assert listed == [row(flag) for flag in FLAGS.by_name.values()]
+
+
+def tables(document: str) -> dict[str, list[list[str]]]:
+    """Return the tables of a document by the first words of their heads, as rows of cells."""
+    return tables_of((ROOT / "docs" / document).read_text())
+
+
+def name_of(message: Any) -> str:
+    """Return a message's name, without the package if it is ours."""
+    if message is Struct.DESCRIPTOR:
+        return str(message.full_name)
+    return str(message.full_name).removeprefix(f"{message.file.package}.")
+
+
+def is_map_entry(message: Any) -> bool:
+    """Tell whether a message stands for the pairs of a map."""
+    return message is not None and bool(message.GetOptions().map_entry)
+
+
+def type_of(field: Any) -> str:
+    """Return a field's type as the .proto file has it."""
+    kinds = {field.TYPE_BYTES: "bytes", field.TYPE_BOOL: "bool", field.TYPE_STRING: "string"}
+    kinds |= {field.TYPE_INT64: "int64", field.TYPE_UINT64: "uint64", field.TYPE_UINT32: "uint32"}
+    if is_map_entry(field.message_type):
+        return f"map<{', '.join(map(type_of, field.message_type.fields))}>"
+    if field.message_type is not None:
+        name = name_of(field.message_type)
+    else:
+        name = kinds[field.type] if field.enum_type is None else field.enum_type.name
+    return f"repeated {name}" if field.is_repeated else name
+
+
+def test_the_api_lists_every_route() -> None:
+    expected = [[f"`{path}`", f"`{route.grpc_path[1:]}`"] for path, route in ROUTES.items()]
+    assert tables("api.md")["route"] == expected
+
+
+def test_the_api_describes_every_method_and_field() -> None:
+    text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
+    # Parts of a transaction have one row each, with their fields.
+    parts = {kind: fields for _, kind, fields in found["RequestOp"] + found["ResponseOp"]}
+    services = regatta_pb2.DESCRIPTOR.services_by_name.values()
+    for method in [method for service in services for method in service.methods]:
+        assert f"\n### {method.name}\n" in text
+        for message in [*messages_in(method.input_type), *messages_in(method.output_type)]:
+            name, names = name_of(message), [f"`{field.name}`" for field in message.fields]
+            if name in parts:
+                assert parts[name] == ", ".join(names)
+            elif names and not is_map_entry(message):
+                listed = [[f"`{field.name}`", type_of(field)] for field in message.fields]
+                assert [row[:2] for row in found[name]] == listed
+
+
+def test_the_api_describes_backups() -> None:
+    text, found = (ROOT / "docs/api.md").read_text(), tables("api.md")
+    for message in (
+        *(maintenance_pb2.BackupRequest, maintenance_pb2.RestoreInfo),
+        *(maintenance_pb2.RestoreResponse, replication_pb2.SnapshotChunk, regatta_pb2.HashRequest),
+    ):
+        listed = [[f"`{field.name}`", type_of(field)] for field in message.DESCRIPTOR.fields]
+        assert [row[:2] for row in found[message.DESCRIPTOR.name]] == listed
+    for method in ("Backup", "Restore"):
+        assert f"\n### {method}\n" in text
+
+
+def test_the_api_has_all_errors_with_their_numbers_and_status() -> None:
+    listed = {Code[name.strip("`")]: rest for name, *rest in tables("api.md")["code"]}
+    assert listed.keys() == {Code.CANCELLED, *(kind.code for kind in RegattaError.__subclasses__())}
+    for code, (number, status, *_) in listed.items():
+        assert (int(number), int(status)) == (code, HTTP_STATUS[code])
+
+
+def test_the_api_tells_by_which_text_a_refused_write_is_known() -> None:
+    assert f"`{TOO_BUSY}`" in (ROOT / "docs/api.md").read_text()
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_links_flags_and_targets_lead_somewhere(page: Path) -> None:
+    text = page.read_text()
+    for name in re.findall(r"(?:`|^)make ([a-z0-9-]+)", text, re.MULTILINE):
+        assert re.search(rf"^{name}:.* ## ", MAKEFILE, re.MULTILINE), name
+    for target, name in LINK.findall(text):
+        path = page.parent / target if target else page
+        assert path.exists(), target
+        if name:
+            assert name in map(anchor, HEADING.findall(path.read_text())), f"{target}#{name}"
+    for name in re.findall(r"--([a-z]+\.[a-z.-]+[a-z])", text):
+        assert name in FLAGS.by_name, name
+
+
+def test_the_index_has_every_page() -> None:
+    linked = {target for target, _ in LINK.findall((ROOT / "README.md").read_text())}
+    pages = {f"docs/{path.name}" for path in (ROOT / "docs").glob("*.md")} - {"docs/package.md"}
+    assert pages <= linked
+
+
+def test_the_page_of_the_package_has_no_links_that_are_dead_elsewhere() -> None:
+    assert not LINK.search((ROOT / "docs/package.md").read_text())
+
+
+def test_the_changelog_begins_with_the_version_that_the_command_tells() -> None:
+    first = re.search(r"^## (\S+)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+    assert first is not None
+    assert first[1] == __version__
+
+
+@pytest.mark.long
+def test_a_node_keeps_its_data_where_the_page_says(tmp_path: Path) -> None:
+    make_certificate, start = blocks("docs/install.md", "Keep your data")
+    shell(tmp_path, make_certificate.replace("regatta cert", f"{sys.executable} -m regatta cert"))
+    assert start.startswith("regatta ")
+    with node(tmp_path, f"{sys.executable} -m {start}") as port:
+        shake_hands(port, tmp_path / "ca.crt")
+        assert (tmp_path / "regatta/data-1-1/data.mdb").exists()
+
+
+@pytest.mark.long
+def test_a_node_in_production_starts_as_it_is_configured(tmp_path: Path) -> None:
+    for command in blocks("docs/production.md", "Certificate"):
+        shell(tmp_path, command.replace("regatta cert", f"{sys.executable} -m regatta cert"))
+    (tmp_path / "kv.example.com").rename(tmp_path / "tls")
+    (text,) = blocks("docs/production.md", "Configuration", "yaml")
+    text = text.replace("/etc/regatta", str(tmp_path)).replace("/var/lib/regatta", str(tmp_path))
+    (tmp_path / "config.yaml").write_text(text)
+    with node(tmp_path, f"{sys.executable} -m regatta --config=config.yaml") as port:
+        shake_hands(port, tmp_path / "ca.crt")
+
+
+@cache
+def packages_can_be_had() -> bool:
+    """Tell whether there is a way to the registries of packages."""
+    command = [sys.executable, "-m", "pip", "index", "versions", "grpcio-tools"]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+@pytest.mark.parametrize(
+    ("heading", "programs"),
+    [
+        ("Python", []),
+        ("Go", ["go"]),
+        ("Java", ["java", "mvn"]),
+        ("Node", ["npm"]),
+    ],
+)
+@pytest.mark.long
+def test_the_quick_start_works_as_it_stands(
+    tmp_path: Path, heading: str, programs: list[str]
+) -> None:
+    if missing := [program for program in programs if shutil.which(program) is None]:
+        pytest.skip(f"needs {' and '.join(missing)}")
+    if not packages_can_be_had():
+        pytest.skip("needs a network where packages can be had")
+    (checkout := tmp_path / "regatta").mkdir()
+    for folder in ("proto", "clients", "docs/examples"):
+        shutil.copytree(ROOT / folder, checkout / folder)
+    write_protoc(tmp_path / "bin")
+    page = (ROOT / "docs/quick-start.md").read_text().replace("~/regatta", str(checkout))
+    directories = "--raft.node-host-dir=raft --raft.state-machine-dir=data"
+    start = f"{sys.executable} -m regatta --dev-mode --api.reflection-api {directories}"
+    with node(checkout, start) as port:
+        page = page.replace("localhost:8443", f"localhost:{port}")
+        for path in filter(Path.is_file, (checkout / "docs/examples").rglob("*")):
+            path.write_text(path.read_text().replace("localhost:8443", f"localhost:{port}"))
+        shell(tmp_path, next(text for _, kind, text in PIECE.findall(page) if kind == "sh"))
+        section = page.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+        follow(tmp_path / "hello", section, tmp_path / "bin")
+
+
+def write_protoc(directory: Path) -> None:
+    """Make a command protoc of the one in grpcio-tools."""
+    directory.mkdir()
+    (directory / "protoc").write_text(
+        f'#!/bin/sh\nexec {sys.executable} -m grpc_tools.protoc "$@"\n'
+    )
+    (directory / "protoc").chmod(0o755)
+
+
+def follow(directory: Path, section: str, programs: Path) -> None:
+    """Make the files of a section, run its commands, and look for the outputs that it shows."""
+    pieces = PIECE.findall(section)
+    for name, _, text in pieces:
+        if name:
+            (directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (directory / name).write_text(text)
+    commands = "".join(text for _, kind, text in pieces if kind == "sh")
+    done = subprocess.run(
+        ["bash", "-ec", commands],
+        cwd=directory,
+        env=os.environ | java.MAVEN | {"PATH": f"{programs}:{os.environ['PATH']}"},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    outputs = [text for _, kind, text in pieces if kind == "text"]
+    assert outputs
+    shown = COLOUR.sub("", done.stdout)
+    for text in outputs:
+        assert text.rstrip() in shown

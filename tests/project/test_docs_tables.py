@@ -1,0 +1,71 @@
+"""Tables of the docs that list what the code and the tests have."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.cluster.members import member_changes
+
+ROOT = Path(__file__).parents[2]
+ROWS = re.compile(r"^\| ([^|]+) \| ([^|]*)", re.MULTILINE)
+PAGES = sorted((ROOT / "docs").glob("*.md"))
+NAMED = re.compile(r"`((?:regatta|ext|tests|testing|tools|deploy|bench|clients|proto)/[\w./-]+)`")
+LIMITS = dict(ROWS.findall((ROOT / "docs/limits.md").read_text()))
+
+
+def size(count: int) -> str:
+    """Return a number of bytes as the page has it."""
+    for unit, name in ((limits.MIB, "MiB"), (limits.KIB, "KiB")):
+        if count % unit == 0 and count > unit:
+            return f"{count // unit} {name}"
+    return f"{count:,} bytes"
+
+
+@pytest.mark.parametrize(
+    ("row", "limit"),
+    [
+        ("key", f"{limits.key_bytes_max:,} bytes"),
+        ("value", size(limits.value_bytes_max)),
+        ("name of a table", size(limits.table_name_bytes_max)),
+        ("request over gRPC", size(limits.request_bytes_max)),
+        ("request over REST", size(limits.rest_body_bytes_max)),
+        ("tables", f"{limits.tables_max:,}"),
+        ("new tables", f"{limits.tables_made_per_second_max} a second"),
+        ("comparisons and operations (`--txn.max-operations`)", f"{limits.txn_operations_max:,}"),
+        ("responses", size(limits.txn_answer_bytes_max)),
+        ("pairs that comparisons look at", f"{limits.txn_pairs_max:,}"),
+        ("writes that wait", size(limits.queue_bytes_max)),
+        ("free disk space", size(limits.disk_reserve_bytes_max)),
+        ("pairs that a `DeleteRange` deletes in one entry", f"{limits.delete_step_pairs_max:,}"),
+        ("open at once", f"{limits.snapshots_max}; {limits.snapshots_per_client_max} for each"),
+        ("age", f"{limits.scan_total_s_max:g} s; {limits.snapshot_age_s_min:g} s"),
+        ("pages kept for it", size(limits.snapshot_kept_bytes_max)),
+        ("connections", f"{limits.connections_max:,}"),
+        ("handshakes under way, for each port", f"{limits.handshakes_max}"),
+        ("calls open on a connection", f"{limits.streams_max:,}"),
+        ("header list", size(limits.header_list_bytes_max)),
+        ("a request without progress", f"{limits.request_idle_s_max:g} s"),
+        ("a response that the client does not read", f"{limits.answer_idle_s_max:g} s"),
+        ("calls under way when the node stops", f"{limits.stop_grace_s:g} s"),
+        ("members", str(member_changes.members_max)),
+        ("frame between nodes", size(limits.peer_frame_bytes_max)),
+        ("backups and restores", f"{limits.backups_at_once_max} at once"),
+    ],
+)
+def test_limits_are_those_of_the_code(row: str, limit: str) -> None:
+    assert re.match(rf"{re.escape(limit)}\b", LIMITS[row])
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_files_that_a_page_names_are_there(page: Path) -> None:
+    missing = [name for name in NAMED.findall(page.read_text()) if not (ROOT / name).exists()]
+    assert missing == []
+
+
+def test_every_folder_of_tests_is_described() -> None:
+    rows = ROWS.findall((ROOT / "tests/README.md").read_text())
+    described = {name for names, _ in rows for name in re.findall(r"`(\w+)`", names)}
+    there = {path.parent.name for path in (ROOT / "tests").glob("*/*.py")}
+    assert described == there

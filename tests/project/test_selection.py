@@ -1,0 +1,65 @@
+"""`make test` leaves out the long tests, unless its arguments ask for them."""
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from testing.selection import mostly_long
+from testing.waiting import TIMEOUT_S
+
+ROOT = Path(__file__).parents[2]
+SUITE = """
+import pytest
+from testing.selection import examples
+
+def test_quick(): print("examples:", examples(100))
+
+@pytest.mark.long
+def test_long(): assert False
+"""
+QUICK = {"test_quick", "examples: 15"}
+FULL = {"test_quick", "test_long", "examples: 100"}
+
+
+def run_quick(folder: Path, arguments: str) -> set[str]:
+    """Return the names of the tests that ran, and the number of property examples."""
+    (folder / "pytest.ini").write_text("[pytest]\nmarkers = long\n")
+    (folder / "test_suite.py").write_text(SUITE)
+    (folder / "conftest.py").write_text(
+        "from testing.selection import register_profiles\nregister_profiles()\n"
+    )
+    command = [sys.executable, "-m", "pytest", "-p", "testing.selection", "--quick", "-rA"]
+    output = subprocess.run(
+        [*command, "--tb=short", *shlex.split(arguments)],
+        cwd=folder,
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+    ).stdout
+    return set(re.findall(r"(?<=py::)test_\w+|examples: \d+", output))
+
+
+@pytest.mark.parametrize(
+    "arguments", mostly_long(["", "-n1", "--ignore tests/other", "-k 'not x'"])
+)
+def test_long_tests_are_left_out(tmp_path: Path, arguments: str) -> None:
+    assert run_quick(tmp_path, arguments) == QUICK
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("arguments", ["./test_suite.py", "-n1 .", "-ksuite", "-k suite"])
+def test_chosen_tests_run_in_full(tmp_path: Path, arguments: str) -> None:
+    assert run_quick(tmp_path, arguments) == FULL
+
+
+@pytest.mark.long
+def test_a_long_test_that_failed_last_runs_again(tmp_path: Path) -> None:
+    assert run_quick(tmp_path, "--lf") == set()
+    assert run_quick(tmp_path, "-m long") == {"test_long"}
+    assert run_quick(tmp_path, "--lf") == {"test_long"}

@@ -1,0 +1,387 @@
+"""Rules about the source that no other tool checks."""
+
+import ast
+import asyncio
+import logging
+import os
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+lines_max = 900
+
+# The packages from the lowest to the highest, and what each may import besides itself and the
+# modules directly in regatta.base. A name allows everything below it.
+ALLOWED: dict[str, str] = {
+    "base": "",
+    "base.measure": "",
+    "base.wire": "",
+    "base.http2": "base.wire",
+    "pb": "",
+    "config": "",
+    "raft": "base.wire",
+    "storage": "base.measure base.wire raft._message raft._storage raft._stable",
+    "cluster.replica": "base.wire pb raft storage",
+    "cluster.peer": "base.wire pb raft",
+    "cluster.members": "pb raft storage cluster.replica",
+    "tables.history": "base.wire pb raft storage cluster.replica",
+    "tables.watch": "base pb raft storage cluster.replica tables.history",
+    "tables.expiry": "pb storage cluster.replica",
+    "tables.snapshots": "pb raft storage cluster.replica tables.history",
+    "tables.consistency": "pb storage cluster.replica",
+    "tables.kv": "base storage cluster.replica",
+    "tables.engine": "pb raft storage cluster.replica cluster.members tables",
+    "tables.backups": "base.wire pb storage tables.snapshots tables.engine",
+    "kafka": "base.wire pb config.kafka_properties cluster.replica tables.engine tables.backups",
+    "replication": "pb storage cluster.replica tables",
+    "server.net": "base.http2",
+    "server.api": "base pb cluster.members tables.kv._permissions tables.kv._txn_request "
+    "tables.engine tables.backups replication server.net",
+    "server.auth": "config tables.kv._permissions server.api",
+    "server.workers": "base storage cluster.replica tables.kv server",
+    "server.admin": "base cluster.peer tables.engine kafka server.net server.api server.workers",
+    "server.console": "base pb config tables.engine kafka server.net server.api server.admin",
+    "server.node": "*",
+    "cli": "*",
+    "cli.formats": "*",
+    "cli.output": "*",
+    "cli.arguments": "*",
+    "cli.client": "*",
+    "cli.backup_files": "*",
+    "cli.importers": "*",
+    "cli.processes": "*",
+    "cli.watching": "*",
+    "cli.fault_report": "*",
+    "cli.subcommands": "*",
+    "cli.main": "*",
+    "__main__": "*",
+}
+LAYERS = list(ALLOWED)
+
+# An import from regatta or regatta_client, Cython's cimport included.
+IMPORT = re.compile(
+    r"^[ \t]*(?:from (regatta(?:_client)?\b[\w.]*) c?import (\([^)]*\)|[^#\n]*)"
+    r"|c?import (regatta(?:_client)?\.[\w.]+))",
+    re.MULTILINE,
+)
+RELATIVE_IMPORT = re.compile(r"^[ \t]*from \.\S* c?import .*", re.MULTILINE)
+# Somebody may set the time of day. Certificates, deadlines and what topics drop go by it.
+TIME_OF_DAY = re.compile(
+    r"\btime\.time(?:_ns)?\b|\b(?:unix_time|unix_ns|CLOCK_REALTIME|gettimeofday|datetime)\b"
+)
+GO_BY_IT = {
+    "regatta/cli/subcommands/dump.py",
+    "regatta/cli/subcommands/report.py",
+    "regatta/kafka/descriptions.py",
+    "regatta/server/node/certificate_authority.py",
+    "regatta/server/net/certificate_expiry.py",
+    "regatta/storage/revision_floors.py",
+    "regatta/base/clock.pyi",
+    "ext/regatta/base/clock.pxd",
+    "ext/regatta/base/clock.pyx",
+    "ext/regatta/cluster/replica/_cluster_clock.pyx",
+}
+# Virtual time does not reach what reads the system's clock itself.
+SYSTEM_CLOCK = re.compile(
+    r"\btime\.(?:monotonic|perf_counter|time\b|time_ns)|\bimport monotonic|\bclock_gettime"
+)
+READ_THE_SYSTEM_CLOCK = {
+    "ext/regatta/base/clock.pxd",
+    "clients/python/regatta_client/clock.py",
+    # These set the kernel's timers, or wait for sockets in C.
+    "regatta/server/net/loop.py",
+    "regatta/server/net/_alarm.pyi",
+    "ext/regatta_client/_link.pyx",
+    # These measure how long work takes.
+    "ext/regatta/base/measure/_histogram.pxd",
+    "regatta/base/measure/lateness.py",
+    "regatta/cli/client/load_generator.py",
+    # A backup's manifest has the time of day.
+    "clients/python/regatta_client/backup_files.py",
+}
+UNFINISHED = re.compile(r"\b(?:TODO|FIXME|XXX)\b|/(?:work|root|home)/\w|\.\./shared")
+
+TEXT_SUFFIXES = {".py", ".pyx", ".pxd", ".pyi", ".md", ".toml", ".txt", ".proto", ".yaml", ""}
+SKIPPED = {"third_party", "build", "dist", "hack", "__pycache__"}
+
+
+def files_of_the_project() -> list[Path]:
+    """Return every text file that people write, relative to the root."""
+    found = []
+    for folder, folders, names in os.walk(ROOT):
+        folders[:] = filter(is_written, folders)
+        found += (Path(folder, name).relative_to(ROOT) for name in filter(is_written, names))
+    return sorted(path for path in found if path.suffix in TEXT_SUFFIXES)
+
+
+def is_written(name: str) -> bool:
+    return not (name.startswith(".") or name.endswith(".egg-info") or name in SKIPPED)
+
+
+def is_generated(path: Path) -> bool:
+    return "pb" in path.parts and path.parts[0] in ("regatta", "clients")
+
+
+FILES = files_of_the_project()
+WRITTEN = [path for path in FILES if not is_generated(path)]
+CODE = [path for path in WRITTEN if path.suffix in {".py", ".pyx", ".pxd", ".pyi"}]
+MODULES = [path for path in CODE if "regatta" in path.parts[:2]]
+PYTHON = [path for path in MODULES if path.suffix == ".py"]
+CLIENT = [path for path in CODE if "regatta_client" in path.parts or path.parts[0] == "clients"]
+CYTHON = [path for path in MODULES + CLIENT if path.suffix == ".pyx"]
+
+
+def module_of(path: Path) -> str:
+    """Return the dotted name of the module that a source file, stub or .pxd file belongs to."""
+    parts = path.with_suffix("").parts
+    start = next(index for index, part in enumerate(parts) if part.startswith("regatta"))
+    return ".".join(parts[start:]).removesuffix(".__init__")
+
+
+def is_within(name: str, package: str) -> bool:
+    return f"{name}.".startswith(f"{package}.")
+
+
+def layer_of(name: str) -> str | None:
+    """Return the innermost layer that contains a dotted name."""
+    layers = (layer for layer in LAYERS if is_within(name, f"regatta.{layer}"))
+    return max(layers, key=len, default=None)
+
+
+def imports_of(text: str) -> list[str]:
+    """Return the dotted names in the project that *text* imports."""
+    found = []
+    for package, names, module in IMPORT.findall(text):
+        listed = re.findall(r"(\w+)(?: as \w+)?", re.sub("#.*", "", names))
+        found += [module] if module else [f"{package}.{name}" for name in listed]
+    return found
+
+
+def is_allowed(layer: str, target: str) -> bool:
+    """Return whether a module of *layer* may import *target*."""
+    target_layer = layer_of(target)
+    if target_layer is None:
+        return target == "regatta.__version__" or is_within(target, "regatta_client")
+    if target_layer in (layer, "base"):
+        return True
+    return LAYERS.index(target_layer) < LAYERS.index(layer) and any(
+        name == "*" or is_within(target, f"regatta.{name}") for name in ALLOWED[layer].split()
+    )
+
+
+def faults_of(rule: Callable[[Path], Iterable[str]], paths: Iterable[Path]) -> list[str]:
+    """Return all that *rule* says of files. A test a file would take longer to list than to run."""
+    return [f"{path}{fault}" for path in paths for fault in rule(path)]
+
+
+def test_imports_point_down():
+    def wrong_imports(path: Path) -> Iterator[str]:
+        layer = layer_of(module_of(path))
+        if layer is None and path.stem != "__init__":
+            yield ": add its package to ALLOWED"
+        for target in imports_of((ROOT / path).read_text()):
+            if layer is None or not is_allowed(layer, target):
+                yield f" must not import {target}"
+
+    assert faults_of(wrong_imports, MODULES) == []
+
+
+def test_imports_are_absolute():
+    def relative_imports(path: Path) -> Iterator[str]:
+        return (f": {line}" for line in RELATIVE_IMPORT.findall((ROOT / path).read_text()))
+
+    assert faults_of(relative_imports, MODULES) == []
+
+
+def test_python_modules_have_no_import_cycles():
+    """Imports in functions and for type checking count, too."""
+    paths = {module_of(path): path for path in PYTHON}
+    paths |= {
+        module_of(path): path
+        for path in CLIENT
+        if path.match("*.py") and "regatta_client" in path.parts
+    }
+    graph = {
+        module: {
+            name if name in paths else name.rpartition(".")[0]
+            for name in imports_of((ROOT / path).read_text())
+        }
+        - {module}
+        for module, path in paths.items()
+    }
+    assert set(TopologicalSorter(graph).static_order()) >= set(paths)  # raises CycleError
+
+
+def test_class_names_of_the_server_are_unique():
+    modules = defaultdict(set)
+    for path in MODULES:
+        for name in re.findall(r"^(?:cdef )?class ([A-Z]\w*)", (ROOT / path).read_text(), re.M):
+            modules[name].add(module_of(path))
+    assert {name: found for name, found in modules.items() if len(found) > 1} == {}
+
+
+def test_imports_of_every_form_are_recognized():
+    text = (
+        "from regatta.base import clock, limits as bounds  # comment\n"
+        "    from regatta.base.http2 import (\n        Call,  # comment\n        Session,\n    )\n"
+        "from regatta.raft._storage cimport Storage\n"
+        "cimport regatta.base.wire._reader\n"
+        "import regatta_client.errors as errors\n"
+        "from regattas import other\n"
+        "from google import regatta\n"
+    )
+    assert imports_of(text) == [
+        *("regatta.base.clock", "regatta.base.limits"),
+        *("regatta.base.http2.Call", "regatta.base.http2.Session"),
+        *("regatta.raft._storage.Storage", "regatta.base.wire._reader", "regatta_client.errors"),
+    ]
+    assert RELATIVE_IMPORT.search("from . import a")
+
+
+def test_upward_imports_are_rejected():
+    assert not is_allowed("base.http2", "regatta.server.api.router")
+    assert not is_allowed("server.net", "regatta.server.api.router")
+    assert not is_allowed("cli.output", "regatta.cli.client.target")
+    assert not is_allowed("replication", "regatta.config.settings")
+    assert not is_allowed("storage", "regatta.raft._core")
+    assert is_allowed("storage", "regatta.raft._storage")
+    assert is_allowed("server.api", "regatta.tables.engine")
+
+
+def test_nothing_imports_a_test_file_and_the_kit_imports_no_tests() -> None:
+    def wrong_imports(path: Path) -> Iterator[str]:
+        for line in re.findall(r"^\s*(?:from|import) .*", (ROOT / path).read_text(), re.MULTILINE):
+            if re.search(r"\btests\b" if path.parts[0] == "testing" else r"\btest_\w", line):
+                yield f": {line.strip()}"
+
+    assert faults_of(wrong_imports, CODE) == []
+
+
+def test_files_are_short_enough_to_read():
+    def excess(path: Path) -> Iterator[str]:
+        line_count = len((ROOT / path).read_text().splitlines())
+        if line_count > lines_max:
+            yield f" has {line_count} lines: split it"
+
+    assert faults_of(excess, CODE) == []
+
+
+def test_nothing_is_left_unfinished_or_tied_to_one_machine():
+    def left(path: Path) -> Iterator[str]:
+        text = (ROOT / path).read_bytes().decode(errors="replace")
+        for number, line in enumerate(text.splitlines(), start=1):
+            if match := UNFINISHED.search(line):
+                yield f":{number}: {match[0]}"
+
+    assert faults_of(left, (path for path in WRITTEN if path.name != "test_source.py")) == []
+
+
+def test_little_goes_by_the_time_of_day() -> None:
+    found = {str(path) for path in MODULES if TIME_OF_DAY.search((ROOT / path).read_text())}
+    assert found == GO_BY_IT
+
+
+def test_timeouts_use_the_injectable_clock() -> None:
+    sources = [*MODULES, *CLIENT]
+    found = {str(path) for path in sources if SYSTEM_CLOCK.search((ROOT / path).read_text())}
+    assert found == READ_THE_SYSTEM_CLOCK
+
+
+Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
+
+
+# What a class of ours takes over from these is described there.
+INHERITED = {
+    name
+    for base in (asyncio.BufferedProtocol, asyncio.Protocol, logging.LoggerAdapter, logging.Handler)
+    for name in dir(base)
+}
+
+
+def is_overload(node: Definition) -> bool:
+    """Tell whether a definition only gives types; the one behind it has the docstring."""
+    return any(isinstance(one, ast.Name) and one.id == "overload" for one in node.decorator_list)
+
+
+def public_definitions(body: list[ast.stmt]) -> list[Definition]:
+    """Return the public functions and classes of a module, and the methods of these classes."""
+    found: list[Definition] = []
+    for node in body:
+        if isinstance(node, Definition):
+            if node.name.startswith("_") or node.name in INHERITED or is_overload(node):
+                continue
+            found.append(node)
+            if isinstance(node, ast.ClassDef):
+                found += public_definitions(node.body)
+    return found
+
+
+def test_everything_public_has_a_docstring():
+    def undescribed(path: Path) -> Iterator[str]:
+        module = ast.parse((ROOT / path).read_text())
+        if not ast.get_docstring(module):
+            yield ": the module has no docstring"
+        for node in public_definitions(module.body):
+            if not ast.get_docstring(node):
+                yield f":{node.lineno}: {node.name} has no docstring"
+
+    assert faults_of(undescribed, [*PYTHON, *(one for one in CLIENT if one.suffix == ".py")]) == []
+
+
+# A definition of Cython that Python can see, up to the end of its signature. What only Cython
+# sees is described by comments in the .pxd.
+CYTHON_DEFINITION = re.compile(
+    r"^[ \t]*(?:def|class)[ \t]+([a-zA-Z]\w*)[^\n:]*(?:\([^)]*\))?[^\n]*:[ \t]*(?:#[^\n]*)?\n"
+    r"(\s*\"\"\")?",
+    re.MULTILINE,
+)
+
+
+def test_everything_public_in_cython_has_a_docstring():
+    def undescribed(path: Path) -> Iterator[str]:
+        text = (ROOT / path).read_text()
+        contract = ROOT / path.with_suffix(".pxd")
+        openings = [text, contract.read_text() if contract.exists() else ""]
+        if not any(opening.startswith('"""') for opening in openings):
+            yield ": no docstring"
+        described = described_in_stub(path) | INHERITED
+        for match in CYTHON_DEFINITION.finditer(text):
+            if not match[2] and match[1] not in described:
+                line = text.count("\n", 0, match.start()) + 1
+                yield f":{line}: {match[1]} has no docstring, nor has its stub"
+
+    assert faults_of(undescribed, CYTHON) == []
+
+
+def described_in_stub(path: Path) -> set[str]:
+    """Return the names that have a docstring in the stub of a compiled module."""
+    package = ROOT / "clients/python" if path in CLIENT else ROOT
+    stub = package / Path(*path.parts[1:]).with_suffix(".pyi")
+    if not stub.exists():
+        return set()
+    definitions = public_definitions(ast.parse(stub.read_text()).body)
+    return {node.name for node in definitions if ast.get_docstring(node)}
+
+
+def test_cython_definitions_of_every_form_are_seen():
+    text = (
+        "cdef class A:\n"
+        "    def put(self, bytes key):\n"
+        "        return key\n"
+        "    def _hidden(self):\n"
+        "        pass\n"
+        "    def get(self, bytes key,\n"
+        "            int count=0):  # why\n"
+        '        """Return it."""\n'
+    )
+    found = [(match[1], bool(match[2])) for match in CYTHON_DEFINITION.finditer(text)]
+    assert found == [("put", False), ("get", True)]
+
+
+def test_architecture_lists_the_packages_in_import_order() -> None:
+    text = (ROOT / "docs/architecture.md").read_text().partition("\n## Packages\n")[2]
+    listed = re.findall(r"^\| `([\w/]+)` \|", text, re.MULTILINE)
+    assert listed == [layer.replace(".", "/") for layer in LAYERS[:-2]]

@@ -1,0 +1,133 @@
+"""Sessions that share what may be unpacked in an iteration of the event loop."""
+
+from collections.abc import Iterator
+from types import ModuleType
+
+import pytest
+
+from regatta.base.http2 import Call, Scheduler, Session
+from testing.h2peer import Peer, frame, request_headers
+from tests.unit.base.http2.coding import pack
+
+ECHO, CALL = b"/test/Echo", b"/test/Call"
+BYTES = 60_000
+TOGETHER_MAX = 3  # of these: 128 KiB, and the one that has begun goes on to its end
+
+
+class Steps(Scheduler):
+    """Iterations that a test runs one by one."""
+
+    busy_calls_max = 100
+
+    def __init__(self) -> None:
+        self.queue: list[Session] = []
+        self.asked_for_reset = 0
+
+    def reset_soon(self) -> None:
+        self.asked_for_reset += 1
+
+    def admit(self, session: Session) -> bool:
+        return True
+
+    def enqueue(self, session: Session) -> None:
+        self.queue.append(session)
+
+    def run(self) -> None:
+        self.reset()
+        while self.queue and not self.is_exhausted:
+            session = self.queue.pop(0)
+            if session.resume() and session not in self.queue:
+                self.queue.append(session)
+
+
+class Handler:
+    """Answers with what came, as soon as it can be had."""
+
+    def __init__(self, scheduler: Steps) -> None:
+        self.scheduler = scheduler
+        self.taken = 0
+
+    def __call__(self, call: Call) -> None:
+        call.listener = lambda: self.answer(call)
+        self.answer(call)
+
+    def answer(self, call: Call) -> None:
+        if not call.cancelled and (message := call.next_message()) is not None:
+            self.taken += 1
+            call.send_message(message)
+            call.finish()
+
+
+class Crowd:
+    """Peers of one server."""
+
+    def __init__(self, echo: ModuleType, count: int) -> None:
+        self.scheduler, self.native = Steps(), echo.Echo()
+        self.handler = Handler(self.scheduler)
+        self.peers = [Peer(self.native, self.handler) for _ in range(count)]
+
+    @property
+    def served(self) -> int:
+        return self.native.call_count + self.handler.taken
+
+    def exchange(self) -> None:
+        for peer in self.peers:
+            peer.exchange()
+
+
+@pytest.fixture
+def crowd(echo: ModuleType) -> Iterator[Crowd]:
+    made = Crowd(echo, 6)
+    yield made
+    for peer in made.peers:
+        peer.session.close()
+    made.scheduler.run()
+
+
+@pytest.mark.parametrize("path", [ECHO, CALL])
+def test_sessions_share_an_iteration_and_are_served_in_turn(crowd: Crowd, path: bytes) -> None:
+    packed = path == CALL  # Python unpacks nothing that came as it is
+    message = bytes(BYTES)
+    body = frame(pack("snappy", message), flags=1) if packed else frame(message)
+    headers = request_headers(path, *([(b"grpc-encoding", b"snappy")] if packed else []))
+    for peer in crowd.peers:
+        for _ in range(4):
+            peer.send(body, headers)
+    crowd.exchange()
+    assert 0 < crowd.served <= TOGETHER_MAX
+    assert crowd.scheduler.asked_for_reset == 1
+    while crowd.served < 24:
+        before = crowd.served
+        crowd.scheduler.run()
+        crowd.exchange()
+        assert 0 < crowd.served - before <= TOGETHER_MAX
+        finished = [sum(a.closed for a in peer.answers.values()) for peer in crowd.peers]
+        # The first was served before there was a queue.
+        assert max(finished[1:]) - min(finished[1:]) <= 1
+    for peer in crowd.peers:
+        assert [answer.status for answer in peer.answers.values()] == [0] * 4
+
+
+def test_small_requests_overtake_postponed_ones(crowd: Crowd) -> None:
+    first, *_, last = crowd.peers
+    for peer in crowd.peers:
+        peer.send(frame(bytes(BYTES)), request_headers(ECHO))
+    crowd.exchange()
+    assert len(crowd.scheduler.queue) > 1
+    for peer in (first, last):
+        assert peer.ask(frame(b"small"), request_headers(ECHO)).messages == [b"small"]
+
+
+def test_closed_sessions_delay_nobody(crowd: Crowd) -> None:
+    for peer in crowd.peers:
+        peer.send(frame(bytes(BYTES)), request_headers(ECHO))
+    crowd.exchange()
+    for peer in crowd.peers[:-1]:
+        peer.session.close()
+    crowd.scheduler.run()
+    last = crowd.peers[-1]
+    last.exchange()
+    assert [answer.status for answer in last.answers.values()] == [0]
+    # The queue is empty: a request is served at once.
+    crowd.scheduler.reset()
+    assert last.ask(frame(bytes(BYTES)), request_headers(ECHO)).status == 0

@@ -1,0 +1,72 @@
+"""What it means for a node that another one refuses it."""
+
+from dataclasses import dataclass, field, replace
+
+import pytest
+
+from regatta.cluster.peer.identity import (
+    Identity,
+    LostStateError,
+    NotAMemberError,
+    RefusedError,
+    check,
+)
+from regatta.pb.peer_pb2 import Handshake
+
+ONE = Identity(7, 1, b"directories of 1", b"a first run of 1")
+TWO = Identity(7, 2, b"directories of 2", b"a first run of 2")
+
+
+@dataclass
+class Members:
+    """What a node knows of the others."""
+
+    directories: dict[int, bytes]
+    removed: set[int] = field(default_factory=set)
+    features: int = 0
+
+
+def refusal(caller: Identity, members: Members) -> Exception:
+    """Return what node 2 makes of the answer of node 1, which knows *members* and is called."""
+    with pytest.raises(RefusedError) as caught:
+        check(ONE, Handshake.FromString(caller.handshake(1, 5)), members)
+    answer = Handshake.FromString(ONE.handshake(2, 0, caught.value))
+    with pytest.raises(RefusedError) as heard:
+        check(TWO, answer, Members({1: b""}))
+    return heard.value
+
+
+def test_a_node_learns_why_it_is_refused() -> None:
+    wiped = replace(TWO, directory_id=b"new ones of two.")
+    assert isinstance(refusal(wiped, Members({2: TWO.directory_id})), LostStateError)
+    assert isinstance(refusal(TWO, Members({3: b""})), NotAMemberError)
+    other = refusal(TWO, Members({2: b""}, features=1 << 60))
+    assert not isinstance(other, LostStateError | NotAMemberError)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("node 2 has other directories than before: expected directories 1", LostStateError),
+        ("node 2 is no member, and the others are 3: `regatta members add 2`", NotAMemberError),
+    ],
+)
+def test_nodes_of_the_version_before_say_it_in_words(words: str, expected: type) -> None:
+    answer = Handshake.FromString(ONE.handshake(2, 0))
+    answer.refusal = words
+    with pytest.raises(expected):
+        check(TWO, answer, Members({1: b""}))
+
+
+@pytest.mark.parametrize(
+    "unknown",
+    [replace(ONE, cluster_id=8), replace(ONE, node_id=3), replace(ONE, directory_id=b"x" * 16)],
+)
+def test_only_a_member_that_is_known_can_say_that_a_node_has_forgotten(
+    unknown: Identity,
+) -> None:
+    words = RefusedError("node 2 has other directories than before")
+    answer = Handshake.FromString(unknown.handshake(2, 0, words))
+    with pytest.raises(RefusedError) as caught:
+        check(TWO, answer, Members({1: ONE.directory_id}))
+    assert not isinstance(caught.value, LostStateError)

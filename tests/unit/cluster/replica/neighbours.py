@@ -1,0 +1,86 @@
+"""Nodes of a cluster in one process, which hear each other without sockets."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+from regatta.cluster.members.members_record import Record
+from regatta.cluster.peer import identity
+from regatta.cluster.replica.cluster_config import ClusterConfig
+from regatta.pb.members_pb2 import MEMBERS, Member
+from regatta.raft import Message, decode_message, encode_message
+from regatta.storage.opening import Stores, open_stores
+from regatta.tables.engine import Engine
+
+TICK_S = 0.01
+
+
+class Neighbours:
+    """The nodes that run, by their numbers."""
+
+    def __init__(self, root: Path, nodes: Sequence[int]) -> None:
+        """*root* is to have a folder for each of *nodes*, the members of the cluster."""
+        self.engines: dict[int, Engine] = {}
+        self.failures: list[str] = []
+        self.deaf: set[int] = set()  # nodes that hear nobody, and are heard
+        self.sent: Counter[int] = Counter()  # messages, by their types
+        self._root = root
+        self._cluster = ClusterConfig(tuple(sorted(nodes)), TICK_S, can_grow=True)
+        self._stores: list[Stores] = []
+
+    async def start(self, *nodes: int) -> None:
+        """Start nodes, and return when they would serve clients."""
+        for node in nodes:
+            self._open(node)
+        for node in nodes:
+            await self.engines[node].peers.wait_for_copies(lambda _: None)
+            await self.engines[node].peers.catch_up()
+
+    def _open(self, node: int) -> None:
+        place = self._root / str(node)
+        stores = open_stores(place / "raft", place / f"state-machine-1-{node}")
+        self._stores.append(stores)
+        engine = Engine(stores, node, self.failures.append, cluster=self._cluster)
+        engine.attach(asyncio.get_running_loop())
+        own = Member(id=node, directory_id=stores.node_id, features=identity.features)
+
+        def send(group: int, message: Message) -> None:
+            asyncio.get_running_loop().call_soon(self._carry, engine, group, message)
+
+        engine.peers.join(send, self._ask, ids_of, own, MEMBERS)
+        for other, there in self.engines.items():
+            for one, met in ((engine, there), (there, engine)):
+                assert one.peers.reconciler is not None
+                assert met.peers.reconciler is not None
+                one.peers.reconciler.announce(met.peers.reconciler.own)
+            there.peers.on_connected(node)
+            engine.peers.on_connected(other)
+        self.engines[node] = engine
+
+    def _carry(self, sender: Engine, group: int, message: Message) -> None:
+        self.sent[message.type] += 1
+        if message.to in self.deaf:
+            return
+        if message.to in self.engines:
+            self.engines[message.to].peers.on_message(
+                group, decode_message(encode_message(message))
+            )
+        else:
+            sender.peers.on_lost_message(group, message)
+
+    async def _ask(self, node: int, question: bytes) -> bytes:
+        if node not in self.engines:
+            raise ConnectionError(f"node {node} does not run")
+        return await self.engines[node].peers.answer(question)
+
+    async def close(self) -> None:
+        """Stop all nodes at once."""
+        await asyncio.gather(*[engine.close() for engine in self.engines.values()])
+        for stores in self._stores:
+            stores.close()
+
+
+def ids_of(record: Record) -> list[int]:
+    """Return who the members are."""
+    return [member.id for member in record.members.members]

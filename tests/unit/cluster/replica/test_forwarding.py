@@ -1,0 +1,122 @@
+"""Writes that are passed on to the leader get into its log once, however often they come."""
+
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from regatta.base.errors import Unavailable
+from regatta.cluster.replica.forwarding import WriteForwarder
+from regatta.cluster.replica.replica import FutureWrite, Replica
+from regatta.raft import Entry, Message
+
+TERM = 5
+
+
+class Node:
+    """A replica on one node, and what it sends; its log takes everything."""
+
+    def __init__(self, node: int, leader: int, run: bytes) -> None:
+        self.sent: list[Message] = []
+        self.log: list[bytes] = []
+        core = SimpleNamespace(
+            leader=leader,
+            leads=node == leader,
+            term=TERM,
+            last_index=7,
+            propose_batch=self.log.extend,
+        )
+        fake = SimpleNamespace(
+            **{"id": 1, "node": node, "core": core, "failure": "", "taken": {}, "taken_term": 0},
+            **{"awaited": {}},
+            **{"proposed": [], "forwarded": {}, "add_pending": lambda writes: None},
+        )
+        self.core: Any = core
+        self.replica = cast("Replica", fake)
+        self.refusal: Exception | None = None
+        self.forwarder = WriteForwarder(
+            run, lambda _, message: self.sent.append(message), self._reserve
+        )
+
+    def _reserve(self, *_: object) -> None:
+        if self.refusal is not None:
+            raise self.refusal
+
+    def write(self, *commands: bytes) -> None:
+        """Pass writes on to the leader."""
+        waiter = cast("Any", SimpleNamespace(done=lambda: False, set_exception=lambda _: None))
+        self.replica.proposed.extend([FutureWrite(command, 1, waiter) for command in commands])
+        self.forwarder.forward(self.replica)
+
+
+@pytest.fixture
+def follower() -> Node:
+    return Node(1, 2, b"run of 1")
+
+
+@pytest.fixture
+def leader() -> Node:
+    return Node(2, 2, b"run of 2")
+
+
+def commands(node: Node) -> list[bytes]:
+    """Return what the log has, without who waits for it."""
+    return [command[:-19] for command in node.log]
+
+
+def test_a_message_that_comes_twice_is_taken_once(follower: Node, leader: Node) -> None:
+    follower.write(b"first", b"second")
+    for _ in range(2):
+        leader.forwarder.take(leader.replica, follower.sent[0])
+    assert commands(leader) == [b"first", b"second"]
+    assert leader.sent == []
+
+
+def test_what_a_broken_connection_has_lost_comes_with_the_next(
+    follower: Node, leader: Node
+) -> None:
+    follower.write(b"first")
+    leader.forwarder.take(leader.replica, follower.sent[0])
+    follower.write(b"second")  # lost on its way
+    follower.forwarder.forward_again(follower.replica)
+    leader.forwarder.take(leader.replica, follower.sent[-1])
+    assert commands(leader) == [b"first", b"second"]
+
+
+def test_what_was_for_an_earlier_leader_is_not_sent_again(follower: Node) -> None:
+    """The same node may lead anew, and have it in its log."""
+    follower.write(b"first")
+    follower.core.term += 1
+    follower.forwarder.forward_again(follower.replica)
+    assert len(follower.sent) == 1
+    assert len(follower.replica.forwarded) == 1
+
+
+def test_only_a_first_message_is_sent_back_by_who_leads_no_more(
+    follower: Node, leader: Node
+) -> None:
+    """The log may have what comes again, and another leader may keep it there."""
+    follower.write(b"first")
+    follower.forwarder.forward_again(follower.replica)
+    leader.core.leads = False
+    leader.forwarder.take(leader.replica, follower.sent[1])
+    assert leader.sent == []
+    leader.forwarder.take(leader.replica, follower.sent[0])
+    assert leader.sent[0].reject
+    follower.forwarder.take_back(follower.replica, leader.sent[0])
+    assert [write.command for write in follower.replica.proposed] == [b"first"]
+
+
+def test_a_leader_without_room_says_so(follower: Node, leader: Node) -> None:
+    leader.refusal = Unavailable("too busy")
+    follower.write(b"first")
+    leader.forwarder.take(leader.replica, follower.sent[0])
+    refused = follower.forwarder.take_back(follower.replica, leader.sent[0])
+    assert [write.command for write in refused] == [b"first"]
+    assert follower.replica.forwarded == {}
+
+
+def test_an_entry_that_nobody_waits_for_is_none_of_another_node(leader: Node) -> None:
+    message = Message(3, to=2, sender=1, term=TERM, entries=[Entry(0, 1, data=b"put")])
+    leader.forwarder.take(leader.replica, message)
+    assert leader.log == []

@@ -1,0 +1,224 @@
+"""What happens to nodes of a cluster in the long run."""
+
+import asyncio
+import gc
+from collections import Counter
+from functools import partial
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from regatta.base import clock, limits
+from regatta.cluster.members import Reconciler, member_changes
+from regatta.cluster.members.members_record import Record
+from regatta.cluster.peer import identity
+from regatta.cluster.replica import admission, opening
+from regatta.cluster.replica.ticks import NODES as NODES_GROUP
+from regatta.pb.members_pb2 import Member
+from regatta.raft import DamagedLog, Message
+from regatta.server.node.peer_addresses import addresses
+from regatta.tables.engine import Engine, Replica
+from testing import virtual_time
+from testing.waiting import wait_until_async
+from tests.unit.cluster.replica.fragile_core import FragileCore
+from tests.unit.cluster.replica.neighbours import TICK_S, Neighbours, ids_of
+from tests.unit.cluster.replica.nodes import TABLE, put, write
+
+NODES = (1, 2, 3)
+SILENCE_S = 0.5
+
+
+def test_the_disk_is_not_blamed_for_a_process_that_stood_still(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As in a virtual machine that was paused."""
+    monkeypatch.setattr(limits, "log_stall_s_max", SILENCE_S)
+    writing = SimpleNamespace(committed=1, queued=2, stalled=None)  # a sync that does not end
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(1, 2)
+        with monkeypatch.context() as patch:
+            patch.setattr(nodes.engines[1]._driver.storage, "log", writing)
+            await asyncio.sleep(0)
+            virtual_time.advance(3 * SILENCE_S)
+            await asyncio.sleep(SILENCE_S / 5)
+            assert not nodes.failures
+            await asyncio.sleep(3 * SILENCE_S)
+            assert "the disk of the log has not answered" in nodes.failures[0]
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has room a moment before the write is tried again."""
+    monkeypatch.setattr(limits, "log_stall_s_max", SILENCE_S)
+    writing = SimpleNamespace(committed=1, queued=2, stalled="No space left on device")
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(1, 2)
+        driver = nodes.engines[1]._driver
+        with monkeypatch.context() as patch:
+            patch.setattr(driver.storage, "log", writing)
+            with monkeypatch.context() as full:
+                full.setattr(admission, "full_bytes", 1 << 62)
+                await asyncio.sleep(3 * SILENCE_S)
+                driver._check_log(room_s := clock.monotonic())
+            driver._check_log(room_s + 0.9 * SILENCE_S)
+            assert not nodes.failures
+            driver._check_log(room_s + 1.1 * SILENCE_S)
+            assert "the disk of the log has not answered" in nodes.failures[0]
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_a_node_that_says_a_strange_address_does_no_harm(tmp_path: Path) -> None:
+    """All nodes go by the record of the members: what breaks one would break them all."""
+
+    def connect(record: Record) -> list[int]:
+        for member in record.members.members:
+            addresses(member, {})
+        return ids_of(record)
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        reconcilers = [
+            engine.peers.reconciler
+            for engine in nodes.engines.values()
+            if engine.peers.reconciler is not None
+        ]
+        for reconciler in reconcilers:
+            reconciler._connect = connect
+            reconciler.announce(
+                Member(id=2, address="nowhere", features=identity.features, name="strange")
+            )
+
+        def names(reconciler: Reconciler) -> list[str]:
+            return [member.name for member in reconciler.record.members.members]
+
+        await wait_until_async(
+            lambda: all("strange" in names(reconciler) for reconciler in reconcilers)
+        )
+        await write(nodes.engines[1], put(b"key"), table=b"new")
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+class Listening(Neighbours):
+    """Counts what nodes say of themselves."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root, (1, 2))
+        self.words: Counter[int] = Counter()
+
+    def _carry(self, sender: Engine, group: int, message: Message) -> None:
+        self.words[sender.node] += group == NODES_GROUP
+        super()._carry(sender, group, message)
+
+
+@pytest.mark.parametrize("method", ["tick", "transfer_leader"])
+def test_time_goes_on_for_all_groups_when_one_has_a_damaged_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    monkeypatch.setattr(opening, "Core", FragileCore)
+
+    async def run() -> None:
+        nodes = Listening(tmp_path)
+        await nodes.start(1, 2)
+        engine = nodes.engines[1]
+        await write(engine, put(b"key"))
+        table = await engine.tables.for_write(TABLE)
+        while not table.leads:
+            engine.peers.transfer(1, TABLE)
+            await asyncio.sleep(TICK_S)
+        FragileCore.failures[id(table.core)] = method, DamagedLog("has no entry 3")
+        await write(engine, put(b"key"), table=b"other")
+        await engine.hand_over()
+        said = nodes.words[1]
+        await wait_until_async(lambda: nodes.words[1] >= said + 10)
+        assert "has no entry 3" in table.failure
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_a_table_whose_members_could_not_be_changed_is_not_forgotten(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(opening, "Core", FragileCore)
+
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        engine = nodes.engines[1]
+        assert engine.peers.reconciler is not None
+        await write(engine, put(b"key"))
+        for one in nodes.engines.values():
+            core = (await one.tables.for_write(TABLE)).core
+            FragileCore.failures[id(core)] = "propose_conf_change", RuntimeError("a fault of ours")
+        await wait_until_async(lambda: engine.peers.reconciler.record.index)
+        await engine.peers.reconciler.change(partial(member_changes.remove, node=3))
+        await wait_until_async(lambda: len(engine.peers.reconciler.members) <= 2)
+        assert (await engine.tables.for_write(TABLE)).core.conf_state.voters == (1, 2)
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+async def make_and_delete(engine: Engine, name: bytes) -> None:
+    await write(engine, put(b"key"), table=name)
+    await engine.tables.delete(name)
+
+
+def deleted_replicas() -> int:
+    gc.collect()
+    return sum(isinstance(one, Replica) and one.is_deleted for one in gc.get_objects())
+
+
+def test_deleted_tables_leave_nothing_in_memory(tmp_path: Path) -> None:
+    async def run() -> None:
+        nodes = Neighbours(tmp_path, NODES)
+        await nodes.start(*NODES)
+        for turn in range(5):
+            names = [b"%d-%d" % (turn, number) for number in range(20)]
+            await asyncio.gather(*[make_and_delete(nodes.engines[1], name) for name in names])
+        await wait_until_async(lambda: not deleted_replicas())
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+class Distant(Neighbours):
+    """Each message takes three ticks, as between continents."""
+
+    def _carry(self, sender: Engine, group: int, message: Message) -> None:
+        carry = super()._carry
+        asyncio.get_running_loop().call_later(3 * TICK_S, carry, sender, group, message)
+
+
+def test_nodes_that_are_far_away_read_what_is_newest_of_a_table_that_sleeps(
+    tmp_path: Path,
+) -> None:
+    async def run() -> None:
+        nodes = Distant(tmp_path, NODES)
+        await nodes.start(*NODES)
+        await write(nodes.engines[1], put(b"key"))
+        replicas = [await engine.tables.for_write(TABLE) for engine in nodes.engines.values()]
+        term = replicas[0].core.term
+        for number in range(60):
+            engine, replica = nodes.engines[1 + number % 3], replicas[number % 3]
+            await engine._driver.wait_until_latest(replica)
+            await asyncio.sleep(number % 9 * TICK_S)
+        assert [replica.core.term for replica in replicas] == [term] * 3
+        assert not any(one.reads.repeated_count for one in replicas if one.reads is not None)
+        await nodes.close()
+
+    virtual_time.run(run())

@@ -1,0 +1,177 @@
+"""What befalls one table alone, and what a node does for tables that nobody leads."""
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from regatta.base import limits
+from regatta.base.errors import Internal, RegattaError, ResourceExhausted, Unavailable
+from regatta.cluster.replica import opening
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
+from regatta.raft import ChangeKind, ConfChange, DamagedLog, ProposalDropped, Snapshot, StepError
+from regatta.server.api.call_context import Context
+from regatta.server.api.kv import KV
+from regatta.storage import ReadSnapshot
+from regatta.storage._env import Environment
+from regatta.tables.engine import Engine, local_tables
+from regatta.tables.snapshots.chunk_writer import CopyWriter
+from testing import virtual_time
+from testing.waiting import TIMEOUT_S, wait_until_async
+from tests.unit.cluster.replica.fragile_core import FragileCore
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, propose, put, write
+
+OTHER = b"other"
+
+
+@pytest.mark.parametrize(
+    ("method", "error", "told"),
+    [
+        ("propose_batch", ProposalDropped(), Unavailable),
+        ("step", StepError("strange"), None),
+        ("ready", DamagedLog("has no entry 3"), Internal),
+        ("ready", RuntimeError("a fault of ours"), Internal),
+    ],
+    ids=["drops a proposal", "refuses a message", "has a damaged log", "is broken"],
+)
+def test_an_error_of_one_group_stays_its_own(
+    tmp_path: Path,
+    method: str,
+    error: Exception,
+    told: type[RegattaError] | None,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(opening, "Core", FragileCore)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"before"))
+            await write(engine, put(b"before"), table=OTHER)
+            bad = await engine.tables.for_write(TABLE)
+            good = await engine.tables.for_write(OTHER)
+            FragileCore.failures[id(bad.core)] = method, error
+            failing = propose(engine, bad, put(b"key"))
+            assert (
+                await asyncio.wait_for(propose(engine, good, put(b"key")), TIMEOUT_S)
+            ).index == 3
+            assert engine.status.failure == ""
+            if told is not None:
+                with pytest.raises(told):
+                    await asyncio.wait_for(failing, TIMEOUT_S)
+            if told is Internal:
+                with pytest.raises(Internal, match="nothing was written"):
+                    await asyncio.wait_for(propose(engine, bad, put(b"later")), TIMEOUT_S)
+            else:
+                await asyncio.wait_for(propose(engine, bad, put(b"later")), TIMEOUT_S)
+            assert (bad.backlog.count, engine.status.pending[0]) == (0, 0)
+            assert b"before" in pairs(engine)
+
+    virtual_time.run(run())
+
+
+def test_a_copy_is_given_up_with_its_table(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            table = await engine.tables.for_write(TABLE)
+            copied = Snapshot(table.applied + 1, 1, table.core.conf_state)
+            taking = asyncio.create_task(CopyWriter(engine._driver).install(table, copied))
+            await asyncio.sleep(0)
+            await engine.tables.delete(TABLE)
+            await asyncio.wait_for(taking, TIMEOUT_S)
+
+    virtual_time.run(run())
+
+
+async def lose_the_majority(engine: Engine) -> None:
+    """Make a voter of a node that isn't there: from then on, nothing is committed."""
+    group = await engine.tables.for_write(TABLE)
+    group.core.propose_conf_change(ConfChange(((ChangeKind.ADD_NODE, 2),)))
+    engine._driver.schedule(group)
+    await wait_until_async(lambda: not group.is_alone)
+
+
+def test_stop_and_start_do_not_wait_for_a_leader(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "close_timeout_s", 0.3)
+    stuck: list[asyncio.Future[Any]] = []
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            await write(engine, put(b"key"), table=OTHER)
+            await lose_the_majority(engine)
+            stuck.append(propose(engine, await engine.tables.for_write(TABLE), put(b"more")))
+        with pytest.raises(Unavailable, match="the write may still take effect"):
+            stuck[0].result()
+
+    async def again() -> None:
+        async with engine_in(tmp_path) as engine:
+            assert pairs(engine) == {b"key": b"value"}
+            await asyncio.wait_for(write(engine, put(b"more"), table=OTHER), TIMEOUT_S)
+            waiting = propose(engine, await engine.tables.for_write(TABLE), put(b"more"))
+        with pytest.raises(Unavailable, match="nothing was written"):
+            waiting.result()
+
+    for work in (run, again):
+        virtual_time.run(work())
+
+
+def test_a_linearizable_read_asks_the_other_voters(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "close_timeout_s", 0.1)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            kv, context = KV(engine), Context([], "", None)
+            request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
+            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
+            assert RangeResponse.FromString(answer).count == 1
+            await lose_the_majority(engine)
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(kv.range(request, context), 0.2)
+            request.linearizable = False
+            answer = await asyncio.wait_for(kv.range(request, context), TIMEOUT_S)
+            assert RangeResponse.FromString(answer).count == 1
+
+    virtual_time.run(run())
+
+
+def test_a_table_is_open_once_the_catalogue_has_it(tmp_path: Path) -> None:
+    """Whoever had it made: another node may have."""
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            command = Command(type=Command.PUT, kv=KeyValue(key=TABLE)).SerializeToString()
+            await engine.propose(engine.tables.catalogue, command, adds_data=True)
+            assert engine.tables.has(TABLE)
+            assert await write(engine, put(b"key")) == [2]
+
+    virtual_time.run(run())
+
+
+def test_a_table_is_opened_later_if_the_catalogue_cannot_be_read_now(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            failures = [ResourceExhausted("too much is being read")] * 2
+
+            def snapshot(data: Environment) -> ReadSnapshot:
+                if failures:
+                    raise failures.pop()
+                return ReadSnapshot(data)
+
+            monkeypatch.setattr(local_tables, "ReadSnapshot", snapshot)
+            with pytest.raises(ResourceExhausted):
+                await engine.tables.for_write(TABLE)
+            await wait_until_async(lambda: engine.tables.has(TABLE))
+            assert await write(engine, put(b"key"), table=OTHER) == [2]
+            assert await write(engine, put(b"key")) == [2]
+
+    virtual_time.run(run())

@@ -1,0 +1,77 @@
+"""Which entries a node keeps: the newest by their bytes, and a number of each table's."""
+
+from types import SimpleNamespace
+from typing import cast
+
+from regatta.cluster.replica.replica import Replica
+from regatta.cluster.replica.retention import LogBounds, Retention
+
+
+class Group:
+    """What the retention needs of a replica."""
+
+    def __init__(self) -> None:
+        self.done = 0
+        self.log = SimpleNamespace(compacted_index=0)
+
+
+class Node:
+    """Applies entries, and removes what is to leave the logs at once."""
+
+    def __init__(self, **bounds: int) -> None:
+        self.retention = Retention(LogBounds(**bounds))
+        self.sizes: dict[int, list[int]] = {}  # of the entries of each log
+
+    def apply(self, replica: Group, size: int, count: int = 1) -> None:
+        sizes = self.sizes.setdefault(id(replica), [])
+        for _ in range(count):
+            sizes.append(size)
+            replica.done += 1
+            for old, target in self.retention.note(cast("Replica", replica), size):
+                assert old.log.compacted_index <= target <= old.done
+                old.log.compacted_index = target
+
+    def kept(self, replica: Group) -> int:
+        """Return the bytes that are left of a log."""
+        return sum(self.sizes.get(id(replica), [])[replica.log.compacted_index :])
+
+
+def test_the_newest_of_all_tables_stay_by_their_bytes() -> None:
+    node = Node(kept_bytes=16_000, bytes_max=64_000, entries_min=1, entries_kept=0)
+    quiet, busy = Group(), Group()
+    node.apply(quiet, 100, 50)
+    node.apply(busy, 100, 100)
+    assert node.kept(quiet) == 5_000  # so far, all fits
+    node.apply(busy, 100, 1000)
+    assert node.kept(quiet) == 0
+    assert 16_000 <= node.kept(busy) <= 18_000
+
+
+def test_a_number_of_each_tables_entries_stays_up_to_a_bound() -> None:
+    node = Node(kept_bytes=1_600, bytes_max=10_000, entries_min=20, entries_kept=10)
+    small = [Group() for _ in range(5)]
+    for replica in small:
+        node.apply(replica, 100, 15)  # too few for any to be removed
+    busy = Group()
+    node.apply(busy, 10, 1000)
+    assert [node.kept(replica) for replica in small] == [1500] * 5
+    assert 1_600 <= node.kept(busy) <= 2_000
+    more = [Group() for _ in range(3)]
+    for replica in more:
+        node.apply(replica, 100, 15)
+    node.apply(busy, 10, 1000)
+    kept = sum(map(node.kept, [*small, *more, busy]))
+    assert kept <= 10_000 + 1_600
+    node.apply(busy, 10, 1)
+    assert node.kept(busy) >= 1_600
+
+
+def test_a_log_that_is_gone_counts_no_more() -> None:
+    node = Node(kept_bytes=1_600, bytes_max=10_000, entries_min=20, entries_kept=10)
+    gone, busy = Group(), Group()
+    node.apply(gone, 100, 15)
+    node.apply(busy, 10, 400)
+    node.retention.remove(cast("Replica", gone))
+    node.apply(busy, 10, 400)
+    assert gone.log.compacted_index == 0
+    assert not node.retention._held_bytes

@@ -1,0 +1,64 @@
+"""Deadlines go with their pairs: into copies that are taken meanwhile, and through restarts."""
+
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from regatta.base import limits
+from regatta.pb.peer_pb2 import PieceRequest
+from regatta.storage._expiry_reader import first_deadlines
+from testing import virtual_time
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
+from tests.unit.cluster.replica.ttls import content_of, write_at_random
+from tests.unit.cluster.replica.wire import Ask, Wire
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_copy_has_the_deadlines_of_the_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    monkeypatch.setattr(limits, "backup_piece_bytes", 1)  # one pair in each piece
+    random = Random(seed)
+
+    async def run() -> None:
+        nodes = Wire(tmp_path)
+        await nodes.start(1, 2)
+        await write_at_random(nodes.engines[1], random, 50)
+        await nodes.engines[2].catch_up(TABLE)
+
+        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+            request = PieceRequest.FromString(question)
+            request.for_backup = True  # whose pieces are small
+            found = await ask(node, request.SerializeToString())
+            await write_at_random(nodes.engines[1], random, 20)
+            return found
+
+        nodes.on_question = answer
+        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        assert len(nodes.asked) > 2
+        await write_at_random(nodes.engines[1], random, 20)
+        await nodes.engines[2].catch_up(TABLE)
+        assert content_of(nodes.engines[2]) == content_of(nodes.engines[1])
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_deadlines_outlast_a_restart_and_go_with_a_reset(tmp_path: Path) -> None:
+    random = Random(1)
+
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            while len(content_of(engine).deadlines if TABLE in engine.tables else ()) < 2:
+                await write_at_random(engine, random, 20)
+            before = content_of(engine)
+        async with engine_in(tmp_path) as engine:
+            assert content_of(engine)._replace(index=before.index) == before
+            await engine.empty_all_tables()
+            await write(engine, put(b"new"))
+            assert [pair.key for pair in content_of(engine).pairs] == [b"new"]
+            with engine.snapshot() as snapshot:
+                assert first_deadlines(snapshot) == {}
+
+    virtual_time.run(run())

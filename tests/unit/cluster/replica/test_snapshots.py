@@ -1,0 +1,129 @@
+"""Tables that are copied between nodes in one process, over connections that fail."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.pb.peer_pb2 import PieceAnswer
+from regatta.tables.engine import Engine
+from testing import virtual_time
+from testing.waiting import wait_until_async
+from tests.unit.cluster.replica.nodes import TABLE, pairs, put, write
+from tests.unit.cluster.replica.wire import Ask, Wire
+
+
+async def write_all(engine: Engine, first: int, end: int) -> None:
+    await write(engine, *[put(b"%03d" % number) for number in range(first, end)])
+
+
+def test_a_copy_goes_on_after_entries_were_held_for_too_long(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As where much is written to a large table: from its first key on would take for ever."""
+    monkeypatch.setattr(limits, "copy_hold_s_max", 0.3)
+    monkeypatch.setattr(limits, "copy_entries_bytes_max", 1)  # one entry in each piece
+
+    async def run() -> None:
+        nodes = Wire(tmp_path)
+        await nodes.start(1, 2)
+        await write_all(nodes.engines[1], 0, 5)
+
+        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+            if len(nodes.asked) == 1:
+                found = await ask(node, question)
+                await write_all(nodes.engines[1], 5, 10)
+                await nodes.engines[2].catch_up(TABLE)
+                return found
+            if len(nodes.asked) == 4:
+                await asyncio.sleep(1)
+            return await ask(node, question)
+
+        nodes.on_question = answer
+        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        assert [request.index for request in nodes.asked].count(0) == 1
+        assert pairs(nodes.engines[2]) == pairs(nodes.engines[1])
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_pieces_that_do_not_fit_are_asked_for_ever_more_seldom(tmp_path: Path) -> None:
+    async def run() -> None:
+        nodes = Wire(tmp_path)
+        await nodes.start(1, 2)
+        await write_all(nodes.engines[1], 0, 1)
+        await nodes.engines[2].catch_up(TABLE)
+
+        async def answer(_node: int, _question: bytes, _ask: Ask) -> bytes:
+            return PieceAnswer(piece=b"of another version").SerializeToString()
+
+        nodes.on_question = answer
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(nodes.engines[2].peers.copy_tables(), 1)
+        assert 3 <= len(nodes.asked) < 10
+        nodes.on_question = None
+        await nodes.engines[2].peers.copy_tables()
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_all_nodes_know_how_far_a_copy_is(tmp_path: Path) -> None:
+    value, count = bytes(100_000), 120  # three pieces
+
+    async def run() -> None:
+        nodes = Wire(tmp_path)
+        await nodes.start(1, 2)
+        await write(nodes.engines[1], *[put(b"%03d" % number, value) for number in range(count)])
+        await nodes.engines[2].catch_up(TABLE)
+        is_told = asyncio.Event()
+
+        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+            if len(nodes.asked) == 2:
+                await is_told.wait()
+            return await ask(node, question)
+
+        nodes.on_question = answer
+        copying = asyncio.create_task(nodes.engines[2].peers.copy_tables())
+        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2)[0])
+        copied, size = nodes.engines[1].status.copied_bytes(2)
+        assert (copied, size) == nodes.engines[2].status.copied_bytes(2)
+        assert 0.2 < copied / size < 0.5
+        assert size > count * len(value)
+        is_told.set()
+        await copying
+        await wait_until_async(lambda: nodes.engines[1].status.copied_bytes(2) == (0, 0))
+        await nodes.close()
+
+    virtual_time.run(run())
+
+
+def test_tables_that_nobody_gives_are_in_no_others_way(tmp_path: Path) -> None:
+    """As while they are being restored, or if they are damaged everywhere."""
+
+    async def run() -> None:
+        nodes = Wire(tmp_path)
+        await nodes.start(1, 2)
+        names = [b"bad %d" % number for number in range(limits.copies_at_once_max)]
+        for name in (*names, TABLE):
+            await write(nodes.engines[1], put(b"key"), table=name)
+            await nodes.engines[2].catch_up(name)
+
+        async def answer(node: int, question: bytes, ask: Ask) -> bytes:
+            if nodes.asked[-1].table in names:
+                return PieceAnswer(problem="the table is being restored").SerializeToString()
+            return await ask(node, question)
+
+        nodes.on_question = answer
+        copying = [
+            asyncio.create_task(nodes.engines[2].peers.copy_tables(only=name)) for name in names
+        ]
+        await wait_until_async(lambda: len(nodes.asked) >= 2 * len(names))
+        await nodes.engines[2].peers.copy_tables(only=TABLE)
+        nodes.on_question = None
+        await asyncio.gather(*copying)
+        await nodes.close()
+
+    virtual_time.run(run())

@@ -1,0 +1,24 @@
+"""Transfers a snapshot between two engines without a socket."""
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+
+from regatta.pb.peer_pb2 import PieceRequest
+from tests.unit.cluster.replica.neighbours import Neighbours
+
+Ask = Callable[[int, bytes], Awaitable[bytes]]
+
+
+class Wire(Neighbours):
+    """Two nodes, and what *on_question* makes of questions between them."""
+
+    def __init__(self, root: Path) -> None:
+        super().__init__(root, (1, 2))
+        self.asked: list[PieceRequest] = []
+        self.on_question: Callable[[int, bytes, Ask], Awaitable[bytes]] | None = None
+
+    async def _ask(self, node: int, question: bytes) -> bytes:
+        self.asked.append(PieceRequest.FromString(question))
+        if self.on_question is None:
+            return await super()._ask(node, question)
+        return await self.on_question(node, question, super()._ask)

@@ -1,0 +1,56 @@
+"""What Cluster/Status makes of tables that have failed, and of storage that can't be read now."""
+
+import pytest
+
+from regatta.base.errors import (
+    DataLoss,
+    FailedPrecondition,
+    RegattaError,
+    ResourceExhausted,
+    Unavailable,
+)
+from regatta.pb.members_pb2 import Member
+from regatta.pb.regatta_pb2 import StatusRequest
+from regatta.server.api.call_context import Context
+from regatta.server.api.cluster import ClusterService
+from regatta.tables.engine import TableFigures
+
+
+class Tables:
+    """The part of an engine that the status is about: a table that has failed, or an error."""
+
+    node = 1
+
+    def __init__(self, error: RegattaError | None = None) -> None:
+        self.error = error
+        self.status = self
+
+    def tables(self) -> list[TableFigures]:
+        if self.error is not None:
+            raise self.error
+        return [
+            TableFigures(b"fine", 10, 20, 5, 1, 2, 4, 3, ""),
+            TableFigures(b"\xff", 0, 0, 0, 0, 0, 0, 0, "a part of its data is damaged"),
+        ]
+
+
+async def test_a_table_that_has_failed_has_a_line_and_its_figures():
+    answer = await ClusterService(Tables(), Member(id=1), {}).status(
+        StatusRequest(), Context([], "", None)
+    )
+    assert list(answer.errors) == ["table \\xff: a part of its data is damaged"]
+    assert answer.tables["\\xff"].leader == "0"
+    fine = answer.tables["fine"]
+    assert (fine.logSize, fine.dbSize, fine.leader) == (10, 20, "1")
+    assert (fine.raftTerm, fine.raftIndex, fine.raftAppliedIndex) == (2, 4, 3)
+
+
+@pytest.mark.parametrize(
+    ("error", "told"),
+    [(ResourceExhausted("busy"), Unavailable), (DataLoss("damaged"), FailedPrecondition)],
+)
+async def test_clients_are_told_whether_to_try_again(error, told):
+    with pytest.raises(told, match=str(error)):
+        await ClusterService(Tables(error), Member(id=1), {}).status(
+            StatusRequest(config=True), Context([], "", None)
+        )

@@ -1,0 +1,22 @@
+"""What clients write to say how new an answer must be."""
+
+import pytest
+
+from regatta.base.errors import InvalidArgument
+from regatta.server.api.call_context import NOBODY, Context
+from regatta.server.api.read_freshness import max_age_s
+
+
+def asked(text: str) -> Context:
+    return Context([(b"regatta-max-age", text.encode())], NOBODY, None)
+
+
+def test_an_age_is_seconds() -> None:
+    assert max_age_s(Context([], NOBODY, None)) is None
+    assert [max_age_s(asked(text)) for text in ("0", "5", "0.25", "5.000000")] == [0, 5, 0.25, 5]
+
+
+@pytest.mark.parametrize("text", ["", "-1", "5s", "1e3", "nan", "1" * 10, " 5", "\u0665"])
+def test_what_is_no_age_is_refused(text: str) -> None:
+    with pytest.raises(InvalidArgument, match="regatta-max-age must be seconds"):
+        max_age_s(asked(text))

@@ -1,0 +1,278 @@
+"""Connections beyond the limit, and requests over HTTP/1.1 that are never complete."""
+
+import asyncio
+import contextlib
+import gc
+import resource
+import socket
+import ssl
+from collections.abc import Callable, Coroutine, Iterator
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+import uvloop
+
+from regatta.base import clock, limits
+from regatta.server.net import Bounds, acceptor, tls_context
+from regatta.server.net.listener import first_bytes_timeout_s
+from testing.waiting import TIMEOUT_S, wait_until_async
+from tests.unit.server.net.nodes import Node, node, run_on_virtual_time
+
+REQUEST = b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhello"
+HALF_HEADERS = b"POST /v1/x HTTP/1.1\r\nHost: localhost\r\nX: "
+DRIP_S = 0.3  # between the bytes of a slow client
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"
+
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+async def closed(reader: asyncio.StreamReader) -> bytes:
+    """Return what comes until the other side closes."""
+    with contextlib.suppress(ConnectionResetError):
+        return await reader.read()
+    return b""
+
+
+async def ask(streams: Streams) -> bytes:
+    """Send a request, and return the first line of its answer."""
+    streams[1].write(REQUEST)
+    line = await streams[0].readline()
+    await streams[0].readuntil(b"h1:hello")
+    return line
+
+
+def test_the_longest_idle_connection_is_displaced() -> None:
+    async def scenario() -> None:
+        async with node(bounds=Bounds(connections=3, streams=10)) as n:
+            first, second, third = [
+                await asyncio.open_connection("127.0.0.1", n.port) for _ in range(3)
+            ]
+            for streams in (first, second, third, first):
+                assert b" 200 " in await ask(streams)
+                await asyncio.sleep(1)
+            fourth = await asyncio.open_connection("127.0.0.1", n.port)
+            assert b" 200 " in await ask(fourth)
+            assert await closed(second[0]) == b""
+            for streams in (first, third, fourth):
+                assert b" 200 " in await ask(streams)
+            assert n.listener.slots.displaced_count == 1
+            for streams in (first, second, third, fourth):
+                streams[1].close()
+
+    run_on_virtual_time(scenario())
+
+
+# A request over HTTP/2 whose body is yet to come: :method POST, :path /v1/x, :scheme, :authority.
+HALF_HTTP2 = PREFACE + bytes.fromhex("00000c 01 04 00000001 83 04052f76312f78 86 41016c")
+
+
+@pytest.mark.parametrize(
+    "half",
+    [HALF_HEADERS, REQUEST[:-1], b"P", HALF_HTTP2],
+    ids=["headers", "body", "method", "http2"],
+)
+def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
+    async def scenario() -> None:
+        async with node(bounds=Bounds(connections=2, streams=10)) as n:
+            silent = await asyncio.open_connection("127.0.0.1", n.port)
+            silent[1].write(half)
+            good = await asyncio.open_connection("127.0.0.1", n.port)
+            await asyncio.sleep(1)
+            assert b" 200 " in await ask(good)
+            newcomer = await asyncio.open_connection("127.0.0.1", n.port)
+            assert b" 200 " in await ask(newcomer)
+            await closed(silent[0])
+            assert b" 200 " in await ask(good)
+            for streams in (silent, good, newcomer):
+                streams[1].close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_a_displaced_http2_connection_gets_a_goaway() -> None:
+    async def scenario() -> None:
+        async with node(bounds=Bounds(connections=1, streams=10)) as n:
+            first = await asyncio.open_connection("127.0.0.1", n.port)
+            first[1].write(PREFACE)
+            await first[0].readexactly(9)
+            second = await asyncio.open_connection("127.0.0.1", n.port)
+            assert b" 200 " in await ask(second)
+            goaway = 7
+            assert bytes([goaway, 0, 0, 0, 0, 0]) in await closed(first[0])
+            first[1].close()
+            second[1].close()
+
+    run(scenario)
+
+
+def test_a_handshake_that_is_displaced_leaves_nothing(
+    monkeypatch: pytest.MonkeyPatch,
+    certificate: tuple[Path, Path],
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    monkeypatch.setattr(limits, "handshakes_max", 4)
+
+    async def scenario() -> None:
+        async with node(tls_context(*certificate)) as n:
+            slots = n.listener.slots
+            waiting = [await asyncio.open_connection("127.0.0.1", n.port) for _ in range(9)]
+            await wait_until_async(lambda: slots.displaced_count >= 5)
+            assert slots.handshake_count == slots.count == 4
+            for reader, _ in waiting[:5]:
+                assert await closed(reader) == b""
+            for _, writer in waiting:
+                writer.close()
+            await wait_until_async(lambda: not slots.count)
+
+    run(scenario)
+    gc.collect()  # a task whose fault nobody has seen tells of it then
+    assert not caplog.records
+
+
+@pytest.fixture
+def few_descriptors() -> Iterator[int]:
+    """Let this process have only a few more files open."""
+    before = resource.getrlimit(resource.RLIMIT_NOFILE)
+    probe = socket.socket()
+    most = probe.fileno() + 60
+    probe.close()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, before[1]))
+    yield most
+    resource.setrlimit(resource.RLIMIT_NOFILE, before)
+
+
+def test_accepting_pauses_without_descriptors(
+    few_descriptors: int, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    attempts = Mock(wraps=acceptor.check_descriptors)
+    monkeypatch.setattr(acceptor, "check_descriptors", attempts)
+
+    async def scenario() -> None:
+        async with node() as n:
+            clients: list[socket.socket] = []
+            with contextlib.suppress(OSError):
+                while True:
+                    client = socket.socket()
+                    client.connect(("127.0.0.1", n.port))
+                    clients.append(client)
+            clients.pop().close()  # the virtual loop needs one descriptor to read /proc
+            await asyncio.sleep(10.5 * acceptor.pause_s)
+            assert attempts.call_count == 1 + 10
+            for client in clients:
+                client.close()
+            streams = await asyncio.open_connection("127.0.0.1", n.port)
+            assert b" 200 " in await ask(streams)
+            streams[1].close()
+
+    run_on_virtual_time(scenario())
+    assert "can't accept connections for now" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("head", "expected_s"),
+    [
+        (b"", first_bytes_timeout_s),
+        (HALF_HEADERS, limits.headers_s_max),
+        # The timeout of a pipelined request starts with the next read.
+        (REQUEST + HALF_HEADERS, DRIP_S + limits.headers_s_max),
+    ],
+    ids=["method", "headers", "pipelined"],
+)
+def test_slow_headers_time_out(head: bytes, expected_s: float) -> None:
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(head)
+
+            async def drip() -> None:
+                while True:
+                    writer.write(b"P")
+                    await asyncio.sleep(DRIP_S)
+
+            dripping = asyncio.create_task(drip())
+            begun_s = clock.monotonic()
+            await closed(reader)
+            assert clock.monotonic() - begun_s == pytest.approx(expected_s)
+            dripping.cancel()
+            writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+def test_a_stalled_body_times_out() -> None:
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(REQUEST[:-1])
+            begun_s = clock.monotonic()
+            assert b" 408 " in await reader.readline()
+            assert clock.monotonic() - begun_s == pytest.approx(limits.request_idle_s_max)
+            writer.close()
+
+    run_on_virtual_time(scenario())
+
+
+async def request_large_response(n: Node, *, encrypted: bool) -> socket.socket:
+    """Return a client that has requested more than the socket buffers hold."""
+    client = socket.create_connection(("127.0.0.1", n.port))
+    if encrypted:
+        context = ssl._create_unverified_context()
+        client = await asyncio.to_thread(context.wrap_socket, client)
+    await wait_until_async(lambda: n.listener.connection_count)
+    body = bytes(8 * limits.MIB)
+    head = REQUEST.partition(b"Content-Length")[0]
+    head += b"Content-Length: %d\r\n\r\n" % len(body)
+    await asyncio.to_thread(client.sendall, head + body)
+    return client
+
+
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_an_unread_answer_times_out(certificate: tuple[Path, Path], encrypted: bool) -> None:
+    async def scenario() -> None:
+        async with node(tls_context(*certificate) if encrypted else None) as n:
+            with await request_large_response(n, encrypted=encrypted):
+                await asyncio.sleep(limits.answer_idle_s_max)
+                assert n.listener.connection_count == 1
+                # One sweep notices the stall, and a later one closes the connection.
+                await asyncio.sleep(3 * limits.sweep_interval_s)
+                assert n.listener.connection_count == 0
+
+    run_on_virtual_time(scenario())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_an_unread_response_times_out_on_uvloop(
+    certificate: tuple[Path, Path], encrypted: bool
+) -> None:
+    async def scenario() -> None:
+        async with node(tls_context(*certificate) if encrypted else None) as n:
+            n.listener.answer_idle_s_max = 0.5
+            with await request_large_response(n, encrypted=encrypted):
+                await wait_until_async(lambda: not n.listener.connection_count)
+
+    run(scenario)
+
+
+def test_a_slow_body_does_not_time_out() -> None:
+    piece = bytes(limits.body_progress_bytes_min)
+    size = 3 * len(piece)
+
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            head = REQUEST.partition(b"Content-Length")[0]
+            writer.write(head + b"Content-Length: %d\r\n\r\n" % size)
+            for _ in range(3):
+                await asyncio.sleep(0.99 * limits.request_idle_s_max)
+                writer.write(piece)
+            assert b" 200 " in await reader.readline()
+            writer.close()
+
+    run_on_virtual_time(scenario())

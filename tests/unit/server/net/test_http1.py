@@ -1,0 +1,129 @@
+"""Bodies over HTTP/1.1, which may be large, many, or made of next to nothing."""
+
+import ast
+import asyncio
+import inspect
+
+import pytest
+import uvloop
+from aiohttp import web
+from aiohttp.web_protocol import RequestHandler
+
+from regatta.base.http2 import memory_state, set_memory_max
+from regatta.base.limits import MIB
+from regatta.server.net.http1 import Http1Protocol, read_bytes
+from testing.waiting import TIMEOUT_S, wait_until_async
+from tests.unit.server.net.nodes import node
+
+HEAD = b"POST / HTTP/1.1\r\nHost: localhost\r\n"
+
+
+def received() -> int:
+    return int(memory_state()["received"])
+
+
+async def until_received(least: int, most: int) -> None:
+    await wait_until_async(lambda: least <= received() <= most)
+
+
+def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
+    async def scenario() -> None:
+        before, whole = received(), memory_state()["max"]
+        async with node() as n:
+            peers = [await asyncio.open_connection("127.0.0.1", n.port) for _ in range(8)]
+            for _, writer in peers[:2]:
+                writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (2 * MIB) + bytes(MIB))
+            await until_received(before + 2 * MIB, before + 2 * MIB)
+            peers[0][1].close()
+            await until_received(before + MIB, before + MIB)
+            set_memory_max(4 * MIB)
+            try:
+                for _, writer in peers[2:]:
+                    writer.write(HEAD + b"Content-Length: %d\r\n\r\n" % (2 * MIB) + bytes(MIB))
+                await wait_until_async(lambda: n.listener.connection_count <= 4)
+                assert received() <= 5 * MIB
+            finally:
+                set_memory_max(whole)
+            for _, writer in peers:
+                writer.close()
+            await until_received(before, before)
+
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+def test_a_body_in_tiny_chunks_does_not_block_the_event_loop() -> None:
+    chunks = 20 * read_bytes // 16
+
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(HEAD + b"Transfer-Encoding: chunked\r\n\r\n")
+            writer.write(b"1\r\nx\r\n" * chunks + b"0\r\n\r\n")
+            iterations = 0
+            answer = asyncio.create_task(reader.readuntil(b"x" * chunks))
+            while not answer.done():
+                iterations += 1
+                await asyncio.sleep(0)
+            assert iterations >= 20
+            writer.close()
+
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+def test_nothing_is_parsed_after_a_malformed_request() -> None:
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            writer.write(b"GET / HTTP/1.1\r\n" + b"a: b\r\n" * 200_000)
+            answer = await reader.read(1000)
+            assert answer.startswith(b"HTTP/1.0 400 Bad Request\r\n")
+            assert answer.count(b"HTTP/") == 1
+            writer.close()
+
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+@pytest.mark.parametrize(
+    ("expected", "told"),
+    [
+        (b"100-continue", b"HTTP/1.1 100 Continue\r\n\r\n"),
+        (b"100-Continue", b"HTTP/1.1 100 Continue\r\n\r\n"),
+        (b"200-ok", b"HTTP/1.1 417 Expectation Failed\r\n"),
+    ],
+)
+def test_expect_is_answered_before_the_body(expected: bytes, told: bytes) -> None:
+    async def scenario() -> None:
+        async with node() as n:
+            reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
+            for _ in range(2):
+                writer.write(HEAD + b"Expect: " + expected + b"\r\nContent-Length: 4\r\n\r\n")
+                assert await reader.readexactly(len(told)) == told
+                if b" 417 " in told:
+                    break
+                writer.write(b"body")
+                assert (await reader.readuntil(b"h1:body")).startswith(b"HTTP/1.1 200 OK\r\n")
+            writer.close()
+
+    uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
+
+
+def test_aiohttp_has_all_private_members_that_are_used() -> None:
+    """Another version may lack them: then the bound in pyproject.toml stays where it is."""
+    used = {
+        node.attr
+        for node in ast.walk(ast.parse(inspect.getsource(Http1Protocol)))
+        if isinstance(node, ast.Attribute) and node.attr.startswith("_") and node.attr[1] != "_"
+    }
+    needed = {
+        *("_loop", "_messages", "_reading_paused", "_request_count", "_request_in_progress"),
+        "_waiter",
+    }
+    assert used - vars(Http1Protocol).keys() == needed
+
+    async def scenario() -> None:
+        server = web.Server(lambda request: None)
+        handler = RequestHandler(server, loop=asyncio.get_running_loop(), read_bufsize=1)
+        assert [name for name in sorted(needed) if not hasattr(handler, name)] == []
+        assert "resume_parser" in inspect.signature(handler.resume_reading).parameters
+
+    asyncio.run(scenario())

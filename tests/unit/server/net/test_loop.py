@@ -1,0 +1,122 @@
+"""The event loop's timers, which the kernel wakes it for."""
+
+import asyncio
+import math
+import os
+import random
+import time
+from collections.abc import Awaitable, Callable
+
+import pytest
+import uvloop
+
+from regatta.server.net import Loop, loop as loops
+from testing.waiting import TIMEOUT_S, wait_until_async
+
+
+def run(scenario: Callable[[Loop], Awaitable[None]]) -> None:
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        assert isinstance(loop, Loop)
+        await asyncio.wait_for(scenario(loop), TIMEOUT_S)
+
+    uvloop.run(main(), loop_factory=Loop)
+
+
+def test_timers_run_in_the_order_in_which_they_are_due_and_never_early() -> None:
+    async def scenario(loop: Loop) -> None:
+        ran: list[float] = []
+        done = loop.create_future()
+
+        def note(due_s: float) -> None:
+            assert time.monotonic() >= due_s
+            ran.append(due_s)
+
+        chance = random.Random(4)
+        now_s = time.monotonic()
+        due = [now_s + chance.uniform(-0.01, 0.05) for _ in range(500)]
+        for due_s in due:
+            loop.call_at(due_s, note, due_s)
+        loop.call_at(now_s + 0.06, done.set_result, None)
+        await done
+        assert ran == sorted(due)
+
+    run(scenario)
+
+
+def test_a_cancelled_timer_does_not_run_and_many_are_forgotten() -> None:
+    async def scenario(loop: Loop) -> None:
+        for _ in range(100 * loops.cancelled_kept_max):
+            loop.call_later(3600, pytest.fail).cancel()
+        assert len(loop._timers) <= loops.cancelled_kept_max + 2  # and the scenario's time limit
+        soon = loop.call_later(0.01, pytest.fail)
+        later = asyncio.Event()
+        loop.call_later(0.02, later.set)
+        soon.cancel()
+        soon.cancel()
+        await later.wait()
+
+    run(scenario)
+
+
+def test_many_timers_do_not_block_the_event_loop() -> None:
+    async def scenario(loop: Loop) -> None:
+        ran = 0
+
+        def count() -> None:
+            nonlocal ran
+            ran += 1
+
+        at_s = time.monotonic() + 0.01
+        for _ in range(10 * loops.run_together_max):
+            loop.call_at(at_s, count)
+        while ran == 0:
+            await asyncio.sleep(0)
+        assert ran == loops.run_together_max
+        await wait_until_async(lambda: ran >= 10 * loops.run_together_max)
+
+    run(scenario)
+
+
+def test_a_timer_that_fails_is_reported_and_holds_up_no_other() -> None:
+    async def scenario(loop: Loop) -> None:
+        reports: list[str] = []
+        loop.set_exception_handler(lambda _, context: reports.append(str(context["exception"])))
+        later = asyncio.Event()
+        loop.call_later(0.001, int, "no number")
+        loop.call_later(0.001, later.set)
+        await later.wait()
+        assert len(reports) == 1
+        assert "no number" in reports[0]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize("delay_s", [-1e9, -1.0, 0.0])
+def test_what_is_due_already_runs_in_a_later_iteration(delay_s: float) -> None:
+    async def scenario(loop: Loop) -> None:
+        later = asyncio.Event()
+        loop.call_later(delay_s, later.set)
+        assert not later.is_set()
+        await later.wait()
+
+    run(scenario)
+
+
+def test_a_timer_may_be_due_in_all_eternity() -> None:
+    async def scenario(loop: Loop) -> None:
+        loop.call_later(math.inf, pytest.fail)
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(asyncio.Event().wait(), 0.01)
+
+    run(scenario)
+
+
+def test_a_closed_loop_keeps_no_descriptor_and_takes_no_timer() -> None:
+    before = len(os.listdir("/proc/self/fd"))
+    loop = Loop()
+    loop.close()
+    loop.close()
+    assert len(os.listdir("/proc/self/fd")) == before
+    with pytest.raises(RuntimeError, match="closed"):
+        loop.call_later(1, print)

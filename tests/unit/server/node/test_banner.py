@@ -1,0 +1,95 @@
+"""What a node prints when it is ready."""
+
+import logging
+import re
+from pathlib import Path
+
+import pytest
+
+from regatta.config import load
+from regatta.config.endpoint import parse_endpoint
+from regatta.config.flags import Given
+from regatta.server.node.banner import announce, banner, reboot_risk
+
+ROOT = Path(__file__).parents[4]
+
+
+@pytest.mark.parametrize(
+    ("listening", "curl", "grpcurl"),
+    [
+        ("127.0.0.1:9000", "-k https://127.0.0.1:9000", "-insecure 127.0.0.1:9000"),
+        (":9000", "-k https://localhost:9000", "-insecure localhost:9000"),
+        ("0.0.0.0:9000", "-k https://localhost:9000", "-insecure localhost:9000"),
+        ("[::1]:9000", "-k https://[::1]:9000", "-insecure [::1]:9000"),
+        ("http://[::]:9000", "http://localhost:9000", "-plaintext localhost:9000"),
+        ("unix:/a b", "--unix-socket '/a b' http://localhost", "-plaintext 'unix:///a b'"),
+        ("unixs:///a", "-k --unix-socket /a https://localhost", "-insecure unix:///a"),
+    ],
+)
+def test_the_banner_shows_commands_that_reach_the_node(
+    listening: str, curl: str, grpcurl: str
+) -> None:
+    reflection = {"api.reflection-api": Given(["true"], "here")}
+    endpoint = parse_endpoint(listening)
+    lines = banner(load(reflection), endpoint).splitlines()
+    assert any(line.strip().startswith(f"curl {curl}/v1/kv/put -d ") for line in lines)
+    assert f"    grpcurl {grpcurl} list" in lines
+    assert any("certificate" in line for line in lines) is endpoint.encrypted
+    assert "grpcurl" not in banner(load(), endpoint)
+
+
+@pytest.mark.parametrize(
+    ("data", "log", "flags"),
+    [
+        ("/tmp/a", "/b", ["--raft.state-machine-dir"]),
+        ("/a", "/tmp/b", ["--raft.node-host-dir"]),
+        ("/dev/shm/a", "/run/b", ["--raft.state-machine-dir", "--raft.node-host-dir"]),
+        ("/a", "/tmpfiles", []),
+    ],
+)
+def test_directories_that_a_reboot_may_empty_are_named_with_their_flags(
+    data: str, log: str, flags: list[str]
+) -> None:
+    settings = load(
+        {
+            "raft.state-machine-dir": Given([data], "here"),
+            "raft.node-host-dir": Given([log], "here"),
+        }
+    )
+    assert re.findall(r"--raft[a-z.-]+", reboot_risk(settings)) == flags
+    shown = banner(settings, parse_endpoint("localhost:8443"))
+    assert ("a reboot may delete" in shown) is bool(flags)
+
+
+def test_the_banner_of_a_node_with_topics_shows_a_read() -> None:
+    shown = banner(load({"kafka.topics": Given(["a"], "")}), parse_endpoint("localhost:8443"))
+    assert """/v1/kv/range -d '{"table_text":"a",""" in shown
+    assert "/v1/kv/put" not in shown
+
+
+@pytest.mark.parametrize(
+    ("listening", "command"),
+    [
+        ("localhost:8443", "make run-client"),
+        ("https://:8443", "make run-client"),
+        ("http://localhost:8080", "make run-client ARGS=http://localhost:8080"),
+    ],
+)
+def test_the_banner_of_a_checkout_shows_the_example_client(
+    monkeypatch: pytest.MonkeyPatch, listening: str, command: str
+) -> None:
+    monkeypatch.chdir(ROOT)
+    lines = banner(load(), parse_endpoint(listening)).splitlines()
+    assert f"    {command}" in lines
+
+
+@pytest.mark.parametrize(
+    ("hosts", "warned"),
+    [(["127.0.0.1", "::1"], False), (["127.0.0.1", "10.0.0.1"], True), (["::"], True), ([], False)],
+)
+def test_a_node_that_others_can_reach_says_that_nothing_guards_it(
+    caplog: pytest.LogCaptureFixture, hosts: list[str], warned: bool
+) -> None:
+    log = logging.getLogger("test")
+    announce(load(), parse_endpoint("http://a:1"), hosts, log)
+    assert ("whoever reaches http://a:1 can read, change and delete" in caplog.text) is warned

@@ -1,0 +1,279 @@
+"""Describes the storage format by example: every logged command and every stored record.
+
+`python -m tests.unit.storage.golden` writes the description of a new format number to formats/. It never
+replaces a file: directories of that format may exist.
+"""
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from google.protobuf.descriptor import Descriptor
+
+from regatta.cluster.members import members_record as members
+from regatta.cluster.peer import state_file
+from regatta.cluster.replica.table_commands import sources_of, upstream_command
+from regatta.kafka._topic_batch import Cursor, encode
+from regatta.pb import regatta_pb2 as pb
+from regatta.pb.members_pb2 import Member, Members
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.pb.peer_pb2 import PieceRequest
+from regatta.raft import (
+    ConfChange,
+    ConfState,
+    Entry,
+    HardState,
+    encode_conf_change,
+    encode_conf_state,
+)
+from regatta.storage import (
+    META_GROUP,
+    Position,
+    RaftLog,
+    ReadSnapshot,
+    StateMachine,
+    checkpoint,
+    journal,
+)
+from regatta.storage.opening import format_version
+from regatta.storage.table_meta import Upstream
+from regatta.tables.backups import snappy_frames
+from regatta.tables.backups.backup_stream import RecordReader, Support
+from regatta.tables.engine.local_tables import Deletion, cluster_id_key, table_creation
+from regatta.tables.expiry import heartbeat_file
+from regatta.tables.expiry.deletion import renewal
+from regatta.tables.expiry.outages import Outage
+from regatta.tables.history._entry_batches import encode_batches
+from regatta.tables.kv._txn_request import TxnBytes
+from regatta.tables.kv._write_request import SingleWrite
+from regatta.tables.snapshots.chunks import encode_head
+from tests.integration.kafka.batch_model import cursors_of, record
+from tests.unit.storage.replicated import CLUSTER, COPIED, batch, copy_end, followed_creation
+from tests.unit.storage.storage import GROUP, dump, running, settle
+
+PATH = Path(__file__).parent / "formats" / f"{format_version}.txt"
+NOW_MS, ID = 1_700_000_000_000, bytes(range(16))
+Log = dict[str, Command | bytes]  # commands by their descriptions
+
+
+def schema(message: Descriptor, seen: set[str]) -> Iterator[str]:
+    """Yield the numbers and types of all fields and enum values in a message and below it."""
+    seen.add(message.full_name)
+    for field in message.fields:
+        yield f"field {field.full_name} = {field.number}, type {field.type}"
+        for value in field.enum_type.values if field.enum_type else ():
+            yield f"value {field.full_name}.{value.name} = {value.number}"
+        if field.message_type and field.message_type.full_name not in seen:
+            yield from schema(field.message_type, seen)
+
+
+def single(kind: str, **fields: object) -> bytes:
+    request = getattr(pb, f"{kind}Request")(table=b"own", **fields)
+    return SingleWrite(kind, request.SerializeToString()).command(NOW_MS)
+
+
+def transaction() -> bytes:
+    request = pb.TxnRequest(
+        table=b"own",
+        compare=[{"key": b"plain", "target": "MOD_REVISION", "mod_revision": 99}],
+        success=[{"request_range": {"key": b"plain"}}],
+        failure=[
+            {"request_put": {"key": b"txn", "value": b"1", "ttl_ms": 9000}},
+            {"request_delete_range": {"key": b"missing", "count": True}},
+        ],
+    )
+    txn = TxnBytes(request.SerializeToString())
+    txn.bound_answer(4 << 20)
+    return txn.command(NOW_MS)
+
+
+def topic_batch() -> bytes:
+    cursor = Cursor("orders", 0, topic_id=ID)
+    cursor.complete_ms, cursor.ttl_ms = NOW_MS, 100 * 365 * 86_400_000
+    records = [
+        record(b"a", b"1", 0, leader_epoch=3, time_ms=NOW_MS),
+        record(b"b", None, 1, leader_epoch=3, time_ms=NOW_MS),
+    ]
+    (found,) = encode(records, cursors_of(cursor), 1 << 20).batches
+    return found.command
+
+
+def restore_part() -> bytes:
+    pair = Command(kv=KeyValue(key=b"saved", value=b"1", deadline_ms=NOW_MS)).SerializeToString()
+    records = RecordReader(ID, 0, 0, Support(revision_floors=False))  # which depend on the clock
+    records.add(snappy_frames.stream_identifier)
+    for packed in snappy_frames.pack(len(pair).to_bytes(8, "little") + pair, 1 << 20):
+        records.add(packed)
+    (part,) = records.take()
+    return part.command + Command(revision_floor=NOW_MS * 1000).SerializeToString()
+
+
+def catalogue_log() -> Log:
+    log: Log = {f"create {name}": table_creation(name.encode(), ID) for name in ("own", "topic")}
+    for name in "followed", "promoted":
+        log[f"create {name}"] = creation = followed_creation(name.encode())
+        creation.revision_floor = 10**13
+    record_of_members = Members(members=[Member(id=1, address="host:5012")], features=31)
+    deleted = KeyValue(key=b"gone", value=Deletion.pack(GROUP + 4, 7))
+    return log | {
+        "create gone": table_creation(b"gone", ID),
+        "delete gone": Command(type=Command.DELETE, kv=deleted),
+        "raise the revisions of new tables": Command(type=Command.RAISE_REVISION, revision_floor=9),
+        "members": members.replace_command(members.Record(), record_of_members),
+        "cluster id": Command(kv=KeyValue(key=cluster_id_key, value=bytes(16) + CLUSTER)),
+    }
+
+
+def own_log() -> Log:
+    return {
+        "put": single("Put", key=b"plain", value=b"value", prev_kv=True),
+        "put with a TTL": single("Put", key=b"short", value=b"value", ttl_ms=1000),
+        "put that keeps the TTL": single("Put", key=b"short", value=b"other", keep_ttl=True),
+        "touch": single("Touch", key=b"short", ttl_ms=2000, create_revision=2),
+        "touch a range": single("Touch", key=b"a", range_end=b"z", ttl_ms=3000),
+        "renew after an outage": renewal([(NOW_MS + 3000, b"short")], Outage(NOW_MS, NOW_MS + 9)),
+        "increment": single("Increment", key=b"counter", by=-5),
+        "increment with a TTL": single("Increment", key=b"window", by=2, ttl_ms=60_000),
+        "add a TTL": single("Touch", key=b"plain", add_ttl_ms=60_000),
+        "add no TTL": single("Touch", key=b"w", range_end=b"x", add_ttl_ms=70_000),
+        "transaction": transaction(),
+        "expire": Command(type=Command.EXPIRE, time_ms=NOW_MS + 5000),
+        "delete": single("DeleteRange", key=b"missing", count=True),
+        "delete a range": single("DeleteRange", key=b"c", range_end=b"d"),
+        "compare": Command(type=Command.COMPARE, comparison={"size": 4096}),
+        "nothing": Command(type=Command.DUMMY),
+    }
+
+
+def topic_log() -> Log:
+    restore = Command.Restore(id=ID, incarnation=ID)
+    positions = sources_of([Position("orders", 1, 5, 4, 1, ID, 3, NOW_MS)])
+    options = {"history_retention_ms": 60_000, "quota_bytes": 1 << 30}
+    return {
+        "cancel a restore": Command(type=Command.CANCEL_RESTORE),
+        "finish a restore": Command(
+            type=Command.FINISH_RESTORE, restore=restore, positions=positions, revision_floor=1000
+        ),
+        "raise the revision": Command(type=Command.RAISE_REVISION, revision_floor=5000),
+        "set options": Command(type=Command.SET_OPTIONS, meta={"options": options}),
+        "batch of a topic": topic_batch(),
+        "part of a restore": restore_part(),
+        "close": Command(type=Command.CLOSE_TABLE),
+    }
+
+
+def followed_log(upstream_entries: bytes) -> Log:
+    diverged = Upstream(CLUSTER, COPIED + 20, 7, has_diverged=True, was_own=True)
+    return {
+        "finish a copy": copy_end(),
+        "upstream entries": batch(COPIED, COPIED + 20, upstream_entries),
+        "set the upstream position": upstream_command(Command.SET_UPSTREAM, diverged, COPIED + 20),
+        "hold": Command(type=Command.HOLD),
+    }
+
+
+def promoted_log() -> Log:
+    return {
+        "finish its copy": copy_end(),
+        "hold it": Command(type=Command.HOLD),
+        "release": Command(type=Command.RELEASE),
+        "promote": Command(type=Command.PROMOTE, previous_revision=COPIED, revision_floor=10**14),
+    }
+
+
+def apply(machine: StateMachine, group: int, log: Log, lines: list[str]) -> list[Entry]:
+    """Apply the next entries of a group, and add a line for each."""
+    with ReadSnapshot(machine.environment) as snapshot:
+        last = max(
+            (one.applied_index for one in snapshot.groups() if one.group == group), default=0
+        )
+    entries = []
+    for index, (name, command) in enumerate(log.items(), last + 1):
+        encoded = command if isinstance(command, bytes) else command.SerializeToString()
+        entries.append(Entry(1, index, data=encoded))
+        lines.append(f"command {name}: {encoded.hex()}")
+    machine.apply(group, entries)
+    settle(machine)
+    assert [result for result in machine.take_results() if result[0]] == []
+    return entries
+
+
+def data_lines(path: Path) -> list[str]:
+    """Return the commands of all logs, and the records that they leave."""
+    lines: list[str] = []
+    with running(StateMachine, path) as machine:
+        machine.set_membership(
+            META_GROUP, encode_conf_state(ConfState(voters=(1, 2), learners=(3,)))
+        )
+        apply(machine, META_GROUP, catalogue_log(), lines)
+        entries = apply(machine, GROUP, own_log(), lines)
+        with ReadSnapshot(machine.environment) as snapshot:
+            sent = encode_batches(
+                snapshot, GROUP, entries, 0, is_followed=False, revision_offset=COPIED
+            )
+            table = snapshot.find(b"own")
+        apply(machine, GROUP + 1, topic_log(), lines)
+        apply(machine, GROUP + 2, followed_log(b"".join(one[0] for one in sent)), lines)
+        apply(machine, GROUP + 3, promoted_log(), lines)
+        machine.add_piece(GROUP, encode_head(PieceRequest(), table, 0, b""))
+        settle(machine)
+    return lines + record_lines("data", path)
+
+
+def log_lines(path: Path) -> list[str]:
+    """Return the journal's first batch, and the records of a log."""
+    kind, change = encode_conf_change(ConfChange([(0, 2)], context=b"context"))
+    with running(RaftLog, path) as log:
+        group = log.group(GROUP)
+        group.append([Entry(7, 1, data=b"command"), Entry(7, 2, kind=kind, data=change)])
+        group.set_hard_state(HardState(7, 1, 2))
+        settle(log)
+    with (path / journal.file_name).open("rb") as file:
+        file.seek(journal.page_bytes)
+        block = file.read(512)
+    return [
+        f"journal head: {journal.encode(ID, 2047).rstrip(bytes(1)).hex()}",
+        f"journal block: {block[4:].rstrip(bytes(1)).hex()}",
+        *record_lines("log", path),
+    ]
+
+
+def record_lines(name: str, path: Path) -> list[str]:
+    lines = []
+    for database, records in zip(("data", "meta"), dump(path), strict=True):
+        for key, value in records.items():
+            # The journal's record begins with its random id, and a checksum of that.
+            shown = bytes(24) + value[24:] if key == b"journal" else value
+            lines.append(f"record {name}/{database} {key.hex()}: {shown.hex()}")
+    return lines
+
+
+def file_lines(path: Path) -> list[str]:
+    """Return what the small files beside the environments contain."""
+    heartbeat_file.AliveFile(str(path)).write(heartbeat_file.Alive(NOW_MS, -5, 1000))
+    alive = (path / heartbeat_file.file_name).read_text().rpartition(" ")[0]  # without the boot id
+    return [
+        f"file checkpoint: {checkpoint.head.format} {checkpoint.note.format}",
+        f"file {heartbeat_file.file_name}: {alive}",
+        f"file of peers: {state_file.line_of([b'2', ID.hex().encode()]).decode().strip()}",
+    ]
+
+
+def description() -> list[str]:
+    """Return the lines that describe what this version stores."""
+    with TemporaryDirectory() as folder:
+        path = Path(folder)
+        return [
+            *schema(Command.DESCRIPTOR, set()),
+            *schema(Members.DESCRIPTOR, set()),
+            *data_lines(path / "data"),
+            *log_lines(path / "log"),
+            *file_lines(path),
+        ]
+
+
+if __name__ == "__main__":
+    if PATH.exists():
+        sys.exit(f"{PATH.name} exists: raise format_version in regatta/storage/opening.py first")
+    PATH.write_text("".join(f"{line}\n" for line in description()))

@@ -1,0 +1,110 @@
+"""When checkpoints are made, and what becomes of one that fails."""
+
+import time
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from regatta.base import limits
+from regatta.storage import StateMachine
+from testing.waiting import TIMEOUT_S, wait_until
+from tests.unit.storage.storage import Applier, checkpointing, put, running
+
+
+def made_at(path: Path) -> int:
+    """Return when a checkpoint was written last, in nanoseconds."""
+    return (path / "checkpoint").stat().st_mtime_ns
+
+
+@pytest.fixture
+def slow(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "checkpoint_interval_s", TIMEOUT_S)
+
+
+def test_what_was_committed_is_durable_after_the_next_checkpoint(tmp_path: Path) -> None:
+    with (
+        running(StateMachine, tmp_path / "data") as machine,
+        checkpointing(machine) as checkpointer,
+    ):
+        applier = Applier(machine)
+        for _ in range(3):
+            applier.apply(put(b"key"))
+            committed = machine.committed
+            assert checkpointer.durable < committed
+            checkpointer.ask()
+            wait_until(lambda at_least=committed: checkpointer.durable >= at_least)
+
+
+@pytest.mark.usefixtures("slow")
+def test_one_is_made_at_once_only_if_that_is_asked_for(tmp_path: Path) -> None:
+    with (
+        running(StateMachine, tmp_path / "data") as machine,
+        checkpointing(machine) as checkpointer,
+    ):
+        applier = Applier(machine)
+        checkpointer.ask()  # the first one waits for nothing
+        wait_until(lambda: checkpointer.durable == machine.committed)
+        applier.apply(put(b"key"))
+        checkpointer.ask()
+        time.sleep(0.2)
+        assert checkpointer.durable < machine.committed
+        checkpointer.ask(at_once=True)
+        wait_until(lambda: checkpointer.durable == machine.committed)
+
+
+@pytest.mark.usefixtures("slow")
+def test_the_last_one_is_made_at_the_end(tmp_path: Path) -> None:
+    with running(StateMachine, tmp_path / "data") as machine:
+        with checkpointing(machine) as checkpointer:
+            applier = Applier(machine)
+            checkpointer.ask()
+            wait_until(lambda: checkpointer.durable == machine.committed)
+            applier.apply(put(b"key"))
+            checkpointer.ask()
+        assert checkpointer.durable == machine.committed
+
+
+@pytest.mark.long
+def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
+    path = tmp_path / "data"
+    with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
+        Applier(machine)
+        checkpointer.ask()
+        wait_until(lambda: checkpointer.durable == machine.committed)
+        before = made_at(path)
+        time.sleep(3 * limits.checkpoint_interval_s)
+        assert made_at(path) == before
+
+
+@pytest.mark.long
+def test_costly_ones_are_made_less_often() -> None:
+    begun_s = []
+
+    def checkpoint() -> int:
+        begun_s.append(time.monotonic())
+        until_s = time.thread_time() + 2 * limits.checkpoint_costly_s
+        while time.thread_time() < until_s and len(begun_s) == 1:
+            pass
+        return len(begun_s)
+
+    with checkpointing(SimpleNamespace(checkpoint=checkpoint)) as checkpointer:
+        for count in 1, 2:
+            checkpointer.ask()
+            wait_until(lambda count=count: checkpointer.durable == count)
+    assert begun_s[1] - begun_s[0] > 2 * limits.checkpoint_interval_s
+
+
+def test_one_that_fails_is_the_last(tmp_path: Path) -> None:
+    path = tmp_path / "data"
+    with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
+        applier = Applier(machine)
+        checkpointer.ask()
+        wait_until(lambda: checkpointer.durable == machine.committed)
+        (path / "checkpoint").rename(path / "moved")
+        applier.apply(put(b"key"))
+        checkpointer.ask()
+        wait_until(lambda: checkpointer.failure)
+        assert checkpointer.failure == f"a checkpoint failed in {path}: No such file or directory"
+        assert checkpointer.durable < machine.committed
+        (path / "moved").rename(path / "checkpoint")

@@ -1,0 +1,313 @@
+"""Which table a name means: hashed with a key in memory, and brought up to date by changes."""
+
+import random
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+from hypothesis import given, strategies as st
+
+from regatta.base import limits
+from regatta.pb.mvcc_pb2 import Command, KeyValue
+from regatta.raft import Entry
+from regatta.storage import BatchReader, ReadSnapshot, StateMachine
+from regatta.storage._env import Environment
+from regatta.storage._migration import update_catalogue
+from testing.compiled import compiled
+from tests.unit.storage.storage import GROUP, META_GROUP, running, settle
+
+EMPTY_ALL = Command(
+    type=Command.DELETE, kv=KeyValue(key=b"\0"), range_end=b"\0"
+).SerializeToString()
+WORD = (1 << 64) - 1
+
+
+@pytest.fixture(scope="module")
+def native() -> ModuleType:
+    """The compiled names.pyx."""
+    return compiled(Path(__file__).with_name("names.pyx"))
+
+
+class Tables:
+    """Makes tables and empties them."""
+
+    def __init__(self, machine: StateMachine) -> None:
+        self.machine = machine
+        self.environment: Environment = machine.environment
+        self._next = {META_GROUP: 1}  # index, by group
+        self.groups: dict[bytes, int] = {}
+        self._made = 0
+
+    def make(self, *names: bytes) -> None:
+        """Make the tables that are not there yet, all in one batch."""
+        for name in dict.fromkeys(names):
+            if name not in self.groups:
+                self.groups[name] = GROUP + self._made
+                self._made += 1
+                self._queue(META_GROUP, Command(kv=KeyValue(key=name)).SerializeToString())
+        settle(self.machine)
+
+    def empty(self, *names: bytes) -> None:
+        for name in names:
+            self._queue(self.groups[name], EMPTY_ALL)
+        settle(self.machine)
+
+    def delete(self, *names: bytes) -> None:
+        for name in names:
+            group = self.groups.pop(name)
+            gone = KeyValue(key=name, value=struct.pack(">QQ", group, self._next.get(group, 1) - 1))
+            self._queue(META_GROUP, Command(type=Command.DELETE, kv=gone).SerializeToString())
+        settle(self.machine)
+
+    def _queue(self, group: int, command: bytes) -> None:
+        if group not in self._next:
+            states = ReadSnapshot(self.environment).groups()
+            self._next[group] = next(state.first_index for state in states if state.group == group)
+        index = self._next[group]
+        self._next[group] = index + 1
+        self.machine.apply(group, [Entry(1, index, data=command)])
+
+    def stored(self, names: list[bytes]) -> list[tuple[int, int] | None]:
+        """Return (group, table id) or None for each name, without any BatchReader."""
+        snapshot = ReadSnapshot(self.environment)
+        states = [snapshot.find(name) for name in names]
+        return [state and (state.group, state.table_id) for state in states]
+
+
+@pytest.fixture
+def tables(tmp_path: Path) -> Iterator[Tables]:
+    with running(StateMachine, tmp_path / "data") as machine:
+        yield Tables(machine)
+
+
+# The hash.
+
+
+def rotate(number: int, bits: int) -> int:
+    return (number << bits | number >> (64 - bits)) & WORD
+
+
+def sip(key: bytes, text: bytes, rounds: int, last_rounds: int) -> int:
+    """Return SipHash as its authors define it."""
+    first, second = (int.from_bytes(key[i : i + 8], "little") for i in (0, 8))
+    constants = (b"somepseu", b"dorandom", b"lygenera", b"tedbytes")
+    a, b, c, d = (
+        word ^ int.from_bytes(constant, "big")
+        for word, constant in zip((first, second, first, second), constants, strict=True)
+    )
+
+    def mix(count: int) -> None:
+        nonlocal a, b, c, d
+        for _ in range(count):
+            a, c = (a + b) & WORD, (c + d) & WORD
+            b, d = rotate(b, 13) ^ a, rotate(d, 16) ^ c
+            a = rotate(a, 32)
+            c, a = (c + b) & WORD, (a + d) & WORD
+            b, d = rotate(b, 17) ^ c, rotate(d, 21) ^ a
+            c = rotate(c, 32)
+
+    padded = text + bytes(7 - len(text) % 8) + bytes([len(text) & 255])
+    for begin in range(0, len(padded), 8):
+        word = int.from_bytes(padded[begin : begin + 8], "little")
+        d ^= word
+        mix(rounds)
+        a ^= word
+    c ^= 255
+    mix(last_rounds)
+    return a ^ b ^ c ^ d
+
+
+def test_the_definition_gives_the_published_example() -> None:
+    assert sip(bytes(range(16)), bytes(range(15)), 2, 4) == 0xA129CA6149BE45E5
+
+
+@given(key=st.binary(min_size=16, max_size=16), text=st.binary(max_size=255))
+def test_names_are_hashed_by_siphash(native: ModuleType, key: bytes, text: bytes) -> None:
+    assert native.siphash(key, text) == sip(key, text, 1, 3)
+
+
+@pytest.mark.long
+def test_each_reader_has_a_key_of_its_own_and_no_choice_of_names_makes_it_slow(
+    tables: Tables, native: ModuleType
+) -> None:
+    names = native.colliding(500, 0xFFFF)
+    tables.make(*names)
+    orders = []
+    for _ in range(2):
+        view = BatchReader(tables.environment)
+        assert native.taken(view) == len(names)
+        places = [native.places_looked_at(view, name) for name in names]
+        # Half of the places are free at least: 1.5 on average, and 200 once in very many years.
+        assert sum(places) < 5 * len(names)
+        assert max(places) < 200
+        orders.append(places)
+    assert orders[0] != orders[1]
+
+
+# Changes.
+
+
+numbers = st.lists(st.integers(0, 11), min_size=1, max_size=4)
+steps = st.lists(
+    st.tuples(st.sampled_from(["make", "empty", "empty all", "delete", "look"]), numbers),
+    max_size=20,
+)
+
+
+@pytest.fixture(scope="module")
+def shared_tables(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tables]:
+    with running(StateMachine, tmp_path_factory.mktemp("tables") / "data") as machine:
+        yield Tables(machine)
+
+
+@given(steps=steps)
+@pytest.mark.long
+def test_what_is_taken_in_bit_by_bit_is_what_is_stored(
+    shared_tables: Tables, native: ModuleType, steps: list[tuple[str, list[int]]]
+) -> None:
+    tables, before = shared_tables, len(shared_tables.groups)
+    every = [b"%d, %d" % (before, i) + b"n" * (60 * (i % 4)) for i in range(12)]
+    often, seldom = BatchReader(tables.environment), BatchReader(tables.environment)
+    for what, chosen in steps:
+        named = [every[i] for i in chosen]
+        if what == "make":
+            tables.make(*named)
+        elif what == "empty":
+            tables.empty(*[name for name in named if name in tables.groups])
+        elif what == "delete":
+            tables.delete(*[name for name in dict.fromkeys(named) if name in tables.groups])
+        elif what == "empty all":
+            tables.empty(*[name for name in every if name in tables.groups])
+        else:
+            assert native.find_all(seldom, named) == tables.stored(named)
+        assert native.find_all(often, every) == tables.stored(every)
+    wanted = tables.stored(every)
+    for view in (often, seldom, BatchReader(tables.environment)):
+        assert native.find_all(view, every) == wanted
+        assert not native.is_behind(view)
+        assert native.taken(view) == len(tables.groups)
+
+
+@pytest.mark.long
+def test_very_many_changes_are_taken_in_a_part_at_a_time(
+    tables: Tables, native: ModuleType
+) -> None:
+    count = 2 * limits.view_tables_max + 500
+    every = [b"table %d" % i for i in range(count)]
+    random.Random(1).shuffle(every)
+    view = BatchReader(tables.environment)
+    tables.make(*every)
+    seen = []
+    for asked in (every[:3], every[-3:], [], every):
+        assert native.find_all(view, asked) == tables.stored(asked)
+        seen.append((native.taken(view), native.is_behind(view)))
+    # The tables that were asked for before they were taken in are there, too.
+    first, second, third, last = (taken for taken, _ in seen)
+    assert limits.view_tables_max <= first <= limits.view_tables_max + 3
+    assert 2 * limits.view_tables_max <= second <= 2 * limits.view_tables_max + 6
+    assert third == last == count
+    assert [behind for _, behind in seen] == [True, True, False, False]
+    # A snapshot that is newer than what was taken in: each name means what it means now.
+    tables.empty(*every)
+    assert native.find_all(view, every[:5]) == tables.stored(every[:5])
+    assert native.is_behind(view)
+    tables.empty(*every[:5])
+    for _ in range(4):
+        assert native.find_all(view, every[:10]) == tables.stored(every[:10])
+    assert not native.is_behind(view)
+    assert native.find_all(view, every) == tables.stored(every)
+    assert not native.is_behind(BatchReader(tables.environment))
+
+
+# What earlier versions leave.
+
+
+def crc32c(data: bytes) -> int:
+    """Return the CRC-32C of *data*."""
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def forget_index(environment: Environment) -> None:
+    """Do to the counters what a version does that has no records by table id."""
+    counters = environment.read_meta(b"i")
+    assert counters is not None
+    content = bytes(4) + counters[8:]
+    environment.write_meta({b"i": crc32c(b"i" + content).to_bytes(4, "little") + content})
+
+
+def test_what_an_earlier_version_has_written_is_indexed_at_the_start(
+    tmp_path: Path, native: ModuleType
+) -> None:
+    every = [b"a", b"b", b"c", b"d"]
+    with running(StateMachine, tmp_path / "data") as machine:
+        tables = Tables(machine)
+        tables.make(*every[:3])
+        tables.empty(b"b")
+        environment = machine.environment
+        forget_index(environment)
+        # As if table b had been emptied, and again, without a note.
+        wrong = {b"v" + n.to_bytes(8, "big"): bytes(6) + b"\x27\x12" for n in (2, 9, 77)}
+        environment.write_meta(wrong)
+        view = BatchReader(environment)
+        for _ in range(2):  # right all the same, and never taken in
+            assert native.find_all(view, every) == tables.stored(every)
+            assert native.is_behind(view)
+        update_catalogue(environment)
+        for key in wrong:
+            assert environment.read_meta(key) is None
+        for reader in (view, BatchReader(environment)):
+            assert native.find_all(reader, every) == tables.stored(every)
+            assert not native.is_behind(reader)
+            assert native.taken(reader) == 3
+        tables.make(b"d")
+        update_catalogue(environment)  # has nothing to do
+        assert native.find_all(view, every) == tables.stored(every)
+        assert not native.is_behind(view)
+        del view, reader
+
+
+def forget_history(environment: Environment, group: int) -> None:
+    """Store the record of a table as versions before format 6 did."""
+    key = b"g" + group.to_bytes(8, "big")
+    record = environment.read_meta(key)
+    assert record is not None
+    content = record[4:48] + record[80:]
+    environment.write_meta({key: crc32c(key + content).to_bytes(4, "little") + content})
+
+
+def test_a_table_of_an_earlier_version_gets_an_incarnation_that_stays(tmp_path: Path) -> None:
+    with running(StateMachine, tmp_path / "data") as machine:
+        tables = Tables(machine)
+        tables.make(b"a", b"b")
+        environment = machine.environment
+        environment.write_meta({b"node": bytes(range(16))})
+        before = ReadSnapshot(environment).find(b"a")
+        for group in tables.groups.values():
+            forget_history(environment, group)
+        forget_index(environment)
+        found = []
+        for _ in range(2):
+            update_catalogue(environment)
+            states = [ReadSnapshot(environment).find(name) for name in (b"a", b"b")]
+            assert states[0] == before._replace(incarnation=states[0].incarnation)
+            found.append([state.incarnation for state in states])
+    assert found[0] == found[1]
+    assert len({*found[0], bytes(16)}) == 3
+
+
+def test_a_record_that_leads_elsewhere_is_damage(tables: Tables, native: ModuleType) -> None:
+    tables.make(b"a", b"b")
+    view = BatchReader(tables.environment)
+    tables.make(b"c")
+    (found,) = tables.stored([b"c"])
+    assert found is not None
+    tables.environment.write_meta({b"v" + found[1].to_bytes(8, "big"): bytes(6) + b"\x27\x11"})
+    with pytest.raises(RuntimeError, match="can't read"):
+        native.find_all(view, [b"a"])

@@ -1,0 +1,152 @@
+"""What entries did is enough to bring any part of a table up to date, copied at any moment."""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from hypothesis import given, settings, strategies as st
+
+from regatta.cluster.replica.table_commands import sources_of
+from regatta.pb.mvcc_pb2 import Command, Compare, KeyValue, ResponseOp
+from regatta.storage import ReadSnapshot, StateMachine
+from regatta.storage._outcomes import read_outcome
+from regatta.storage._snapshot_transfer import copies
+from regatta.tables.snapshots.chunks import ENTRY_HEAD, HEAD, IS_LAST
+from testing.selection import examples
+from tests.unit.storage.commands import END, keys, put_op, sequences, txn_of, with_source
+from tests.unit.storage.storage import GROUP, Applier, delete, put, running, settle
+
+LAST = b"z"  # a key behind all others, so that a copy of all keys goes as far
+
+
+def piece(
+    applier: Applier,
+    entries: list[tuple[int, bytes, bytes]],
+    to: bytes,
+    after: int = 0,
+    last_key: bytes = b"",
+) -> bytes:
+    """Return a piece with *entries*, and with the pairs behind *last_key* up to *to*.
+
+    It follows on a copy as of entry *after*, and then is the last one.
+    """
+    state = applier.state()
+    encoded = b"".join(
+        ENTRY_HEAD.pack(index, len(command), len(marks)) + command + marks
+        for index, command, marks in entries
+    )
+    head = HEAD.pack(
+        *(after, state.applied_index, 1, 0, state.key_count, state.byte_count),
+        *(state.incarnation, IS_LAST if after else 0, len(encoded)),
+    )
+    pairs = [one for one in applier.key_values() if last_key < one.key <= to]
+    return head + encoded + ResponseOp.Range(kvs=pairs).SerializeToString()
+
+
+def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LAST) -> None:
+    """Copy the keys up to *split* after so many entries, then the rest; compare both tables."""
+    path.mkdir()
+    with (
+        running(StateMachine, path / "table") as machine,
+        running(StateMachine, path / "copy") as target,
+    ):
+        applier, copied = Applier(machine), Applier(target)
+        applier.apply(put(LAST), *history[:copied_at])
+        first = applier.next_index
+        add(target, piece(applier, [], split))
+        (there,) = copies(target.environment)
+        applier.apply(*history[copied_at:])
+        entries = [
+            (index, command.SerializeToString(), read_outcome(machine.environment, GROUP, index))
+            for index, command in enumerate(history[copied_at:], first)
+        ]
+        add(target, piece(applier, entries, LAST, first - 1, there.last))
+        positions = ReadSnapshot(machine.environment).positions(GROUP)
+        state = Command(positions=sources_of(positions)).SerializeToString()
+        target.install(GROUP, applier.next_index - 1, 1, b"members", state)
+        settle(target)
+        assert target.take_results() == [(0, False, b"")]
+        assert copied.key_values() == applier.key_values()
+        index = applier.next_index - 1
+        assert ReadSnapshot(target.environment).history(GROUP) == (index, index)
+        assert ReadSnapshot(target.environment).positions(GROUP) == positions
+
+
+def add(target: StateMachine, content: bytes) -> None:
+    target.add_piece(GROUP, content)
+    settle(target)
+    ((code, _, text),) = target.take_results()
+    assert not code, text
+
+
+@settings(deadline=None, max_examples=examples(150))
+@given(
+    history=st.lists(sequences, max_size=10),
+    copied_at=st.integers(0, 10),
+    split=st.just(LAST) | keys,
+)
+@pytest.mark.long
+def test_a_part_copied_at_any_moment_comes_to_what_the_table_is(
+    history: list[Command], copied_at: int, split: bytes
+) -> None:
+    with TemporaryDirectory() as folder:
+        replay(Path(folder) / "it", history, copied_at, split)
+
+
+def test_a_batch_that_empties_the_table_moves_its_position(tmp_path: Path) -> None:
+    everything = with_source(delete(END, END), 1, 2)
+    replay(tmp_path / "it", [with_source(put(b"a"), 0, 1), everything], 0)
+
+
+two_pairs = put(b"a"), put(b"b")
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        pytest.param(
+            [
+                *two_pairs,
+                Command(
+                    type=Command.DELETE,
+                    kv=KeyValue(key=b"a"),
+                    range_end=END,
+                    prev_kvs=True,
+                    pairs_max=1,
+                ),
+            ],
+            id="a refused command",
+        ),
+        pytest.param(
+            [txn_of([Compare(key=b"c")], [put_op(b"a", b"1")], [put_op(b"b", b"1")])],
+            id="a transaction whose comparisons don't hold",
+        ),
+        pytest.param(
+            [
+                *two_pairs,
+                Command(type=Command.DELETE, kv=KeyValue(key=b"a"), range_end=END, pairs_max=1),
+            ],
+            id="a range of which a part is deleted",
+        ),
+        pytest.param([with_source(put(b"a"), 3, 1)], id="a batch that comes too late"),
+    ],
+)
+def test_without_what_an_entry_did_the_part_would_be_wrong(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, history: list[Command]
+) -> None:
+    replay(tmp_path / "with", history, 0)
+    monkeypatch.setattr(f"{__name__}.read_outcome", lambda *_: b"")
+    with pytest.raises(AssertionError):
+        replay(tmp_path / "without", history, 0)
+
+
+def test_what_entries_did_is_forgotten_with_them(tmp_path: Path) -> None:
+    late = with_source(put(b"a"), 3, 1)
+    with running(StateMachine, tmp_path / "table") as machine:
+        applier = Applier(machine)
+        applier.apply(late, late, late)
+        machine.drop_outcomes(GROUP, 2)
+        settle(machine)
+        marks = [read_outcome(machine.environment, GROUP, index) for index in (1, 2, 3)]
+    assert marks[:2] == [b"", b""]
+    assert marks[2] != b""

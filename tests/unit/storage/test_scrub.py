@@ -1,0 +1,361 @@
+"""Damage in the pages of a running environment is found, and nothing else is taken for damage."""
+
+import random
+import re
+import struct
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.base.errors import Code, DataLoss
+from regatta.raft import Entry
+from regatta.storage import HashScan, ReadSnapshot, StateMachine
+from regatta.storage._damage import SHARED_WORDS, Damage
+from regatta.storage._env import Environment
+from regatta.storage._scrub import Scrub, ScrubFinding
+from regatta.storage.scrubber import Scrubber
+from tests.unit.storage.storage import (
+    GROUP,
+    META_GROUP,
+    Command,
+    KeyValue,
+    delete,
+    put,
+    running,
+    settle,
+)
+from tests.unit.storage.trees import LAST, PAGE, Trees, put_bytes
+
+TABLES = 6
+SLICE = 64 << 10
+
+
+class Filler:
+    """Writes to tables at random."""
+
+    def __init__(self, machine: StateMachine) -> None:
+        self.machine = machine
+        self._chance = random.Random(3)
+        self._indices = [0] * TABLES
+        for number in range(TABLES):
+            made = Command(kv=KeyValue(key=b"t%d" % number)).SerializeToString()
+            machine.apply(META_GROUP, [Entry(1, number + 1, data=made)])
+        settle(machine)
+
+    def write(self, count: int) -> None:
+        """Apply so many commands."""
+        for _ in range(count):
+            self.apply(self._chance.randrange(TABLES), self._command())
+        settle(self.machine)
+        self.machine.take_results()
+
+    def fill(self, count: int) -> None:
+        """Put so many pairs into each table."""
+        for table in range(TABLES):
+            for number in range(count):
+                self.apply(table, put(b"%06d" % number, bytes(200)))
+        settle(self.machine)
+
+    def apply(self, table: int, command: Command) -> None:
+        """Queue a command."""
+        self._indices[table] += 1
+        entry = Entry(1, self._indices[table], data=command.SerializeToString())
+        self.machine.apply(GROUP + table, [entry])
+
+    def _command(self) -> Command:
+        chance = self._chance
+        key, kind = b"%06d" % chance.randrange(3000), chance.random()
+        if kind < 0.8:
+            return put(key, chance.randbytes(chance.randrange(200)))
+        if kind < 0.85:
+            return put(key, chance.randbytes(chance.randrange(20_000)))
+        if kind < 0.95:
+            return delete(key)
+        if kind < 0.999:
+            return delete(key, b"%06d" % (int(key) + 50))
+        return delete(b"\0", b"\0")
+
+
+def findings_of_round(scrub: Scrub) -> list[ScrubFinding]:
+    """Go on to the end of a round."""
+    found, is_last = [], False
+    while not is_last:
+        _, finding, is_last = scrub.run_slice(SLICE)
+        found += [finding] if finding is not None else []
+    return found
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Iterator[StateMachine]:
+    with running(StateMachine, tmp_path / "data") as made:
+        yield made
+
+
+def test_sound_data_has_no_findings(machine: StateMachine) -> None:
+    Filler(machine).write(10_000)
+    scrub = Scrub(machine.environment)
+    pages, is_last = 0, False
+    while not is_last:
+        looked, finding, is_last = scrub.run_slice(SLICE)
+        assert finding is None
+        pages += looked
+    state = machine.environment.state()
+    assert state.page_count - state.free_page_count < pages < 2 * state.page_count
+
+
+def test_an_empty_environment_has_no_findings(machine: StateMachine) -> None:
+    assert findings_of_round(Scrub(machine.environment)) == []
+
+
+@pytest.mark.long
+def test_pages_that_are_written_meanwhile_are_no_damage(machine: StateMachine) -> None:
+    filler = Filler(machine)
+    filler.write(5_000)
+    scrub = Scrub(machine.environment)
+    rounds: list[list[ScrubFinding]] = []
+    writer = threading.Thread(target=lambda: [filler.write(100) for _ in range(100)])
+    writer.start()
+    while writer.is_alive():
+        rounds.append(findings_of_round(scrub))
+    writer.join()
+    assert not any(rounds)
+    assert rounds
+
+
+def test_tables_that_are_deleted_meanwhile_are_no_damage(machine: StateMachine) -> None:
+    Filler(machine).fill(2000)
+    scrub = Scrub(machine.environment)
+    found: list[ScrubFinding | None] = []
+    deleted, is_last = 0, False
+    while not is_last:
+        _, finding, is_last = scrub.run_slice(SLICE)
+        found.append(finding)
+        if len(found) % 8 == 4 and deleted < TABLES:
+            last = struct.pack(">QQ", GROUP + deleted, 2000)
+            gone = Command(type=Command.DELETE, kv=KeyValue(key=b"t%d" % deleted, value=last))
+            deleted += 1
+            entry = Entry(1, TABLES + deleted, data=gone.SerializeToString())
+            machine.apply(META_GROUP, [entry])
+            settle(machine)
+    assert deleted == TABLES
+    assert not any(found)
+
+
+def test_without_the_roots_a_round_ends(machine: StateMachine) -> None:
+    Filler(machine).fill(10)
+    file = Path(machine.environment.path) / "data.mdb"
+    (main,) = Trees(file).leaves[b"main"]
+    put_bytes(file, main * PAGE + PAGE - 1, b"\xff")
+    (finding,) = findings_of_round(Scrub(machine.environment))
+    assert (finding.page, finding.tables) == (main, (0, LAST))
+
+
+@pytest.mark.long
+def test_every_flipped_bit_of_a_page_is_found_while_the_data_is_open(machine: StateMachine) -> None:
+    Filler(machine).write(5_000)
+    file = Path(machine.environment.path) / "data.mdb"
+    trees = Trees(file)
+    scrub = Scrub(machine.environment)
+    chance = random.Random(5)
+    kinds = [
+        *[(trees.leaves[b"data"], 60), (trees.branches[b"data"], 20), (trees.leaves[b"free"], 10)]
+    ]
+    for pages, count in kinds:
+        for _ in range(count):
+            page = chance.choice(pages)
+            at = page * PAGE + chance.choice(trees.used(page))
+            flipped = bytes([trees.content[at] ^ 1 << chance.randrange(8)])
+            put_bytes(file, at, flipped)
+            first, *_ = findings_of_round(scrub)
+            assert first.page == page
+            if pages is trees.leaves[b"data"]:
+                before, after = trees.tables(page)
+                assert first.tables[0] <= before <= after <= first.tables[1]
+                is_last = page == pages[-1]
+                assert is_last or first.tables[1] - first.tables[0] <= after - before + 2
+            put_bytes(file, at, trees.content[at : at + 1])
+            assert findings_of_round(scrub) == []
+
+
+def test_a_flipped_bit_of_a_large_value_is_found(machine: StateMachine) -> None:
+    filler = Filler(machine)
+    filler.apply(2, put(b"large", b"LARGE" * 2000))
+    settle(machine)
+    file = Path(machine.environment.path) / "data.mdb"
+    at = file.read_bytes().index(b"LARGE" * 100) + 5000
+    put_bytes(file, at, b"?")
+    (finding,) = findings_of_round(Scrub(machine.environment))
+    assert finding.what == "holds a pair that is not what was stored"
+    assert finding.tables == (3, 3)
+
+
+WITHOUT_A_PAIR = """
+import lmdb, sys
+with lmdb.open(sys.argv[1], max_dbs=2, map_size=1 << 40) as environment:
+    with environment.begin(write=True, db=environment.open_db(b"data")) as transaction:
+        cursor = transaction.cursor()
+        # Of the third table.
+        assert cursor.set_range(bytes(7) + b"\\3")
+        while bytes(cursor.key()[:8]) == bytes(7) + b"\\3":
+            cursor.delete()
+            if len(sys.argv) < 3:
+                break
+"""
+
+
+@pytest.mark.parametrize("extent", [(), ("all",)])
+def test_pairs_that_are_missing_are_found_by_their_number(
+    tmp_path: Path, extent: tuple[str, ...]
+) -> None:
+    path = tmp_path / "data"
+    with running(StateMachine, path) as machine:
+        Filler(machine).fill(500)
+    # By another build of LMDB, which leaves checksums as they are; the state is the newest.
+    (path / "checkpoint").unlink()
+    file = path / "data.mdb"
+    trees = Trees(file)
+    for pages in (*trees.leaves.values(), *trees.branches.values()):
+        for page in pages:
+            put_bytes(file, page * PAGE + 8, bytes(2))
+    subprocess.run([sys.executable, "-c", WITHOUT_A_PAIR, path, *extent], check=True)
+    environment = Environment(path)
+    try:
+        (finding,) = findings_of_round(Scrub(environment))
+    finally:
+        environment.close()
+    assert finding.what == "is the root of a tree that has lost or gained pairs of a table"
+    assert finding.tables == (3, 3)
+
+
+def test_tables_with_damage_are_refused_and_others_are_not(machine: StateMachine) -> None:
+    filler = Filler(machine)
+    filler.fill(100)
+    environment = machine.environment
+    file = Path(environment.path) / "data.mdb"
+    trees = Trees(file)
+    inner = [page for page in trees.leaves[b"data"] if trees.tables(page) == [3, 3]][1]
+    put_bytes(file, inner * PAGE + PAGE - 1, b"\xff")
+    heard: list[int] = []
+    shared = memoryview(bytearray(8 * SHARED_WORDS)).cast("Q")
+    environment.damage.share(shared)
+    scrubber = Scrubber(environment, limits.scrub_bytes_per_second, lambda _: heard.append(1))
+    scrubber.run_round(Scrub(environment))
+    assert (heard, scrubber.figures.findings, scrubber.figures.rounds) == ([1], 1, 1)
+    for damage in (environment.damage, Damage(shared)):
+        assert [damage.covers(table) for table in range(1, TABLES + 1)] == [
+            table == 3 for table in range(1, TABLES + 1)
+        ]
+    snapshot = ReadSnapshot(environment)
+    with pytest.raises(DataLoss, match="pages of this table are damaged"):
+        snapshot.find(b"t2")
+    with pytest.raises(DataLoss, match="pages of this table are damaged"):
+        HashScan(snapshot).work(1 << 40)
+    assert snapshot.find(b"t1") is not None
+    # Told once, however often it is seen.
+    scrubber.run_round(Scrub(environment))
+    assert (heard, scrubber.figures.findings, scrubber.figures.rounds) == ([1], 1, 2)
+    # Its pairs stay where they are, and it has none of them any more.
+    filler.apply(2, delete(b"\0", b"\0"))
+    filler.apply(2, put(b"new", b"pair"))
+    settle(machine)
+    found = ReadSnapshot(environment).find(b"t2")
+    assert found is not None
+    assert found.key_count == 1
+    assert not machine.failure
+
+
+def test_damage_in_the_last_page_is_none_of_tables_that_come_after(machine: StateMachine) -> None:
+    filler = Filler(machine)
+    filler.fill(100)
+    environment = machine.environment
+    file = Path(environment.path) / "data.mdb"
+    last = Trees(file).leaves[b"data"][-1]
+    put_bytes(file, last * PAGE + PAGE - 1, b"\xff")
+    Scrubber(environment, limits.scrub_bytes_per_second).run_round(Scrub(environment))
+    with pytest.raises(DataLoss):
+        ReadSnapshot(environment).find(b"t%d" % (TABLES - 1))
+    # One that is damaged and one that is not: both have other ids now.
+    for table in (TABLES - 1, 0):
+        filler.apply(table, delete(b"\0", b"\0"))
+        filler.apply(table, put(b"new", b"pair"))
+        settle(machine)
+        found = ReadSnapshot(environment).find(b"t%d" % table)
+        assert found is not None
+        assert found.key_count == 1
+
+
+def test_a_write_to_a_damaged_page_is_refused_and_others_go_on(machine: StateMachine) -> None:
+    filler = Filler(machine)
+    filler.fill(100)
+    machine.take_results()
+    environment = machine.environment
+    file = Path(environment.path) / "data.mdb"
+    trees = Trees(file)
+    inner = [page for page in trees.leaves[b"data"] if trees.tables(page) == [3, 3]][1]
+    # Its nodes are outside of it.
+    count = len(list(trees.nodes(inner)))
+    put_bytes(file, inner * PAGE + 16, b"\xf0\xff" * count)
+    for table in range(TABLES):
+        for number in range(100):
+            filler.apply(table, put(b"%06d" % number, b"again"))
+    settle(machine)
+    assert not machine.failure
+    codes: dict[int, set[int]] = {}
+    for group, results in machine.take_group_results():
+        codes.setdefault(group, set()).update(code for code, _, _ in results)
+    assert codes.pop(GROUP + 2) == {Code.OK, Code.DATA_LOSS}
+    assert all(found == {Code.OK} for found in codes.values())
+    covered = [table for table in range(1, TABLES + 1) if environment.damage.covers(table)]
+    assert covered == [3]
+
+
+def test_a_page_that_is_damaged_again_under_another_table_is_told_again(
+    machine: StateMachine,
+) -> None:
+    environment = machine.environment
+    heard: list[ScrubFinding] = []
+    scrubber = Scrubber(environment, 0, heard.append)
+    for table in (3, 3, 9):
+        scrubber._report(ScrubFinding(44, "is damaged", (table, table), in_free_list=False))
+    assert [finding.tables for finding in heard] == [(3, 3), (9, 9)]
+    assert environment.damage.covers(9)
+
+
+def test_a_damaged_name_leads_to_no_other_table(machine: StateMachine) -> None:
+    Filler(machine).fill(1)
+    environment = machine.environment
+    file = Path(environment.path) / "data.mdb"
+    record = b"tt1" + (GROUP + 1).to_bytes(8, "big")
+    for found in re.finditer(re.escape(record), file.read_bytes()):
+        put_bytes(file, found.end() - 1, (GROUP + 2).to_bytes(8, "big")[-1:])
+    with pytest.raises(DataLoss, match="a stored record is damaged"):
+        ReadSnapshot(environment).find(b"t1")
+
+
+def test_no_table_is_said_to_be_missing_while_the_catalogue_is_damaged(
+    machine: StateMachine,
+) -> None:
+    Filler(machine).fill(1)
+    assert ReadSnapshot(machine.environment).find(b"none") is None
+    machine.environment.damage.add(0, LAST)
+    with pytest.raises(DataLoss):
+        ReadSnapshot(machine.environment).find(b"none")
+
+
+def test_ranges_of_damage_are_joined_when_there_are_too_many() -> None:
+    damage = Damage()
+    for table in range(100):
+        damage.add(10 * table, 10 * table)
+    assert len(damage) == 63
+    assert damage.covers(0)
+    assert not damage.covers(5)
+    assert all(damage.covers(10 * table) for table in range(100))
+    with pytest.raises(TypeError):
+        Damage(memoryview(bytearray(8 * SHARED_WORDS)).cast("Q")).add(1, 1)
+    with pytest.raises(ValueError, match="words for damage"):
+        Damage(memoryview(bytearray(64)).cast("Q"))

@@ -1,0 +1,172 @@
+"""Backups and restores in one process: damage, full disks, and restores that meet."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.base.errors import DataLoss, FailedPrecondition, InvalidArgument, ResourceExhausted
+from regatta.pb.maintenance_pb2 import RestoreInfo, RestoreMessage
+from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
+from regatta.pb.replication_pb2 import SnapshotChunk
+from regatta.storage.disk_reserve import DiskReserve
+from regatta.tables.backups.restoring import restore
+from regatta.tables.engine import Engine
+from testing import virtual_time
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, put, write
+from tests.unit.storage.storage import damage
+from tests.unit.tables.backups.streams import backup, messages, put_back, with_end
+
+
+async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
+    """Restore all but the end."""
+    with pytest.raises(InvalidArgument, match="chunk expected"):
+        await restore(
+            engine,
+            RestoreInfo(table=TABLE, id=b"1" * 16),
+            with_end(chunks, RestoreMessage()),
+            "",
+        )
+
+
+async def ask(engine: Engine) -> PieceAnswer:
+    """Ask as another node does that needs a copy of the table."""
+    group = engine.snapshot().find(TABLE)
+    assert group is not None
+    question = PieceRequest(group=group.group, table=TABLE)
+    return PieceAnswer.FromString(await engine.peers.answer(question.SerializeToString()))
+
+
+def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            await begin_restore(engine, await backup(engine))
+            for _ in range(3):
+                assert (await ask(engine)).problem == "the table is being restored"
+            assert (await backup(engine))[-1].key_count == 1
+            await asyncio.sleep(limits.restore_idle_s_max - 0.1)
+            assert (await ask(engine)).problem == "the table is being restored"
+            await asyncio.sleep(0.2)
+            await ask(engine)  # aborts the restore
+            await asyncio.sleep(0.1)
+            assert not (await ask(engine)).problem
+            assert pairs(engine) == {b"key": b"value"}
+
+    virtual_time.run(run())
+
+
+def test_a_backup_with_other_pairs_than_it_should_have_changes_nothing(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"old"))
+            chunks = await backup(engine)
+            await write(engine, put(b"new"))
+            with pytest.raises(InvalidArgument, match="should have 2 pairs, and has 1"):
+                await put_back(engine, chunks, key_count=2)
+            assert pairs(engine) == {b"old": b"value", b"new": b"value"}
+            assert not (await ask(engine)).problem
+            assert await put_back(engine, chunks, key_count=1) == 1
+            assert pairs(engine) == {b"old": b"value"}
+
+    asyncio.run(run())
+
+
+def test_changes_since_a_backup_are_known_until_the_table_is_another_one(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"1"), put(b"2"))
+            whole = await backup(engine)
+            moment = {"since_index": whole[-1].index, "incarnation": whole[-1].incarnation}
+            await write(engine, put(b"3"))
+            changes = await backup(engine, **moment)
+            assert sum(chunk.len for chunk in changes) < 100
+            assert await put_back(engine, whole + changes) == 3
+            with pytest.raises(FailedPrecondition, match="take a whole backup"):
+                await backup(engine, **moment)
+
+    asyncio.run(run())
+
+
+def test_a_restore_gives_way_to_another_one(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key", bytes(100)))
+            chunks = await backup(engine)
+
+            async def interrupted() -> AsyncIterator[RestoreMessage]:
+                async for message in messages(chunks):
+                    yield message
+                await put_back(engine, chunks)
+                async for message in messages(chunks):
+                    yield message
+
+            with pytest.raises(FailedPrecondition, match="another restore of the table"):
+                await restore(engine, RestoreInfo(table=TABLE), interrupted(), "")
+            assert pairs(engine) == {b"key": bytes(100)}
+
+    asyncio.run(run())
+
+
+def test_a_disk_that_is_nearly_full_gets_its_room_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            chunks = await backup(engine)
+            await begin_restore(engine, chunks)
+            with monkeypatch.context() as patch:
+                patch.setattr(DiskReserve, "reserve", lambda *_, adds_data=True: not adds_data)
+                with pytest.raises(ResourceExhausted):
+                    await put_back(engine, chunks, id=b"2" * 16)
+            assert not (await ask(engine)).problem
+            await begin_restore(engine, chunks)
+            await put_back(engine, [], gives_up=True)
+            assert not (await ask(engine)).problem
+            assert pairs(engine) == {b"key": b"value"}
+
+    asyncio.run(run())
+
+
+def test_a_damaged_table_is_mended_by_its_backup(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key"))
+            chunks = await backup(engine)
+            table = engine.snapshot().find(TABLE)
+            assert table is not None
+            engine.data.damage.add(table.table_id, table.table_id)
+            engine.tables._mark_damaged([TABLE])
+            with pytest.raises(DataLoss):
+                await backup(engine)
+            assert await put_back(engine, chunks) == 1
+            assert not len(engine.tables.damaged)
+            await write(engine, put(b"more"))
+            assert pairs(engine) == {b"key": b"value", b"more": b"value"}
+
+    asyncio.run(run())
+
+
+def test_who_wants_a_copy_is_told_of_damage(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, put(b"key", b"MARKER"))
+        damage(tmp_path / "data", b"MARKER")
+        async with engine_in(tmp_path) as engine:
+            assert "damaged" in (await ask(engine)).problem
+
+    asyncio.run(run())
+
+
+def test_a_question_makes_no_table(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            for options in ({"asks": True}, {"gives_up": True}):
+                info = RestoreInfo(table=b"new", **options)
+                assert not (await restore(engine, info, messages([]), "")).position
+            assert not engine.tables.has(b"new")
+
+    asyncio.run(run())

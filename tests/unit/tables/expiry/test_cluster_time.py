@@ -1,0 +1,101 @@
+"""All nodes have one time, for weeks, and whatever their machines' clocks do."""
+
+from regatta.cluster.replica.cluster_time import (
+    ClusterTime,
+    differs_ms_max,
+    doubt_ms_max,
+    first_messages,
+)
+
+BEGIN_MS, DAY_MS, STEP_MS = 1_800_000_000_000, 86_400_000, 60_000
+
+
+class Clock:
+    """A machine's clocks, of which the steady one has its own speed."""
+
+    def __init__(self, drift: float = 0.0) -> None:
+        self.drift, self.now_ms, self.error_ms = drift, 0, 0
+        self.offset_ms, self.is_set = 0, False
+
+    @property
+    def steady_ms(self) -> int:
+        return int(self.now_ms * (1 + self.drift))
+
+    @property
+    def machine_ms(self) -> int:
+        return BEGIN_MS + self.now_ms + self.error_ms
+
+    @property
+    def time_ms(self) -> int:
+        return self.steady_ms + self.offset_ms
+
+
+def followed() -> tuple[Clock, ClusterTime]:
+    """Return a node that knows the time of another one, which is right."""
+    clock = Clock()
+    time = ClusterTime(clock)
+    for _ in range(first_messages):
+        assert not clock.is_set
+        time.hear(2, clock.machine_ms, leads=True)
+    return clock, time
+
+
+def test_clocks_that_drift_stay_together_and_right() -> None:
+    clocks = [Clock(200e-6), Clock(-200e-6), Clock()]
+    times = [ClusterTime(clock) for clock in clocks]
+    for now_ms in range(0, 30 * DAY_MS, STEP_MS):
+        leader = now_ms // (5 * DAY_MS) % 3
+        for clock in clocks:
+            clock.now_ms = now_ms
+        for node, time in enumerate(times):
+            told_ms = time.tell([one for one in range(3) if one != node], leads=node == leader)
+            for other in times:
+                if other is not time:
+                    other.hear(node, told_ms, leads=node == leader)
+        if now_ms > 10 * STEP_MS:
+            assert max(clock.time_ms for clock in clocks) - clocks[leader].time_ms < 100
+            assert all(abs(time.ahead_ms) < differs_ms_max / 10 for time in times)
+
+
+def test_a_machine_whose_clock_jumps_goes_on_by_the_old_time() -> None:
+    clock, time = followed()
+    clock.error_ms = DAY_MS
+    time.lead()
+    assert (clock.time_ms, time.ahead_ms) == (BEGIN_MS, -DAY_MS)
+
+
+def test_late_messages_are_doubted_until_they_last() -> None:
+    clock, time = followed()
+    for passed_ms in range(0, doubt_ms_max, 1000):
+        clock.now_ms = passed_ms
+        time.hear(2, clock.machine_ms - 60_000, leads=True)
+        assert not time.is_sure
+        assert clock.time_ms == clock.machine_ms
+    time.hear(2, clock.machine_ms, leads=True)
+    assert time.is_sure
+    for _ in range(2):
+        time.hear(2, clock.machine_ms - 60_000, leads=True)
+        clock.now_ms += doubt_ms_max
+    time.hear(2, clock.machine_ms - 60_000, leads=True)
+    assert time.is_sure
+    assert time.ahead_ms == -60_000
+
+
+def test_a_new_leader_asks_a_majority_before_it_begins() -> None:
+    clock = Clock()
+    time = ClusterTime(clock)
+    assert time.tell([2, 3, 4, 5], leads=True) == 0
+    time.hear(2, 0, leads=False)
+    assert time.tell([2, 3, 4, 5], leads=True) == 0
+    time.hear(3, 0, leads=False)
+    assert time.tell([2, 3, 4, 5], leads=True) == BEGIN_MS
+
+
+def test_a_restart_goes_on_but_corrects_what_may_have_drifted() -> None:
+    clock = Clock()
+    clock.now_ms = DAY_MS
+    time = ClusterTime(clock)
+    time.go_on(BEGIN_MS + 17_000, 0)
+    assert time.ahead_ms == 0
+    time.go_on(BEGIN_MS + 3_600_000, 0)
+    assert time.ahead_ms == 3_600_000

@@ -1,0 +1,117 @@
+"""Pairs go when their time has passed, and not earlier. test_timing.py checks the lateness."""
+
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from regatta_client import Client, Put, Table
+from testing import fixtures
+from testing.daemon import Certificate, Daemon
+from testing.waiting import TIMEOUT_S, wait_until
+
+pytestmark = pytest.mark.long
+certificate = fixtures.certificate
+TTL_S = 2.0
+LONG_TTL_S = 10.0  # for a pair that must outlast the next calls, also on a busy machine
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
+    """A node that the tests share."""
+    with Daemon(tmp_path_factory.mktemp("node"), certificate) as daemon:
+        yield daemon
+
+
+@pytest.fixture
+def table(node: Daemon, request: pytest.FixtureRequest) -> Iterator[Table]:
+    """A table that no other test uses."""
+    with Client(
+        f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
+    ) as client:
+        yield client.table(request.node.name)
+
+
+def wait_until_gone(table: Table, key: str) -> None:
+    wait_until(lambda: table.get(key) is None, f"the expiry of {key}")
+
+
+def deadline_of(table: Table, key: str) -> int:
+    """Return the deadline of a key, which must be there."""
+    pair = table.get(key)
+    assert pair is not None, f"{key} is gone"
+    return pair.deadline_ms
+
+
+def test_a_pair_goes_in_time(table: Table) -> None:
+    revision = table.put("b", "2").revision
+    begun_s, begun_ms = time.monotonic(), time.time() * 1000
+    table.put("a", "1", ttl_s=TTL_S)
+    put_ms = time.time() * 1000
+    with table.watch(since=revision) as watch:  # a get might come too late
+        pair = next(iter(watch)).pair
+    assert pair is not None
+    assert begun_ms < pair.deadline_ms <= put_ms + TTL_S * 1000
+    wait_until_gone(table, "a")
+    assert time.monotonic() - begun_s > TTL_S
+    assert [pair.key for pair in table.scan()] == [b"b"]
+
+
+@pytest.mark.smoke
+def test_watchers_are_told_that_it_has_expired(table: Table) -> None:
+    with table.watch(since=table.put("a", "1", ttl_s=0.1).revision) as watch:
+        change = next(iter(watch))
+    assert (change.key, change.value, change.expired) == (b"a", None, True)
+
+
+def test_who_is_renewed_stays(table: Table) -> None:
+    for key in ("a", "b", "c"):
+        table.put(key, "1", ttl_s=LONG_TTL_S)
+
+    def renew() -> bool:
+        assert table.touch("a", LONG_TTL_S)
+        assert table.touch_range(start="b", end="c", ttl_s=LONG_TTL_S) == 1
+        return table.get("c") is None
+
+    wait_until(renew, "the expiry of c")
+    assert [pair.key for pair in table.scan()] == [b"a", b"b"]
+
+
+def test_a_put_decides_about_the_old_deadline(table: Table) -> None:
+    for key in ("a", "b"):
+        table.put(key, "1", ttl_s=LONG_TTL_S)
+    table.put("a", "2")
+    table.put("b", "2", keep_ttl=True)
+    wait_until_gone(table, "b")
+    assert table["a"] == b"2"
+
+
+def test_many_that_end_at_once_all_go(table: Table) -> None:
+    with table.batch() as batch:
+        for number in range(3000):
+            batch.put(f"stays {number}", "1")
+    pairs = {f"goes {number:04}": "1" for number in range(3000)}
+    for begin in range(0, 3000, 1000):
+        keys = list(pairs)[begin : begin + 1000]
+        table.txn(then=[Put(key, "1", ttl_s=TTL_S) for key in keys])
+    wait_until_gone(table, "goes 2999")
+    assert table.count() == 3000
+
+
+def test_nobody_loses_what_could_not_be_renewed(tmp_path: Path, certificate: Certificate) -> None:
+    with Daemon(tmp_path, certificate) as node:
+        address = f"localhost:{node.port}"
+        with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
+            table = client.table("table")
+            table.put("a", "1", ttl_s=LONG_TTL_S)
+            first_ms = deadline_of(table, "a")
+            time.sleep(0.6)
+        node.kill_9()
+        time.sleep(LONG_TTL_S + 2)
+        node.start()
+        with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
+            table = client.table("table")
+            wait_until(lambda: deadline_of(table, "a") > first_ms, "the deadline is not moved")
+            assert table.touch("a", 1)
+            wait_until_gone(table, "a")

@@ -1,0 +1,74 @@
+"""A long range is deleted step by step, and the answer is that of all of them."""
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from regatta.base import limits
+from regatta.base.errors import ResourceExhausted
+from regatta.pb.regatta_pb2 import DeleteRangeRequest, DeleteRangeResponse
+from regatta.server.api.call_context import Context
+from regatta.server.api.kv import KV
+from tests.unit.cluster.replica.nodes import TABLE, engine_in, put, write
+
+PAIRS = 100
+STEP = 7
+
+
+@pytest.fixture(autouse=True)
+def short_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "delete_step_pairs_max", STEP)
+
+
+async def delete(kv: KV, **fields: object) -> DeleteRangeResponse:
+    request = DeleteRangeRequest(table=TABLE, **fields)  # type: ignore[arg-type]
+    return DeleteRangeResponse.FromString(await kv.delete_range(request, Context([], "", None)))
+
+
+def test_a_long_range_is_deleted_in_steps(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            kv = KV(engine)
+            await write(engine, *[put(b"%02d" % number) for number in range(PAIRS)])
+            (before,) = await write(engine, put(b"last"))
+            answer = await delete(kv, key=b"\0", range_end=b"last", count=True)
+            assert answer.deleted == PAIRS
+            assert answer.header.revision == before + PAIRS // STEP + 1
+            with engine.snapshot() as snapshot:
+                found = snapshot.find(TABLE)
+                assert found is not None
+                assert found.key_count == 1
+            assert (await delete(kv, key=b"\0", range_end=b"last", count=True)).deleted == 0
+            # As many as one step, and no number where none is asked for.
+            await write(engine, *[put(b"%02d" % number) for number in range(STEP)])
+            answer = await delete(kv, key=b"\0", range_end=b"last")
+            assert answer.deleted == 0
+            assert answer.header.revision == before + PAIRS // STEP + 1 + 1 + STEP + 1
+
+    asyncio.run(run())
+
+
+def test_previous_pairs_are_those_of_one_step(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            kv = KV(engine)
+            await write(engine, *[put(b"%02d" % number) for number in range(STEP + 1)])
+            with pytest.raises(ResourceExhausted, match="nothing was changed"):
+                await delete(kv, key=b"\0", range_end=b"\0", prev_kv=True)
+            answer = await delete(kv, key=b"\0", range_end=b"%02d" % STEP, prev_kv=True)
+            assert len(answer.prev_kvs) == answer.deleted == STEP
+
+    asyncio.run(run())
+
+
+def test_a_whole_table_takes_one_step(tmp_path: Path) -> None:
+    async def run() -> None:
+        async with engine_in(tmp_path) as engine:
+            await write(engine, *[put(b"%02d" % number) for number in range(PAIRS)])
+            answer = await delete(KV(engine), key=b"\0", range_end=b"\0", count=True)
+            assert answer.deleted == PAIRS
+            (revision,) = await write(engine, put(b"next"))
+            assert revision == answer.header.revision + 1
+
+    asyncio.run(run())

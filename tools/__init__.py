@@ -1,0 +1,1 @@
+"""Build helpers, and generators of the files in docs/ and deploy/."""
