@@ -74,7 +74,7 @@ class OperatorsPort:
         module = await asyncio.to_thread(importlib.import_module, "regatta.server.admin.port")
         view, timeout_s = self._view, self._settings.operators.read_timeout_s
         hosts = own_hosts(self._settings.api)
-        admin: AdminPort = module.Admin(
+        admin: AdminPort = module.AdminPort(
             *(view.problem, view.scrape, timeout_s, view.notice, hosts, view.health_problem),
             self._answer_console,
         )
