@@ -1,8 +1,8 @@
-"""Makes regatta_client/blocking, the client that blocks, from the one for asyncio.
+"""Generates the blocking client, regatta_client/blocking, from the asyncio client.
 
-It also copies what the client has from the server, which need not be installed beside it.
+It also copies the modules that the client shares with the server, which need not be installed.
 
-Usage: make_blocking.py [DIRECTORY], by default where it belongs. Needs ruff.
+Usage: make_blocking.py [DIRECTORY]. The default is the package directory. Requires ruff.
 """
 
 import re
@@ -15,8 +15,8 @@ PACKAGE = Path(__file__).parent / "regatta_client"
 SERVER = Path(__file__).parents[2] / "regatta/base"
 COPIED = ("pem.py", "saved_text.py")
 
-HEAD = "# Made from {source} by `make python-client`: change that.\n"
-# Patterns and what takes their place, in this order.
+HEAD = "# Generated from {source} by `make python-client`. Do not edit.\n"
+# Patterns and their replacements, applied in this order.
 CHANGES = (
     (r"\basync (?=def|for|with)", ""),
     (r"\bawait ", ""),
@@ -40,7 +40,7 @@ CHANGES = (
 
 
 def blocking(source: Path) -> str:
-    """Return what a module for asyncio is where calls block."""
+    """Return the blocking version of an asyncio module."""
     text = source.read_text()
     for pattern, replacement in CHANGES:
         text = re.sub(pattern, replacement, text)

@@ -1,4 +1,4 @@
-"""gRPC calls on the client's side of an HTTP/2 connection."""
+"""gRPC calls on the client side of an HTTP/2 connection."""
 cimport cython
 from libc.stdint cimport int32_t
 
@@ -8,9 +8,9 @@ from regatta.base.wire._buffer cimport Buffer
 
 @cython.final
 cdef class Call:
-    cdef int32_t id             # of its stream
+    cdef int32_t id             # the stream ID
     cdef bytes message
-    cdef size_t sent_bytes      # of the message with its prefix
+    cdef size_t sent_bytes      # of the message, including its prefix
     cdef Buffer received
     cdef int http_status, grpc_status
     cdef readonly int code
@@ -24,7 +24,7 @@ cdef class Call:
 
 cdef class Session:
     cdef nghttp2_session *h2
-    cdef tuple headers          # of all calls
+    cdef tuple headers          # common to all calls
     cdef size_t answer_bytes_max
     cdef Call latest            # the last result of find()
     cdef list ended             # calls that are yet to be delivered
@@ -41,5 +41,5 @@ cdef class Session:
     cdef int take_messages(self, Call call) except -1
     cdef int complete(self, Call call) except -1
     cdef int deliver_all(self) except -1
-    # Tell the owner of a call that it has ended. This may begin other calls.
+    # Notify the owner of a call that it has ended. This may start other calls.
     cdef int deliver(self, Call call) except -1

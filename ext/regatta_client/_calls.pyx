@@ -1,7 +1,7 @@
-"""gRPC calls on the client's side of an HTTP/2 connection, with libnghttp2.
+"""gRPC calls on the client side of an HTTP/2 connection, with libnghttp2.
 
-It has no socket and no clock, and one thread at a time may use a session. It imports nothing of the
-server, which need not be installed.
+This module has no socket and no clock, and one thread at a time may use a session. It imports
+nothing from the server, which need not be installed.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -16,12 +16,12 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free
 
 cdef enum:
     HEADERS_MAX = 16
-    HEADER_BLOCK_BYTES_MAX = 1 << 20    # servers refuse long headers themselves
+    HEADER_BLOCK_BYTES_MAX = 1 << 20    # servers reject long headers themselves
     PREFIX_BYTES = 5            # of a message: one byte of flags, four of size
     TIMEOUT_BYTES = 24
     NO_STATUS = -1
 
-cdef enum:                      # codes of gRPC
+cdef enum:                      # gRPC status codes
     OK = 0
     UNKNOWN = 2
     RESOURCE_EXHAUSTED = 8
@@ -39,7 +39,7 @@ cdef nghttp2_option *OPTIONS
 @cython.final
 @cython.freelist(256)
 cdef class Call:
-    """A call and its result. The stub describes its members."""
+    """A call and its result. The .pyi file documents its members."""
 
     def __cinit__(self):
         self.code = self.http_status = self.grpc_status = NO_STATUS
@@ -49,7 +49,7 @@ cdef class Call:
 
 
 cdef class Session:
-    """The calls of a connection. The stub describes its members."""
+    """The calls of a connection. The .pyi file documents its members."""
 
     def __init__(self, headers, size_t answer_bytes_max):
         cdef nghttp2_settings_entry[2] settings
@@ -93,7 +93,7 @@ cdef class Session:
             call.id = nghttp2_submit_request2(self.h2, NULL, headers, count, &provider, NULL)
         if call.id > 0:
             self.calls[call.id] = self.latest = call
-        else:                   # such as when the ids of streams are used up
+        else:                   # for example, the stream IDs are exhausted
             call.code, call.reason, call.is_refused = UNAVAILABLE, BROKEN, True
             self.is_leaving = True
         return call
@@ -156,7 +156,7 @@ cdef class Session:
         return self.end(call, code, reason)
 
     cdef int check_received(self, Call call) except -1:
-        """End a call as soon as its data is not the beginning of one message."""
+        """Fail a call as soon as its data cannot be the start of a single valid message."""
         cdef size_t size
         if call.messages is not None:
             self.take_messages(call)
@@ -164,7 +164,7 @@ cdef class Session:
             return 0
         size = message_size(call.received.data)
         if call.received.data[0] != 0 or call.received.size > PREFIX_BYTES + size:
-            return self.reset(call, INTERNAL, b"the answer is not one uncompressed message of gRPC")
+            return self.reset(call, INTERNAL, b"the response is not one uncompressed gRPC message")
         if size > self.answer_bytes_max:
             return self.reset(call, RESOURCE_EXHAUSTED, (
                 b"Received message larger than max (%d vs. %d)" % (size, self.answer_bytes_max)))
@@ -196,7 +196,7 @@ cdef class Session:
             pass                # a stream may end after any number of messages
         elif code == OK and (received.size < PREFIX_BYTES
                              or received.size < PREFIX_BYTES + message_size(received.data)):
-            code, reason = INTERNAL, b"the answer has no complete message"
+            code, reason = INTERNAL, b"the response has no complete message"
         elif code == OK:
             call.answer = PyBytes_FromStringAndSize(
                 <const char *>received.data + PREFIX_BYTES, received.size - PREFIX_BYTES)
@@ -217,7 +217,7 @@ cdef class Session:
 
 
 cdef int set_header(nghttp2_nv *header, str name, str value) except -1:
-    """Point a header at texts, which must live until it is submitted."""
+    """Point a header at two strings, which must stay alive until it is submitted."""
     cdef Py_ssize_t size
     header.name = <uint8_t *>PyUnicode_AsUTF8AndSize(name, &size)
     header.namelen = size
@@ -240,7 +240,7 @@ cdef Py_ssize_t set_headers(nghttp2_nv *headers, tuple pairs) except -1:
 cdef size_t write_timeout(char *text, double timeout_s) noexcept:
     """Write the value of grpc-timeout, and return its size.
 
-    It is rounded up to three digits, so that the headers of one call are like those of the next.
+    It is rounded up to three significant digits, so that consecutive calls send the same header.
     """
     cdef uint64_t ms = <uint64_t>ceil(min(timeout_s, 1e7) * 1000), step = 1
     while ms > 1000 * step:
@@ -261,7 +261,7 @@ cdef inline size_t message_size(const uint8_t *prefix) noexcept:
 
 
 cdef int status_of(const uint8_t *digits, size_t size) noexcept:
-    """Return the number in a header, or UNKNOWN if it is none of up to three digits."""
+    """Parse a header value of one to three digits, or return UNKNOWN."""
     cdef int status = 0
     cdef uint8_t digit
     if not 0 < size <= 3:
@@ -273,7 +273,7 @@ cdef int status_of(const uint8_t *digits, size_t size) noexcept:
     return status
 
 
-# -- libnghttp2's callbacks: they run no code of Python, and only note which calls have ended -------
+# -- libnghttp2 callbacks: they run no Python code, and only record which calls have ended ---------
 
 cdef int on_header(nghttp2_session *h2, const nghttp2_frame *frame, const uint8_t *name,
                    size_t name_size, const uint8_t *value, size_t value_size, uint8_t flags,

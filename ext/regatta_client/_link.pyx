@@ -1,4 +1,4 @@
-"""A connection to a node without gRPC's library: a socket, TLS, and a session."""
+"""A connection to a node without the gRPC library: a socket, TLS, and an HTTP/2 session."""
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.errno cimport EAGAIN, errno
@@ -21,15 +21,15 @@ cdef extern from "<sys/socket.h>" nogil:
     Py_ssize_t c_send "send"(int, const void *, size_t, int)
 
 cdef enum:
-    RECEIVED_BYTES_MAX = 128 << 10      # at once
+    RECEIVED_BYTES_MAX = 128 << 10      # per recv()
     SENT_BYTES_MAX = 256 << 10
-    GATHERED_MAX = 64                   # calls: the node works on these while further ones begin
+    GATHERED_MAX = 64                   # calls per send, so the node can work while more start
 
 cdef int CANCELLED = CODES.index("CANCELLED"), DEADLINE_EXCEEDED = CODES.index("DEADLINE_EXCEEDED")
 cdef bytes WAS_CLOSED = CLOSED.encode(), TIMED_OUT = OUT_OF_TIME.encode()
 cdef dict SELECT = vars(select)
 
-# For all links, since it is copied before the GIL is released.
+# Shared by all links, which is safe because the data is copied before the GIL is released.
 cdef char[RECEIVED_BYTES_MAX] RECEIVED
 
 
@@ -41,17 +41,17 @@ cdef inline double now_s() noexcept:
 
 @cython.final
 cdef class Link:
-    """A connection and its calls. The stub describes its members."""
+    """A connection and its calls. The .pyi file documents its members."""
 
     cdef readonly Session session
     cdef readonly int descriptor
     cdef object socket, tls, poller, poller_type
-    cdef bytes unsent           # what the socket has not taken completely, or None
-    cdef Py_ssize_t sent_bytes  # of that
+    cdef bytes unsent           # output not yet completely written to the socket, or None
+    cdef Py_ssize_t sent_bytes  # the part of `unsent` that is already written
     cdef int gathered_count     # calls that have begun since the last send()
-    cdef double heard_s         # when something was last received
+    cdef double heard_s         # when data was last received
     cdef double asked_s         # when the first call since then began
-    cdef double pinged_s        # when the PING was sent that is not answered
+    cdef double pinged_s        # when the unanswered PING was sent
     cdef double keepalive_s, keepalive_timeout_s, silent_s_max
     cdef bint is_aborted
 
@@ -71,7 +71,7 @@ cdef class Link:
             return not self.session.is_leaving
         while not self.session.is_leaving and self.receive():   # the node may have closed it
             pass
-        # A proxy may have forgotten an idle connection without a word.
+        # A proxy may have silently dropped an idle connection.
         return not self.session.is_leaving and now_s() - self.heard_s < self.keepalive_s
 
     def is_silent(self):
@@ -119,7 +119,7 @@ cdef class Link:
         return min(wait_s, self.keep_alive(time_s)) if self.session.calls else INFINITY
 
     cdef double keep_alive(self, double time_s) except? -1:
-        """Send a PING to a node that is silent, or give it up; return how soon to look again."""
+        """Ping a silent node, or give up on it; return the delay until the next check."""
         if time_s < self.heard_s + self.keepalive_s:
             return self.heard_s + self.keepalive_s - time_s
         if self.pinged_s == INFINITY:
@@ -141,11 +141,11 @@ cdef class Link:
             if size < 0 or self.sent_bytes == PyBytes_GET_SIZE(self.unsent):
                 self.unsent = None
             if size < 0:
-                self.receive()      # the node may have said why
+                self.receive()      # the node may have sent a reason
                 self.fail()
 
     cdef bint take_output(self) except -1:
-        """Make the session's output what is unsent. Returns False if there is none."""
+        """Move the session's output to `unsent`. Return False if there is none."""
         cdef bytes data = self.session.output(SENT_BYTES_MAX)
         if not data:
             return False
@@ -205,7 +205,7 @@ cdef class Link:
         try:
             self.socket.shutdown(SHUT_RDWR)
         except OSError:
-            pass                    # it has ended already
+            pass                    # already disconnected
 
     def close(self):
         self.is_aborted, self.descriptor, self.unsent = True, -1, None

@@ -1,4 +1,4 @@
-"""The functions of `regatta_client.messages` without objects of protobuf. The stub describes them."""
+"""The functions of `regatta_client.messages` without protobuf objects. See the .pyi file."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint8_t
 
@@ -11,7 +11,7 @@ from regatta.base.wire._sized cimport (
 from regatta_client.errors import UNREADABLE, Internal
 from regatta_client.values import Pair
 
-cdef enum:                      # the numbers of fields
+cdef enum:                      # field numbers
     TABLE = 1                   # of requests
     RANGE_KEY = 2
     RANGE_LINEARIZABLE = 5
@@ -96,7 +96,7 @@ cdef inline Py_ssize_t write_size(bytes key, bytes value) except -1:
 
 
 cdef inline size_t operation_size(size_t size) noexcept:
-    """Return what an operation whose own fields have *size* bytes adds to a transaction."""
+    """Return how many bytes an operation with *size* bytes of fields adds to a transaction."""
     return message_field_size(message_field_size(size))
 
 

@@ -1,8 +1,8 @@
 """Decodes text files as editors, shells and spreadsheets on all systems save them.
 
-They are in UTF-8 with or without a byte-order mark, or in UTF-16 or UTF-32 with one. Lines end in
-LF, CR LF or CR. Files that `copy a+b` joined also have marks on later lines, and a Ctrl-Z at the
-end.
+They are in UTF-8 with or without a byte-order mark (BOM), or in UTF-16 or UTF-32 with one. Lines
+end in LF, CR LF or CR. Files joined with `copy a+b` also have BOMs on later lines, and a Ctrl-Z at
+the end.
 """
 
 import codecs
@@ -12,14 +12,14 @@ from typing import Protocol
 
 BYTE_ORDER_MARKS = {
     codecs.BOM_UTF8: "utf-8-sig",
-    codecs.BOM_UTF32_LE: "utf-32",  # before UTF-16, whose mark is the beginning of this one
+    codecs.BOM_UTF32_LE: "utf-32",  # before UTF-16, whose BOM is a prefix of this one
     codecs.BOM_UTF32_BE: "utf-32",
     codecs.BOM_UTF16_LE: "utf-16",
     codecs.BOM_UTF16_BE: "utf-16",
 }
 mark_bytes_max = max(map(len, BYTE_ORDER_MARKS))
 piece_bytes_max = 1 << 20
-UNMARKED = "it has zero bytes, as UTF-16 without a mark does: save it as UTF-8"
+UNMARKED = "it has zero bytes, like UTF-16 without a byte-order mark: save it as UTF-8"
 
 
 class NotText(ValueError):
@@ -27,7 +27,7 @@ class NotText(ValueError):
 
 
 class Readable(Protocol):
-    """A binary file, perhaps one that is decompressed."""
+    """A binary file, or a decompressing reader."""
 
     def read1(self, size: int = ..., /) -> bytes:
         """Wait for at least one byte, and return available ones; b"" at the end of the file."""
@@ -40,7 +40,7 @@ def encoding_of(head: bytes) -> str:
 
 
 def decode(data: bytes) -> str:
-    """Return the text of a file, with LF as the end of each line. Raises NotText."""
+    """Return the text of a file, with LF line endings. Raises NotText."""
     text = "".join(pieces_of(io.BytesIO(data)))
     return text.replace("\n\ufeff", "\n").removeprefix("\ufeff").removesuffix("\x1a")
 
@@ -48,11 +48,11 @@ def decode(data: bytes) -> str:
 def pieces_of(
     file: Readable, errors: str = "strict", *, encoding: str = "", keep_line_ends: bool = False
 ) -> Iterator[str]:
-    """Yield the text of a file in pieces, with LF as the end of each line. Raises NotText.
+    """Yield the text of a file in chunks, with LF line endings. Raises NotText.
 
     Only the first byte-order mark is removed. *errors* is as in bytes.decode(). If the caller names
     the *encoding*, the text may contain U+0000. With *keep_line_ends*, CR and CR LF stay as they
-    are, and no piece ends between a CR and its LF.
+    are, and no chunk ends between a CR and its LF.
     """
     data = b""
     while len(data) < mark_bytes_max and (more := file.read1(piece_bytes_max)):
@@ -72,7 +72,7 @@ def pieces_of(
             raise NotText(
                 f"it is not {encoding or 'UTF-8'} (line {line}): save it as UTF-8"
             ) from None
-        except UnicodeError as error:  # UTF-16 or UTF-32 was named, and the mark is missing
+        except UnicodeError as error:  # the caller named UTF-16 or UTF-32, and the BOM is missing
             raise NotText(f"it is not {encoding} (line {line_count + 1}): {error}") from None
         if "\0" in piece and not encoding:
             raise NotText(UNMARKED)

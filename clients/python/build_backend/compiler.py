@@ -20,8 +20,8 @@ GENERATOR = REPOSITORY / "tools/client_sources.py"
 USES_NGHTTP2 = "_calls"
 FLAGS = ["-fPIC", "-g0", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"]
 PYTHON_HEADERS = [f"-I{sysconfig.get_path(name)}" for name in ("include", "platinclude")]
-JOBS_MAX = 4  # a container may see many cores, but have little memory
-OUTPUT_LINES_MAX = 15  # of a failed command, in an error message
+JOBS_MAX = 4  # a container may see many cores but have little memory
+OUTPUT_LINES_MAX = 15  # lines of a failed command's output to quote in the error
 
 
 class CannotCompile(Exception):
@@ -70,7 +70,7 @@ def bundled_pip() -> list[Path]:
 
 
 def c_sources(temporary: Path) -> Path:
-    """Return a folder with a C file for each module, and with libnghttp2 in `nghttp2`."""
+    """Return a directory with a C file for each module, and with libnghttp2 in `nghttp2`."""
     if BUNDLED.exists():
         return BUNDLED
     if not GENERATOR.exists():
@@ -101,7 +101,7 @@ def compile_modules(command: list[str], sources: Path, target: Path) -> list[Pat
         return output
 
     def compile_file(source: Path) -> Path:
-        # The same levels as in `make build`.
+        # The same optimization levels as in `make build`.
         level = "-O1" if source.stem == USES_NGHTTP2 or source in library else "-O2"
         flags = [*FLAGS, level, *headers, *user_flags()]
         return build(target / f"{source.stem}.o", *flags, "-c", str(source))

@@ -40,7 +40,7 @@ get_requires_for_build_editable = get_requires_for_build_wheel
 
 
 def get_requires_for_build_sdist(config_settings: object = None) -> list[str]:
-    """Return what generating the C sources requires."""
+    """Return the packages needed to generate the C sources."""
     return [] if mode() == "pure" else compiler.requirements()
 
 
@@ -98,7 +98,7 @@ def build(
 
 
 def mode() -> str:
-    """Return the kind of client that the user asks for."""
+    """Return the build mode that the user selected."""
     value = os.environ.get(VARIABLE) or "auto"
     if value not in MODES:
         sys.exit(f"{VARIABLE} must be one of {', '.join(MODES)}, not {value!r}.")
@@ -106,13 +106,13 @@ def mode() -> str:
 
 
 def check_wanted() -> None:
-    """Raise CannotCompile if the user asks for the pure client."""
+    """Raise CannotCompile if the user selected the pure client."""
     if mode() == "pure":
         raise CannotCompile(f"{VARIABLE}=pure was set.")
 
 
 def report(error: CannotCompile) -> None:
-    """Warn that the client is not compiled, or exit if the user requires that it is."""
+    """Warn that the client is not compiled, or exit if the user requires the compiled client."""
     if mode() == "compiled":
         sys.exit(f"{VARIABLE}=compiled is set, but regatta-client cannot be compiled: {error}")
     if mode() == "auto":

@@ -38,12 +38,12 @@ sys.meta_path.append(Finder)
 
 
 def write_pure(directory: Path, reason: str) -> str:
-    """Write the wheel for any system. `python -m regatta_client.not_compiled` prints *reason*."""
+    """Write the pure Python wheel. `python -m regatta_client.not_compiled` prints *reason*."""
     return repack(buildapi.build_wheel, directory, in_package(explanation(reason)))
 
 
 def write_pure_editable(directory: Path, reason: str) -> str:
-    """Write the editable form of that wheel."""
+    """Write the editable form of the pure Python wheel."""
     return repack(buildapi.build_editable, directory, editable(explanation(reason)))
 
 
@@ -53,7 +53,7 @@ def write_compiled(directory: Path, modules: list[Path], licence: Path) -> str:
 
 
 def write_compiled_editable(directory: Path, modules: list[Path], licence: Path) -> str:
-    """Write the editable form of that wheel."""
+    """Write the editable form of the compiled wheel."""
     return repack(buildapi.build_editable, directory, editable(contents(modules)), licence)
 
 
@@ -96,7 +96,7 @@ def repack(
     with TemporaryDirectory() as temporary:
         name = pack(temporary)
         with ZipFile(Path(temporary, name)) as wheel:
-            # `make build` leaves modules beside the sources, possibly stale or for another Python.
+            # `make build` leaves modules in the source tree, possibly stale or for another Python.
             files = {path: wheel.read(path) for path in wheel.namelist() if path[-3:] != ".so"}
             created = wheel.infolist()[-1].date_time  # fixed, or from SOURCE_DATE_EPOCH
     files = {**added, **files}

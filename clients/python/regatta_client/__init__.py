@@ -1,6 +1,6 @@
-"""A client of Regatta: `Client`, and for asyncio `AsyncClient`.
+"""Python client for Regatta: `Client`, and `AsyncClient` for asyncio.
 
-A module is loaded with the first name of it that is used: gRPC takes a while.
+Modules are imported lazily, on first use of one of their names, because gRPC is slow to load.
 """
 
 import importlib
@@ -71,7 +71,7 @@ if TYPE_CHECKING:
 
 __version__ = "0.8.0"
 
-# Where each public name is; type checkers read it above.
+# The module of each public name. Type checkers use the imports above instead.
 _PLACES = {
     "AsyncBatch": "aio.batch",
     "AsyncClient": "aio.client",

@@ -15,41 +15,41 @@ class Link:
     def __new__(cls, socket: socket, tls: Tls | None, session: Session) -> Self: ...
     @property
     def session(self) -> Session:
-        """Its calls."""
+        """The HTTP/2 session with the link's calls."""
     @property
     def descriptor(self) -> int:
-        """That of the socket, or -1 after close()."""
+        """The socket's file descriptor, or -1 after close()."""
     @property
     def has_unsent(self) -> bool:
-        """Whether the socket has not taken all output."""
+        """Whether some output has not been written to the socket yet."""
     def is_usable(self) -> bool:
-        """Tell whether it can take another call. If it has none, this reads what has arrived."""
+        """Return whether the link can take another call. An idle link reads pending input first."""
     def is_silent(self) -> bool:
-        """Tell whether nothing has come for a while, though something was asked."""
+        """Return whether nothing has been received for a while since a request was sent."""
     def begin(
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:
-        """Begin a call, which expire() ends after that time. It may wait for the next send()."""
+        """Start a call that expire() ends after *timeout_s*. It may be buffered until send()."""
     def begin_stream(self, path: str, request: bytes) -> Call:
-        """Begin a call without a time limit, whose responses are a stream."""
+        """Start a server-streaming call without a timeout."""
     def exchange(
         self, path: str, request: bytes, timeout_s: float, needs: Sequence[tuple[str, str]]
     ) -> Call:
         """Make a call, and return it once it has ended."""
     def cancel(self, call: Call) -> None:
-        """End a call unless it has ended."""
+        """Cancel a call if it is still in progress."""
     def expire(self) -> float:
-        """End calls whose time is over, and ask a silent node for a sign of life.
+        """End the calls that have timed out, and ping the node if it is silent.
 
-        Return in how many seconds to do that again.
+        Return the number of seconds until this method should be called again.
         """
     def send(self) -> None:
-        """Send the session's output, as far as the socket takes it."""
+        """Send as much of the session's output as the socket accepts."""
     def receive(self) -> bool:
-        """Pass the session what has arrived, and tell whether there may be more."""
+        """Pass received data to the session, and return whether there may be more."""
     def wait(self, timeout_s: float) -> None:
-        """Wait until something is received or more can be sent, at most for that time."""
+        """Wait up to *timeout_s* until data is received or more can be sent."""
     def abort(self) -> None:
-        """End the connection from any thread, which cancels its calls. Its user closes it."""
+        """Shut down the connection from any thread, cancelling its calls. The owner closes it."""
     def close(self) -> None:
-        """Close the socket, which cancels its calls."""
+        """Close the socket, and cancel all calls."""

@@ -9,7 +9,7 @@ def encode_gets(table: bytes, keys: Iterable[bytes], linearizable: bool) -> byte
     """Return a TxnRequest that reads keys."""
 
 def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
-    """Return a TxnRequest that stores and deletes pairs."""
+    """Return a TxnRequest that puts and deletes keys."""
 
 def decode_pair(answer: bytes) -> Pair | None:
     """Return the first pair of a RangeResponse. Raises Internal."""

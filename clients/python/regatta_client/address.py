@@ -1,4 +1,4 @@
-"""Where a node is, and whether TLS is spoken there."""
+"""Parses node addresses."""
 
 import re
 from typing import NamedTuple
@@ -8,28 +8,28 @@ HOST_AND_PORT = re.compile(r"([^:\[\]/\s]+|\[[0-9a-f:.]+(?:%[\w.-]+)?\]):[0-9]{1
 
 
 class Address(NamedTuple):
-    """An address of a node."""
+    """The address of a node."""
 
     url: str
-    target: str  # as gRPC writes it
+    target: str  # in gRPC's syntax
     encrypted: bool
     is_socket: bool
 
     @property
     def host(self) -> str:
-        """The name or IP address that the node's certificate must be for."""
+        """The name or IP address that the node's certificate must match."""
         return "localhost" if self.is_socket else self.target.rpartition(":")[0].strip("[]")
 
     @property
     def port(self) -> str:
-        """The port as it is written, unless it is a socket."""
+        """The port, as text. Meaningless for a Unix socket."""
         return self.target.rpartition(":")[2]
 
 
 def parse_address(text: str) -> Address:
-    """Return the address that a URL names, or host:port, which stands for https.
+    """Parse a URL, or host:port, which implies https.
 
-    Raises ValueError with what to write.
+    Raises ValueError with an example of a valid address.
     """
     text = text.strip()
     url = URL.fullmatch(text if "://" in text or text.startswith("unix") else f"https://{text}")
@@ -38,7 +38,7 @@ def parse_address(text: str) -> Address:
         return Address(f"{scheme}://{path}", f"unix:{path}", scheme == "unixs", is_socket=True)
     if url is None or not HOST_AND_PORT.fullmatch(url[2]):
         raise ValueError(
-            f"{text!r} is no address: write it like https://localhost:8443 or unix:///run/api.sock"
+            f"invalid address {text!r}: use the form https://localhost:8443 or unix:///run/api.sock"
         )
     scheme, place = url[1].lower(), url[2]
     return Address(f"{scheme}://{place}", place, scheme == "https", is_socket=False)

@@ -1,4 +1,4 @@
-"""The same as `background`, for programs with asyncio: others need not load it."""
+"""The asyncio version of `background`. It is separate so that other programs skip asyncio."""
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterator
@@ -6,11 +6,11 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
 
-_callback: ContextVar[object] = ContextVar("callback", default=None)  # that has started a task
+_callback: ContextVar[object] = ContextVar("callback", default=None)  # inherited by its tasks
 
 
 class AsyncBackground:
-    """A task beside others."""
+    """A background task, and a way to wait for its progress."""
 
     restarts_after_fork = False  # a child has no event loop
 
@@ -20,7 +20,7 @@ class AsyncBackground:
         self._running = object()  # identifies the current callback
 
     def start(self, job: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Begin with *job*."""
+        """Start *job*."""
         self._task = asyncio.create_task(job())
 
     @contextmanager
@@ -38,7 +38,7 @@ class AsyncBackground:
 
     @staticmethod
     def check_callback(name: str, callback: object) -> None:
-        """Raise TypeError if the job can't run a callback."""
+        """Raise TypeError if the job cannot run a callback."""
         if callback is not None and not callable(callback):
             raise TypeError(f"`{name}` must be a function")
 
@@ -55,18 +55,18 @@ class AsyncBackground:
         except asyncio.CancelledError as error:
             if self._task is None or self._task.cancelling():
                 raise
-            raise RuntimeError("the callback has raised CancelledError") from error
+            raise RuntimeError("the callback raised CancelledError") from error
         finally:
             self._running = object()
             _callback.reset(token)
 
     def notify(self) -> None:
-        """Have those look again who wait."""
+        """Wake all waiters, which then recheck their conditions."""
         self._changed.set()
         self._changed = asyncio.Event()
 
     async def wait_for(self, holds: Callable[[], object], timeout_s: float) -> bool:
-        """Return true once *holds* returns something true, or false after that time."""
+        """Return true once *holds* returns a true value, or false after *timeout_s*."""
         try:
             async with asyncio.timeout(timeout_s):
                 while not holds():

@@ -1,4 +1,4 @@
-"""Unary calls to one node over links, for asyncio: all calls of an event loop share one."""
+"""Unary calls to one node over links, for asyncio: all calls of an event loop share one link."""
 
 import asyncio
 import math
@@ -22,18 +22,18 @@ from regatta_client.errors import (
 )
 from regatta_client.settings import Metadata, Settings
 
-look_s_min, look_s_max = 0.005, 5.0  # between two looks at the deadlines of all calls
+look_s_min, look_s_max = 0.005, 5.0  # between two checks of the deadlines of all calls
 
 
 class SharedLink:
-    """A link in an event loop. Calls that begin in one iteration are sent together."""
+    """A link in an event loop. Calls that start in the same iteration are sent together."""
 
     def __init__(self, dialer: Dialer, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
-        self.link: Link | None = None  # once it is open
-        self.is_retired = False  # it takes no more calls, and is closed after the last one
+        self.link: Link | None = None  # set once it is open
+        self.is_retired = False  # accepts no more calls, and is closed after the last one
         self.is_flushing = False
-        self.due_s = math.inf  # of the timer
+        self.due_s = math.inf  # when the timer fires
         self._dialer, self._url = dialer, dialer.address.url
         self._opened = asyncio.Event()
         self._is_writing = self._is_closed = False
@@ -41,12 +41,12 @@ class SharedLink:
         self._dial: Dial = dialer.dial(partial(self.soon, self._take_link))
 
     def soon(self, job: Callable[[], object]) -> None:
-        """Have its event loop do something, from any thread."""
+        """Schedule *job* in the link's event loop, from any thread."""
         with suppress(RuntimeError):  # the loop is closed
             self.loop.call_soon_threadsafe(job)
 
     async def opened(self, until_s: float) -> Link | None:
-        """Return the link once it is open, or None if gRPC has to try. Raises RegattaError."""
+        """Return the link once it is open, or None to fall back to gRPC. Raises RegattaError."""
         try:
             async with asyncio.timeout(until_s - clock.monotonic()):
                 await self._opened.wait()
@@ -57,31 +57,31 @@ class SharedLink:
         return self._dial.result()
 
     def give_up(self, link: Link, call: Call) -> None:
-        """End a call whose caller doesn't wait any more."""
+        """Cancel a call whose caller has stopped waiting."""
         link.cancel(call)
         self._retire_if_silent(link)
         if not self.is_flushing and not self.loop.is_closed():
             self.flush_soon()
 
     def retire(self) -> None:
-        """Close it after the calls that it has."""
+        """Close the link once its current calls have ended."""
         self.is_retired = True
         self._flush()
 
     def close(self) -> None:
-        """Close it, which cancels its calls."""
+        """Close the link, and cancel its calls."""
         self.is_retired = self._is_closed = True
         self._opened.set()
         if self.link is not None:
             self._close_link(self.link)
 
     def flush_soon(self) -> None:
-        """Send the calls of this iteration."""
+        """Schedule sending the calls of this loop iteration."""
         self.is_flushing = True
         self.loop.call_soon(self._flush)
 
     def look_at(self, due_s: float) -> None:
-        """Set the one timer for all calls: one for each would cost as much as the call."""
+        """Set the timer that all calls share: a timer per call would cost as much as the call."""
         if self._timer is not None:
             self._timer.cancel()
         self._timer, self.due_s = None, due_s
@@ -119,7 +119,7 @@ class SharedLink:
         self._flush()
 
     def _flush(self) -> None:
-        """Send what there is, and close a link that is of no more use."""
+        """Send pending output, and close the link if it is no longer usable."""
         self.is_flushing, link = False, self.link
         if link is None or link.descriptor < 0:
             return
@@ -147,16 +147,16 @@ class AsyncDirect:
     def __init__(self, settings: Settings, address: Address) -> None:
         self._url, self._dialer = address.url, Dialer(settings, address)
         self._links: dict[asyncio.AbstractEventLoop, SharedLink] = {}
-        self._retired: list[SharedLink] = []  # that may still have calls
+        self._retired: list[SharedLink] = []  # retired links that may still have calls
 
     def __del__(self) -> None:
-        for shared in self._links.values():  # their event loops would keep them
+        for shared in self._links.values():  # their event loops would keep them alive
             shared.soon(shared.retire)
 
     async def call(
         self, path: str, request: bytes, until_s: float, needs: Metadata
     ) -> bytes | None:
-        """Return the node's answer, or None if gRPC has to make the call. Raises RegattaError."""
+        """Return the node's response, or None to fall back to gRPC. Raises RegattaError."""
         loop = asyncio.get_running_loop()
         shared = self._links.get(loop)
         if shared is None or shared.is_retired or (shared.link and not shared.link.is_usable()):
@@ -183,11 +183,11 @@ class AsyncDirect:
         raise error_of_call(call, self._url)
 
     async def listen(self, path: str, request: bytes, until_s: float) -> AsyncStream | None:
-        """Leave a watch to gRPC, where all share a connection and each has its own flow control."""
+        """Leave watches to gRPC, where they share a connection with per-stream flow control."""
         return None
 
     def close(self) -> None:
-        """Close all links, which cancels their calls."""
+        """Close all links, and cancel their calls."""
         loop, links = asyncio.get_running_loop(), [*self._links.values(), *self._retired]
         self._links, self._retired = {}, []
         for shared in links:
@@ -197,7 +197,7 @@ class AsyncDirect:
                 shared.soon(shared.close)
 
     def _replace(self, loop: asyncio.AbstractEventLoop) -> SharedLink:
-        """Open a link for an event loop, and forget those that are of no more use."""
+        """Open a link for an event loop, and drop the links that are no longer usable."""
         if old := self._links.pop(loop, None):
             old.retire()
             self._retired.append(old)

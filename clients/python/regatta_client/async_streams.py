@@ -1,4 +1,4 @@
-"""The same as `streams`, for asyncio. A read that is cancelled loses nothing."""
+"""The asyncio version of `streams`. A cancelled read loses no message."""
 
 import asyncio
 from collections.abc import Callable
@@ -13,12 +13,12 @@ read_ahead = 4  # messages
 
 
 class AsyncGrpcStream:
-    """A stream of gRPC's library. A task reads it, because a cancelled read would end the call."""
+    """A stream of the gRPC library. A task reads it, because a cancelled read ends the call."""
 
     def __init__(
         self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
     ) -> None:
-        """*explain* converts an error of gRPC."""
+        """*explain* converts a gRPC error."""
         self._call, self._connection, self._explain = call, connection, explain
         self._received: asyncio.Queue[bytes | BaseException] = asyncio.Queue()
         self._room = asyncio.Semaphore(read_ahead)
@@ -49,7 +49,7 @@ class AsyncGrpcStream:
             self._task.get_loop().call_soon_threadsafe(self._task.cancel)
 
     def abandon(self) -> None:
-        """Leave the connection to the parent of this process."""
+        """Leave the connection to the parent process."""
         forks.inherited.append(self)
 
     async def _receive(self) -> None:
@@ -60,7 +60,7 @@ class AsyncGrpcStream:
     def _finish(self, task: asyncio.Task[None]) -> None:
         self._call.cancel()
         failure = Cancelled("the call was cancelled") if task.cancelled() else task.exception()
-        self._received.put_nowait(failure or Unavailable("the node has ended the call"))
+        self._received.put_nowait(failure or Unavailable("the node closed the stream"))
 
 
 AsyncStream = AsyncGrpcStream  # asyncio has no other kind

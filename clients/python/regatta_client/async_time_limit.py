@@ -1,9 +1,9 @@
-"""The same as `time_limit`, for asyncio."""
+"""The asyncio version of `time_limit`."""
 
 import asyncio
 from typing import Any
 
 
 def time_limit(call: Any, seconds: float) -> asyncio.Timeout:
-    """Raise TimeoutError if the block takes longer. gRPC cancels *call* along with its read."""
+    """Raise TimeoutError if the block exceeds *seconds*. gRPC cancels *call* with its read."""
     return asyncio.timeout(seconds)

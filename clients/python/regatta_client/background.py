@@ -1,4 +1,4 @@
-"""Work beside the program, and others that wait for what it does."""
+"""Runs a job in a background thread, and lets other threads wait for its progress."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -13,7 +13,7 @@ _current: ContextVar["Background | None"] = ContextVar("background", default=Non
 
 
 class Background:
-    """A thread that doesn't keep the program from ending."""
+    """A daemon thread, and a way to wait for its progress."""
 
     restarts_after_fork = True  # a child can start the job again
 
@@ -21,7 +21,7 @@ class Background:
         self._changed = threading.Condition()
 
     def start(self, job: Callable[[], None]) -> None:
-        """Begin with *job*."""
+        """Start *job*."""
         start_thread(self.as_current()(job), "regatta-background")
 
     @contextmanager
@@ -39,7 +39,7 @@ class Background:
 
     @staticmethod
     def check_callback(name: str, callback: object) -> None:
-        """Raise TypeError if the job can't run a callback."""
+        """Raise TypeError if the job cannot run a callback."""
         if callback is None:
             return
         import inspect  # slow to load
@@ -51,14 +51,14 @@ class Background:
         """Run a callback. Raises TypeError if it returns a coroutine, which would never run."""
         if isinstance(result := callback(*arguments), CoroutineType):
             result.close()
-            raise TypeError("the callback has returned a coroutine, which needs AsyncClient")
+            raise TypeError("the callback returned a coroutine, which needs AsyncClient")
 
     def notify(self) -> None:
-        """Have those look again who wait."""
+        """Wake all waiters, which then recheck their conditions."""
         with self._changed:
             self._changed.notify_all()
 
     def wait_for(self, holds: Callable[[], object], timeout_s: float) -> bool:
-        """Return true once *holds* returns something true, or false after that time."""
+        """Return true once *holds* returns a true value, or false after *timeout_s*."""
         with self._changed:
             return bool(self._changed.wait_for(holds, min(timeout_s, threading.TIMEOUT_MAX)))

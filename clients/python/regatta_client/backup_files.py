@@ -1,7 +1,7 @@
-"""The directory of a backup: manifest.json, and the files of tables that it names.
+"""The backup directory: manifest.json, and the table files that it lists.
 
-Tools of the original Regatta write and read the same manifest; ours has more. It is written last
-and replaced in one moment: what it names is there as a whole.
+Go Regatta's tools read and write the same manifest; this one has additional fields. It is written
+last and replaced atomically, so the files that it lists are always complete.
 """
 
 import datetime
@@ -22,13 +22,13 @@ from regatta_client.arguments import listed_names
 MANIFEST = "manifest.json"
 LOCK = "backup.lock"
 piece_bytes = 256 << 10
-name_bytes_max = 200  # of a file's; a longer name of a table is replaced by its hash
+name_bytes_max = 200  # in a file name; a longer table name is replaced by its hash
 SHOWN_BYTE = re.compile(rb"\\x([89a-f][0-9a-f])")
 
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A file of a backup; its name is one in the backup's directory."""
+    """A file of a backup. Its name is relative to the backup directory."""
 
     file_name: str
     md5: str
@@ -36,43 +36,43 @@ class File:
 
 @dataclass(frozen=True, slots=True)
 class SavedTable:
-    """A table as a backup has it."""
+    """The manifest entry of a table."""
 
-    name: str  # bytes that are not UTF-8 as in \\xff
+    name: str  # bytes that are not UTF-8 are escaped as \\xff
     file_name: str
     md5: str
-    # The moment that it is as of, and how many pairs it has; nothing if others have written it.
+    # The table's revision, incarnation and key count; unset in backups written by other tools.
     index: int = 0
     incarnation: str = ""
     key_count: int | None = None
-    taken_ms: int = 0  # when it was taken, in milliseconds since 1970
-    # What has changed since the first file was written, oldest first.
+    taken_ms: int = 0  # when the backup was taken, in Unix milliseconds
+    # The incremental files, oldest first.
     changes: list[File] = field(default_factory=list)
 
     @property
     def files(self) -> list[File]:
-        """All files of the table, in their order."""
+        """All files of the table, in order."""
         return [File(self.file_name, self.md5), *self.changes]
 
 
 def name_of(shown: str) -> bytes:
-    r"""Return a table's name from how nodes show it: bytes that are not UTF-8 are like \xff."""
+    r"""Return a table's raw name. Nodes display bytes that are not UTF-8 as escapes like \xff."""
     return SHOWN_BYTE.sub(lambda found: bytes([int(found[1], 16)]), shown.encode())
 
 
 def now() -> str:
-    """Return the time of day as a manifest has it."""
+    """Return the current time in the manifest's format."""
     return datetime.datetime.now(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def now_ms() -> int:
-    """Return the time of day in milliseconds since 1970."""
+    """Return the current Unix time in milliseconds."""
     return int(time.time() * 1000)
 
 
 @contextmanager
 def locked(directory: Path) -> Iterator[None]:
-    """Let one backup at a time write to a directory. Raises ValueError if one does, or OSError."""
+    """Lock a directory against other backups. Raises ValueError if it is locked, or OSError."""
     path = directory / LOCK
     while True:
         with path.open("a") as file:
@@ -80,8 +80,8 @@ def locked(directory: Path) -> Iterator[None]:
                 fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise ValueError(
-                    f"another backup is being written to {directory}: wait until it has ended, "
-                    "or name another directory"
+                    f"another backup is being written to {directory}: wait until it has finished, "
+                    "or use another directory"
                 ) from None
             if not is_at(path, file.fileno()):
                 continue  # the backup that has just ended removed the file
@@ -93,7 +93,7 @@ def locked(directory: Path) -> Iterator[None]:
 
 
 def is_at(path: Path, descriptor: int) -> bool:
-    """Tell whether a path still leads to an open file."""
+    """Return whether a path still refers to an open file."""
     try:
         return os.path.samestat(path.stat(), os.fstat(descriptor))
     except FileNotFoundError:
@@ -106,14 +106,14 @@ def read_manifest(directory: Path) -> dict[str, SavedTable]:
     try:
         tables = [to_table(one) for one in json.loads(path.read_bytes())["tables"]]
     except FileNotFoundError:
-        raise ValueError(f"no backup is in {directory}: name one that has a {MANIFEST}") from None
+        raise ValueError(f"no backup in {directory}: use a directory with a {MANIFEST}") from None
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
-        raise ValueError(f"{path} is no manifest: {type(error).__name__} {error}") from None
+        raise ValueError(f"invalid manifest {path}: {type(error).__name__} {error}") from None
     return {table.name: table for table in tables}
 
 
 def to_table(found: dict[str, Any]) -> SavedTable:
-    """Return what a manifest says of a table. Raises ValueError, KeyError or TypeError."""
+    """Parse the manifest entry of a table. Raises ValueError, KeyError or TypeError."""
     known = {name: found[name] for name in SavedTable.__slots__ if name in found}
     changes = [File(**one) for one in known.pop("changes", [])]
     table = SavedTable(**known, changes=changes)
@@ -124,15 +124,15 @@ def to_table(found: dict[str, Any]) -> SavedTable:
     ]
     numbers = [table.index, table.key_count or 0, table.taken_ms]
     if {*map(type, texts)} != {str} or {*map(type, numbers)} != {int}:
-        raise TypeError(f"of table {table.name!r}: a text or a number is something else")
+        raise TypeError(f"in table {table.name!r}: a field has the wrong type")
     for file in table.files:
         if Path(file.file_name).name != file.file_name:
-            raise ValueError(f"the file {file.file_name!r} is elsewhere")
+            raise ValueError(f"the file {file.file_name!r} is outside the backup directory")
     return table
 
 
 def write_manifest(directory: Path, started: str, tables: Iterable[SavedTable]) -> None:
-    """Have the backup be these tables, as the last thing that is done here. Raises OSError."""
+    """Commit the backup by atomically replacing its manifest. Raises OSError."""
     content = {"started": started, "finished": now(), "tables": [asdict(one) for one in tables]}
     part = directory / f"{MANIFEST}.part"
     text = json.dumps(content, indent=2, ensure_ascii=False) + "\n"
@@ -145,7 +145,7 @@ def write_manifest(directory: Path, started: str, tables: Iterable[SavedTable]) 
 
 
 def sync(path: Path) -> None:
-    """Have a file, or the names in a directory, reach the disk. Raises OSError."""
+    """Flush a file or a directory to disk. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -154,7 +154,7 @@ def sync(path: Path) -> None:
 
 
 def chosen_tables(directory: Path, names: Iterable[str] | None) -> list[SavedTable]:
-    """Return the tables of those names, or all that a backup has.
+    """Return the named tables of a backup, or all of them.
 
     Raises LookupError if one is missing, ValueError if there is no backup, or OSError.
     """
@@ -167,12 +167,12 @@ def chosen_tables(directory: Path, names: Iterable[str] | None) -> list[SavedTab
 
 
 def files_of(tables: Iterable[SavedTable]) -> set[str]:
-    """Return the names of all files of some tables."""
+    """Return the names of all files of *tables*."""
     return {file.file_name for table in tables for file in table.files}
 
 
 def free_name(table: str, kind: str, taken: set[str]) -> str:
-    """Return the name of a file for a table, which is none of those that are *taken*."""
+    """Return a file name for a table that is not in *taken*."""
     stem = table
     if len(table.encode()) > name_bytes_max:
         stem = hashlib.sha256(table.encode()).hexdigest()
@@ -183,7 +183,7 @@ def free_name(table: str, kind: str, taken: set[str]) -> str:
 
 
 def check_files(directory: Path, table: SavedTable) -> None:
-    """Raise ValueError unless the files of a table are what was written, or OSError."""
+    """Verify the checksums of a table's files. Raises ValueError on a mismatch, or OSError."""
     for file in table.files:
         if md5_of(directory / file.file_name) != file.md5:
             raise ValueError(
@@ -192,7 +192,7 @@ def check_files(directory: Path, table: SavedTable) -> None:
 
 
 def md5(data: bytes = b"") -> Any:
-    """Return the sum that manifests have, which is no matter of security."""
+    """Return an MD5 hash object for manifest checksums, which are not a security measure."""
     return hashlib.md5(data, usedforsecurity=False)
 
 
@@ -203,7 +203,7 @@ def md5_of(path: Path) -> str:
 
 
 def pieces(path: Path, begin: int = 0) -> Iterator[bytes]:
-    """Yield what a file has from *begin* on. Raises OSError."""
+    """Yield a file's contents in chunks, starting at offset *begin*. Raises OSError."""
     with path.open("rb") as file:
         file.seek(begin)
         while piece := file.read(piece_bytes):

@@ -1,4 +1,4 @@
-"""What a watch tells: the changes of a table, and from where another watch can go on."""
+"""The results of a watch: changes of a table, and positions from which a watch can resume."""
 
 import re
 from collections.abc import Iterator
@@ -14,32 +14,32 @@ POSITION = re.compile(r"([0-9]{1,20})(?:-([0-9a-f]{32}))?")
 
 
 class Position(NamedTuple):
-    """How far a table was followed. str() makes text of it, which `since` takes as well."""
+    """A position in a table's history. `since` also accepts its str() form."""
 
-    revision: int  # 0 while the pairs of a state are sent, which can only begin anew
-    incarnation: bytes = b""  # of the table: another one after a restore or a reset
+    revision: int  # 0 while the state is being sent, which cannot be resumed, only restarted
+    incarnation: bytes = b""  # of the table; it changes with a restore or a reset
 
     def __str__(self) -> str:
         return f"{self.revision}-{self.incarnation.hex()}" if self.incarnation else f"{self[0]}"
 
 
 class Change(NamedTuple):
-    """A pair that was written, or a key or a range of keys that was deleted."""
+    """A put of a key, or a deletion of a key or of a range of keys."""
 
     key: bytes
     value: bytes | None  # None: deleted
     revision: int
     # None for a delete. Its create_revision is 0 if the key was deleted since.
     pair: Pair | None
-    # If a range was deleted as a whole: the first key behind it, or b"\0" if it has no end.
+    # If a range was deleted as a whole: the first key after it, or b"\0" if it has no end.
     range_end: bytes | None
-    # A watch that begins there goes on after this change. After one that is not the last of its
-    # revision, all changes of the revision come again.
+    # A watch that starts from this position resumes after this change. If the change is not the
+    # last of its revision, all changes of that revision are delivered again.
     position: Position
-    expired: bool = False  # it was deleted because its time to live had passed
+    expired: bool = False  # the key was deleted because its TTL ran out
 
     def concerns(self, key: bytes) -> bool:
-        """Tell whether it has changed a key."""
+        """Return whether this change affects *key*."""
         return includes((self.key, self.range_end or b""), key)
 
 
@@ -49,17 +49,17 @@ class Update(NamedTuple):
     | kind | meaning |
     |---|---|
     | changes | all changes of one revision |
-    | state-begin | the pairs of the table follow: what was known before no longer counts |
-    | state | some pairs of it, and changes that were made meanwhile: both in their order |
-    | state-end | the pairs are complete, as of the position |
+    | state-begin | the table's current keys follow; discard everything received before |
+    | state | some of those keys, and changes that were made meanwhile, each in order |
+    | state-end | the state is complete as of the position |
     | progress | there are no other changes up to the position |
-    | interrupted | the node has failed for the reason `error`; the watch goes on at the next one |
+    | interrupted | the node failed with `error`; the watch resumes at the next node |
     """
 
     kind: Literal["changes", "state-begin", "state", "state-end", "progress", "interrupted"]
     position: Position
     changes: tuple[Change, ...] = ()
-    lag_s: float | None = None  # of progress: everything written so long ago has come
+    lag_s: float | None = None  # for progress: all writes older than this have been delivered
     error: RegattaError | None = None
 
 
@@ -69,11 +69,11 @@ class Reader:
     def __init__(self, request: WatchRequest) -> None:
         self._request = request
         self._is_in_state = False
-        self._begun: list[Any] = []  # changes of a revision that has more of them
+        self._begun: list[Any] = []  # changes of a revision that is not complete yet
 
     @property
     def position(self) -> Position:
-        """How far the updates go."""
+        """The position after the updates read so far."""
         return Position(self._request.since_revision, self._request.incarnation)
 
     def interrupt(self, error: RegattaError) -> Update:
@@ -82,12 +82,12 @@ class Reader:
         return Update("interrupted", self.position, error=error)
 
     def rewind(self, position: Position) -> None:
-        """Go back to an earlier position, from which the call begins again."""
+        """Go back to an earlier position, from which the call restarts."""
         self._request.since_revision, self._request.incarnation = position
         self._is_in_state, self._begun = False, []
 
     def read(self, response: WatchResponse) -> Iterator[Update]:
-        """Yield what a response says."""
+        """Yield the updates in a response."""
         before = self.position
         self._advance(response)
         after = self.position
@@ -139,7 +139,7 @@ def revision_of(message: Any) -> int:
 
 
 def to_change(message: Any, position: Position) -> Change:
-    """Return what a message of type Change has."""
+    """Convert a Change message."""
     if message.HasField("put"):
         return to_put(message.put, position)
     range_end = message.range_end or None
@@ -149,19 +149,19 @@ def to_change(message: Any, position: Position) -> Change:
 
 
 def to_put(message: Any, position: Position) -> Change:
-    """Return the change that has made a pair, which is a message of type KeyValue."""
+    """Convert a KeyValue message to the change that wrote it."""
     pair = to_pair(message)
     return Change(pair.key, pair.value, pair.mod_revision, pair, None, position)
 
 
 def to_position(since: int | str | Position | None) -> Position:
-    """Return the position that was given, revision 0 for none. Raises ValueError or TypeError."""
+    """Convert *since* to a Position, with revision 0 for None. Raises ValueError or TypeError."""
     if since is None or isinstance(since, Position):
         return since or Position(0)
     if isinstance(since, str):
         match = POSITION.fullmatch(since)
         if match is None:
-            raise ValueError(f"`since` has no position: {since!r:.60}")
+            raise ValueError(f"`since` is not a valid position: {since!r:.60}")
         return Position(int(match[1]), bytes.fromhex(match[2] or ""))
     if not hasattr(since, "__index__"):
         raise wrong_type("since", "a revision or a position", since)

@@ -6,5 +6,5 @@ monotonic = time.monotonic
 
 
 def sleep(seconds: float) -> None:
-    """Sleep as `time.sleep` does now: gevent may replace it after this module was loaded."""
+    """Call the current `time.sleep`: gevent may replace it after this module was loaded."""
     time.sleep(seconds)

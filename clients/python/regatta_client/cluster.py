@@ -1,33 +1,33 @@
-"""What nodes say of themselves and of their tables."""
+"""Status information about nodes, tables and replication."""
 
 from typing import Any, NamedTuple
 
 
 class TableInfo(NamedTuple):
-    """A table by its name and the id of its Raft group."""
+    """The name of a table and the ID of its Raft group."""
 
     name: str
     id: str
 
 
 class TableStatus(NamedTuple):
-    """A table as one node has it."""
+    """The status of one node's replica of a table."""
 
     log_bytes: int
     data_bytes: int
-    leader: str  # id of the node that leads it, "0" if none is known
+    leader: str  # node ID of the Raft leader, "0" if unknown
     term: int
     committed_index: int
     applied_index: int
 
 
 class Status(NamedTuple):
-    """How one node is."""
+    """The status of one node."""
 
     id: str
     version: str
     tables: dict[str, TableStatus]
-    errors: list[str]  # what is wrong with a table, a line for each
+    errors: list[str]  # one line for each table that has a problem
 
 
 class Member(NamedTuple):
@@ -40,67 +40,67 @@ class Member(NamedTuple):
 
 
 class MemberStatus(NamedTuple):
-    """A node of a cluster whose members change, and how far the tables have followed."""
+    """A cluster member, and the progress of its membership change across the tables."""
 
     id: int
-    address: str  # where other nodes call it
+    address: str  # its Raft address
     client_url: str
     name: str
     version: str
     role: str  # "voter", "learner" or "leaving"
-    replaces: int  # id of the member whose place it takes, 0 for none
-    is_there: bool  # it was heard of lately
+    replaces: int  # ID of the member that it replaces, 0 for none
+    is_there: bool  # it is up: it was heard from recently
     table_count: int
-    # Tables, and the catalogue, that are still to take it in, or to let go of it.
+    # Tables, including the catalogue, that have not yet added or removed this member.
     unfinished_count: int
-    unfinished: list[str]  # names of some of these
+    unfinished: list[str]  # the names of some of them
     waits_for: str
     led_count: int  # tables that it leads
-    # Of the tables that are being copied to it: how much is there, and how much they have.
+    # Snapshot transfers to this member: the bytes received so far, and the total.
     copied_bytes: int
     copying_bytes: int
-    # Only what the node that is asked says of itself.
+    # Set only for the node that responded.
     problem: str  # why it is not ready
     disk_free_bytes: int
     disk_bytes: int
-    is_drained: bool  # it leads no table until it is taken back
+    is_drained: bool  # it leads no table until the drain is undone
 
 
 class FollowedTable(NamedTuple):
-    """A table that follows one of another cluster."""
+    """A table that is replicated from the leader cluster."""
 
     name: str
     revision: int
-    leader_revision: int  # 0 if it isn't known
-    lag_s: float  # it has all that the leader had acknowledged so long ago
-    waits_for: str  # why it is not followed now; empty if it is
+    leader_revision: int  # 0 if unknown
+    lag_s: float  # it has every write that the leader cluster acknowledged this long ago
+    waits_for: str  # why replication has stopped; empty while it runs
 
 
 class Follower(NamedTuple):
-    """A node of another cluster that follows this one, or one below it."""
+    """A node of another cluster that follows this cluster, directly or indirectly."""
 
-    client: str  # where it calls from, and the name in its certificate
-    table_count: int  # whose changes it gets
+    client: str  # its remote address, and the name in its certificate
+    table_count: int  # tables that it replicates
     cluster: str  # the same for all nodes of one cluster
-    depth: int  # 1 if it follows this node, 2 if it follows the last one with 1, and so on
+    depth: int  # 1 for a direct follower, 2 for a follower of the preceding entry with 1, and so on
     lag_s: float  # of the table that is furthest behind
-    stopped_count: int  # of tables that wait for a person
-    silent_s: float  # for how long it has not reported; 0 if it does
+    stopped_count: int  # tables that need operator intervention
+    silent_s: float  # time since its last report; 0 while it reports
 
 
 class ReplicationStatus(NamedTuple):
-    """Whom a node follows, and who follows it."""
+    """A node's leader cluster, and its followers."""
 
-    leader: str  # empty if it is no follower
-    problem: str  # why it is not connected to the leader, or that it was replaced; else empty
-    lag_s: float  # of tables that lack nothing that the node knows of
+    leader: str  # empty unless the node is in a follower cluster
+    problem: str  # why it is disconnected from the leader, or that it was replaced; else empty
+    lag_s: float  # of tables that have all changes that the node knows of
     tables: list[FollowedTable]
     followers: list[Follower]
-    is_promoted: bool  # it takes the writes in the place of a cluster that it has followed
+    is_promoted: bool  # it accepts writes in place of the cluster that it used to follow
 
 
 def to_replication(message: Any) -> ReplicationStatus:
-    """Return what a message of type ReplicationStatusResponse has."""
+    """Convert a ReplicationStatusResponse message."""
     tables = [
         FollowedTable(one.name, one.revision, one.leader_revision, one.lag_ms / 1000, one.waits_for)
         for one in message.tables
@@ -117,7 +117,7 @@ def to_replication(message: Any) -> ReplicationStatus:
 
 
 def to_status(message: Any) -> Status:
-    """Return what a message of type StatusResponse has."""
+    """Convert a StatusResponse message."""
     tables = {
         name: TableStatus(
             *(table.logSize, table.dbSize, table.leader),
@@ -129,11 +129,11 @@ def to_status(message: Any) -> Status:
 
 
 def to_member(message: Any) -> Member:
-    """Return what a message of type Member has."""
+    """Convert a Member message."""
     return Member(message.id, message.name, list(message.peerURLs), list(message.clientURLs))
 
 
 def to_member_status(message: Any) -> MemberStatus:
-    """Return what a message of type MemberStatus has."""
+    """Convert a MemberStatus message."""
     fields = {name: getattr(message, name) for name in MemberStatus._fields}
     return MemberStatus(**fields)._replace(unfinished=list(message.unfinished))

@@ -1,4 +1,4 @@
-"""The compiled modules, which not every installation has, and what takes their place."""
+"""Selects the compiled modules if they are installed, and the pure Python fallback otherwise."""
 
 import importlib
 import os
@@ -6,10 +6,10 @@ from contextlib import suppress
 
 from regatta_client import messages
 
-VARIABLE = "REGATTA_CLIENT_GRPC"  # 1 has gRPC make all calls
+VARIABLE = "REGATTA_CLIENT_GRPC"  # set to 1 to send all calls through the gRPC library
 
-codec = messages  # the functions that both modules have
+codec = messages  # or its compiled counterpart, with the same encode_* and decode_* functions
 if os.environ.get(VARIABLE, "").lower() not in ("1", "true", "yes"):
-    with suppress(ImportError):  # it was installed without a compiler, or for another system
+    with suppress(ImportError):  # installed without a compiler, or for another system
         codec = importlib.import_module("regatta_client._messages")
 is_used = codec is not messages

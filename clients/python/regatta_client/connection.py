@@ -1,4 +1,4 @@
-"""A connection to a node, and whether it still brings answers."""
+"""A gRPC channel to a node, with detection of dead connections."""
 
 import math
 from collections.abc import Iterator
@@ -13,13 +13,13 @@ from regatta_client.settings import connect_timeout_s, silent_s_max
 
 
 class Connection:
-    """A channel of gRPC.
+    """A gRPC channel.
 
-    A proxy or a firewall may forget a connection without a word. gRPC takes a minute to notice.
+    A proxy or a firewall may silently drop a connection. gRPC takes a minute to notice.
     """
 
     def __init__(self, channel: Any, loop: Any, *, is_only: bool) -> None:
-        """*loop* is the event loop that alone may use it, or None where calls block.
+        """*loop* is the only event loop that may use the channel, or None in the blocking client.
 
         *is_only* says that the client has no other address.
         """
@@ -32,7 +32,7 @@ class Connection:
         # After a failed lookup, a channel keeps the old addresses of a name for up to two minutes.
         # A new channel makes calls wait while it connects, which is worse if other nodes can serve.
         self._stale_texts = NOT_SENT if is_only else NOT_RESOLVED
-        self._asked_s = math.inf  # when the first call began since the last answer
+        self._asked_s = math.inf  # when the first call since the last response began
 
     def __del__(self) -> None:
         loop, channel = self.loop, self.channel
@@ -41,9 +41,9 @@ class Connection:
                 loop.call_soon_threadsafe(lambda: loop.create_task(channel.close()))
 
     def method(self, kind: str, path: str, answer: type[Message] | None) -> Any:
-        """Return what calls a method of the node; *kind* is what gRPC calls such methods.
+        """Return a callable for an RPC; *kind* is gRPC's name for its type, like "unary_unary".
 
-        Without the type of an *answer*, it takes and returns encoded messages.
+        If the response type *answer* is None, the callable takes and returns encoded messages.
         """
         self._asked_s = min(self._asked_s, clock.monotonic())
         method = self._methods.get(path)
@@ -53,12 +53,12 @@ class Connection:
         return method
 
     def note_answer(self) -> None:
-        """Take note of an answer."""
+        """Record that a response has arrived."""
         self._asked_s = math.inf
 
     def note_failure(self, failure: BaseException) -> None:
-        """Take note of why a call has ended: an error of gRPC, or its caller has given up."""
-        details = getattr(failure, "details", None)  # which errors of gRPC have
+        """Record why a call ended: with a gRPC error, or because its caller gave up."""
+        details = getattr(failure, "details", None)  # only gRPC errors have it
         text, now_s = OUT_OF_TIME if details is None else details() or "", clock.monotonic()
         if text == OUT_OF_TIME:
             self.is_lost |= now_s - self._asked_s >= silent_s_max
@@ -69,7 +69,7 @@ class Connection:
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """Take note of how the call in this block ends."""
+        """Record the outcome of the call in this block."""
         try:
             yield
             self.note_answer()

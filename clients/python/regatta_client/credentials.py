@@ -1,4 +1,4 @@
-"""The files that name an authority, or who the client is."""
+"""Reads the CA certificate, and the client's certificate and private key."""
 
 from pathlib import Path
 
@@ -8,19 +8,19 @@ CERTIFICATE, KEY = "certificate", "private key"
 
 
 def read(path: str | Path | None, name: str, wanted: str) -> bytes | None:
-    """Return what is *wanted* of the file that the argument called *name* gives, if it does.
+    """Return the *wanted* PEM blocks of the file in argument *name*, or None without a path.
 
-    Raises OSError if it can't be read, and ValueError with what to do if that is not in it.
+    Raises OSError if the file cannot be read, and ValueError with a remedy if it lacks them.
     """
     if path is None:
         return None
     if isinstance(path, bytes) or "-----BEGIN" in str(path):
-        raise TypeError(f"`{name}` takes the path of a file, and not what is in it")
+        raise TypeError(f"`{name}` must be the path of a file, not its contents")
     file = PemFile(Path(path))
     if fault := file.fault(wanted):
         raise ValueError(f"`{name}`: {path} {fault}")
     found = "".join(file.certificates if wanted == CERTIFICATE else file.keys[:1])
     if "ENCRYPTED" in found:
-        remedy = f"`openssl pkey -in {path} -out NEW` writes it without one"
+        remedy = f"decrypt it with `openssl pkey -in {path} -out NEW`"
         raise ValueError(f"`{name}`: {path} is encrypted with a passphrase: {remedy}")
     return found.encode()

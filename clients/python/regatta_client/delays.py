@@ -2,8 +2,8 @@
 
 from regatta_client.pb.regatta_pb2 import WatchResponse
 
-drift = 2e-4  # by which a node's clock may run slower than the client's
-waited_s_min = 0.001  # for a response, which shows that the buffers were empty
+drift = 2e-4  # the fraction by which a node's clock may run slower than the client's
+waited_s_min = 0.001  # waiting this long for a response shows that the buffers were empty
 
 
 class Delays:
@@ -13,7 +13,7 @@ class Delays:
     """
 
     def __init__(self, begun_s: float) -> None:
-        self._sent_s = begun_s  # of the last response, on the client's clock
+        self._sent_s = begun_s  # when the last response was sent, on the client's clock
         self._clock_ms: int | None = None
 
     def measure(self, response: WatchResponse, asked_s: float, now_s: float) -> float:

@@ -1,4 +1,4 @@
-"""Opens links, in threads: a caller may give up before a name is resolved or a node answers."""
+"""Opens links in threads, so that a caller can give up during name resolution or a handshake."""
 
 import socket
 import threading
@@ -14,17 +14,17 @@ from regatta_client.errors import NoConnection, no_connection
 from regatta_client.green import start_thread
 from regatta_client.settings import Settings, answer_bytes_max, connect_timeout_s
 
-next_place_s = 0.25  # after which the next address of a name is tried, too, as RFC 8305 suggests
-avoid_s = 60.0  # an address that has failed is tried after the others for so long
-retry_s = 10.0  # after which a link is tried again, where gRPC has taken over
-# Of errors of several addresses, the first of these is told.
+next_place_s = 0.25  # delay before also trying a name's next address, as RFC 8305 suggests
+avoid_s = 60.0  # for this long, an address that has failed is tried last
+retry_s = 10.0  # delay before trying a link again after a fallback to gRPC
+# If several addresses fail, the error that comes first in this list is reported.
 TOLD = (TimeoutError, ConnectionRefusedError, PermissionError, FileNotFoundError)
 
 Place = tuple[int, Any]  # the family and the address of a socket
 
 
 class Socket(socket.socket):
-    """Is closed without a warning if a client is not closed, as gRPC's are."""
+    """A socket that, like gRPC's, closes without a warning if the client is never closed."""
 
     def __del__(self) -> None:
         self.close()
@@ -35,17 +35,17 @@ class HandshakeError(OSError):
 
 
 class Dial:
-    """A try to open a link. If it ends without a link and without an error, gRPC has to try."""
+    """An attempt to open a link. If it yields neither a link nor an error, fall back to gRPC."""
 
     def __init__(self) -> None:
         self.link: Link | None = None
-        self.place: Place | None = None  # of the link
+        self.place: Place | None = None  # the address that the link is connected to
         self.error: NoConnection | None = None
         self.ended = threading.Event()
 
     def result(self) -> Link | None:
-        """Return the link, once the try has ended. Raises NoConnection."""
-        if self.error is not None:  # a new one, since each caller may change it
+        """Return the link after the attempt has ended. Raises NoConnection."""
+        if self.error is not None:  # raise a copy, since each caller may modify it
             raise NoConnection(self.error.text, self.error.address, self.error.remedy)
         return self.link
 
@@ -92,8 +92,8 @@ class Race:
 class Dialer:
     """Opens links to one node.
 
-    Where more is wrong than that nobody answers, as with a certificate, it leaves the node to gRPC
-    for a while. So a client reaches the same nodes with links and without, and tells the same.
+    For any failure other than an unreachable node, such as a bad certificate, it falls back to gRPC
+    for a while. Both transports therefore reach the same nodes and report the same errors.
     """
 
     def __init__(self, settings: Settings, address: Address) -> None:
@@ -108,7 +108,7 @@ class Dialer:
         self._failed_s = recent | {place: now_s}  # replaced, since other threads read it
 
     def dial(self, on_end: Callable[[], object] = lambda: None) -> Dial:
-        """Begin to open a link. *on_end* is called in another thread."""
+        """Start opening a link. *on_end* is called in another thread."""
         dial = Dial()
         in_thread(partial(self._run, dial, on_end))
         return dial
@@ -118,14 +118,14 @@ class Dialer:
             dial.link, dial.place = self._open()
         except NoConnection as error:
             dial.error = error
-        except (OSError, ValueError, ImportError):  # a Python may lack `ssl`
+        except (OSError, ValueError, ImportError):  # Python may be built without `ssl`
             self.paused_until_s = clock.monotonic() + retry_s
         finally:
             dial.ended.set()
             on_end()
 
     def _open(self) -> tuple[Link, Place]:
-        """Return a link and its place. Raises NoConnection, or OSError if gRPC has to try."""
+        """Return a link and its address. Raises NoConnection, or OSError to fall back to gRPC."""
         failed_s, since_s = self._failed_s, clock.monotonic() - avoid_s
         places = list(dict.fromkeys(places_of(self.address)))
         places.sort(key=lambda place: max(failed_s.get(place, since_s), since_s))
@@ -162,7 +162,7 @@ class Dialer:
         tls = None
         if self.address.encrypted:
             from regatta_client.tls import (
-                Tls,  # `ssl` takes a while to load
+                Tls,  # `ssl` is slow to load
                 context_for,
             )
 
@@ -191,7 +191,7 @@ def in_thread(job: Callable[[], None]) -> None:
 
 
 def headers_for(address: Address, token: str | None) -> list[tuple[str, str]]:
-    """Return the headers that all calls to a node have."""
+    """Return the headers common to all calls to a node."""
     return [
         (":method", "POST"),
         (":scheme", "https" if address.encrypted else "http"),
@@ -203,20 +203,20 @@ def headers_for(address: Address, token: str | None) -> list[tuple[str, str]]:
 
 
 def places_of(address: Address) -> list[Place]:
-    """Return the families and addresses of sockets at which a node may be. Raises OSError."""
+    """Resolve a node's address to socket families and addresses. Raises OSError."""
     if address.is_socket:
         return [(socket.AF_UNIX, address.target.removeprefix("unix:"))]
     port = int(address.port)
     if port >> 16:
-        raise ValueError("no port")  # getaddrinfo would take its lower bits
-    if address.host.lower() == "localhost":  # both, even if the system lists only one
+        raise ValueError("invalid port")  # getaddrinfo would use its lower 16 bits
+    if address.host.lower() == "localhost":  # IPv4 and IPv6, even if the system lists only one
         return [(socket.AF_INET, ("127.0.0.1", port)), (socket.AF_INET6, ("::1", port))]
     found = socket.getaddrinfo(address.host.encode("ascii"), port, type=socket.SOCK_STREAM)
     return [(family, place) for family, *_, place in found]
 
 
 def connect(place: Place) -> Socket:
-    """Return a connection to a place. Raises OSError."""
+    """Return a socket that is connected to *place*. Raises OSError."""
     family, socket_address = place
     made = Socket(family)
     made.settimeout(connect_timeout_s)
@@ -235,7 +235,7 @@ def peer_of(connected: Socket, address: Address) -> Address:
 
 
 def time_left_s(until_s: float) -> float:
-    """Return the time until then. Raises TimeoutError if there is none."""
+    """Return the time left until *until_s*. Raises TimeoutError if it has passed."""
     if (left_s := until_s - clock.monotonic()) <= 0:
         raise TimeoutError("timed out")
     return left_s

@@ -12,21 +12,21 @@ from regatta_client.link_stream import LinkStream
 from regatta_client.settings import Metadata, Settings
 
 idle_max = 64  # links that are kept for later calls
-streams_max = 128  # on links of their own; further ones share a connection of gRPC
+streams_max = 128  # streams with their own link; further ones share a gRPC connection
 
 
 class Direct:
-    """The links to a node. It needs no lock, since a link is in one place at a time."""
+    """The links to a node. No lock is needed, since each link has one owner at a time."""
 
     def __init__(self, settings: Settings, address: Address) -> None:
         self._url, self._dialer = address.url, Dialer(settings, address)
         self._links: dict[Link, Place | None] = {}
-        self._idle: list[Link] = []  # the last one was used last
+        self._idle: list[Link] = []  # most recently used last
         self._streaming: set[Link] = set()
-        self._dials: list[Dial] = []  # whose callers have given up
+        self._dials: list[Dial] = []  # connection attempts whose callers have given up
 
     def call(self, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes | None:
-        """Return the node's answer, or None if gRPC has to make the call. Raises RegattaError."""
+        """Return the node's response, or None to fall back to gRPC. Raises RegattaError."""
         link = self._take() or self._open(until_s)
         if link is None:
             return None
@@ -37,10 +37,8 @@ class Direct:
             raise
         answer = call.answer
         if answer is None and link.is_silent():
-            self._dialer.avoid(self._links.get(link))
-            self._drop(link)
-            self._drop_idle()  # a proxy has probably forgotten them, too
-        # The rest of a request must not be sent long after its time is over.
+            self._take_back(link, is_lost=True)
+        # The rest of _take_back() is inlined, to save a function call on every request.
         elif link.has_unsent or len(self._idle) >= idle_max:
             self._drop(link)
         else:
@@ -50,31 +48,33 @@ class Direct:
         raise error_of_call(call, self._url)
 
     def listen(self, path: str, request: bytes, until_s: float) -> LinkStream | None:
-        """Begin a streaming call, or return None if gRPC has to. Raises RegattaError."""
+        """Start a streaming call, or return None to fall back to gRPC. Raises RegattaError."""
         if len(self._streaming) >= streams_max:
             return None
         link = self._take() or self._open(until_s)
-        if link is None and uses_eventlet():  # gRPC can't take over, and the node may be restarting
+        if link is None and uses_eventlet():  # gRPC cannot take over; the node may be restarting
             self._dialer.paused_until_s = 0.0
             remedy = "Check the address and the certificates."
-            raise NoConnection(f"the handshake with {self._url} has failed", self._url, remedy)
+            raise NoConnection(f"the handshake with {self._url} failed", self._url, remedy)
         if link is None:
             return None
         self._streaming.add(link)
         return LinkStream(link, path, request, self._url, self._take_back)
 
     def _take_back(self, link: Link, *, is_lost: bool) -> None:
+        """Return a link to the pool, or close it if it must not be reused."""
         self._streaming.discard(link)
         if is_lost:
             self._dialer.avoid(self._links.get(link))
-            self._drop_idle()  # they lead to the same node
+            self._drop_idle()  # they lead to the same node, or a proxy has dropped them, too
+        # The unsent rest of a request must not go out long after its timeout.
         if is_lost or link.session.is_leaving or link.has_unsent or len(self._idle) >= idle_max:
             self._drop(link)
         else:
             self._idle.append(link)
 
     def close(self) -> None:
-        """Close all links, which cancels the calls of other threads."""
+        """Close all links, and cancel the calls of other threads."""
         self._dials.clear()
         self._drop_idle()
         for link in list(self._links):
@@ -89,12 +89,12 @@ class Direct:
         return link
 
     def _open(self, until_s: float) -> Link | None:
-        """Return a new link, or None if gRPC has to try. Raises RegattaError."""
+        """Return a new link, or None to fall back to gRPC. Raises RegattaError."""
         if clock.monotonic() < self._dialer.paused_until_s:
             return None
         dial = self._take_dial() or self._dialer.dial()
         if not dial.ended.wait(until_s - clock.monotonic()):
-            self._dials.append(dial)  # the node may be further away than a call may take
+            self._dials.append(dial)  # connecting may take longer than the timeout of one call
             raise unsent(DeadlineExceeded(OUT_OF_TIME, self._url))
         link = dial.result()
         if link is not None:

@@ -8,16 +8,16 @@ from regatta_client.pb.regatta_pb2 import WatchResponse
 from regatta_client.sorted_keys import SortedKeys
 
 KEY_AND_VALUE = attrgetter("key", "value")
-steps_at_once = 1000  # until other threads and tasks get their turn
+steps_at_once = 1000  # before yielding to other threads and tasks
 
 Changes = deque[tuple[bytes, bytes | None]]  # keys with their new values, or None
 
 
 class Draft:
-    """The difference between *base*, which it leaves alone, and a later state of the table."""
+    """The difference between *base*, which is not modified, and a later state of the table."""
 
     def __init__(self, base: dict[bytes, bytes], keys: SortedKeys, *, lists_changes: bool) -> None:
-        """*keys* are those of *base*, and are changed at once."""
+        """*keys* are the sorted keys of *base*, and are updated immediately."""
         self.keys = keys
         self.written: dict[bytes, bytes] = {}
         self.deleted: set[bytes] = set()  # keys of base
@@ -25,11 +25,11 @@ class Draft:
         self._base = base
 
     def add(self, response: WatchResponse) -> Iterator[None]:
-        """Add the changes and pairs of a response. Yield whenever others should get their turn."""
+        """Add the changes and keys of a response. Yield periodically, to let others run."""
         base, written, deleted = self._base, self.written, self.deleted
         for number, change in enumerate(response.changes, 1):
             put = change.put
-            if key := put.key:  # which is empty in a delete
+            if key := put.key:  # empty in a delete
                 if key in deleted:
                     deleted.remove(key)
                     self.keys.add(key)
@@ -44,7 +44,7 @@ class Draft:
                         yield
             if number % steps_at_once == 0:
                 yield
-        if response.pairs:  # of a state, in order
+        if response.pairs:  # part of a state, in key order
             pairs = dict(map(KEY_AND_VALUE, response.pairs))
             self.keys.extend(list(pairs))
             written.update(pairs)
@@ -60,7 +60,7 @@ class Draft:
 def list_differences(
     old: dict[bytes, bytes], new: dict[bytes, bytes], changes: Changes
 ) -> Iterator[None]:
-    """Append to *changes* what turns *old* into *new*. Yield as Draft.add() does."""
+    """Append the differences between *old* and *new* to *changes*. Yield like Draft.add()."""
     for number, key in enumerate(old, 1):
         if key not in new:
             changes.append((key, None))

@@ -1,4 +1,4 @@
-"""What can go wrong, as one class for each gRPC code that a node answers with."""
+"""The client's exceptions, with one class for each gRPC status code that a node returns."""
 
 import re
 from collections.abc import Iterator
@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from regatta_client._calls import Call
 
-OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # as a node writes it
+OLDEST = re.compile("no longer known, the oldest is ([0-9]+)")  # matches the node's message
 
 
 class RegattaError(Exception):
-    """Base of all errors that a node answers with; str() is one line."""
+    """Base class of all errors that a node returns. str() is a single line."""
 
-    code = "UNKNOWN"  # as gRPC calls it
+    code = "UNKNOWN"  # the name of the gRPC status code
     _is_unsent = False  # the request is known not to have reached a node
     _is_by_proxy = False  # a proxy has lost the node's response, and may have other nodes
 
     def __init__(self, text: str, address: str = "", remedy: str = "") -> None:
         super().__init__(text)
-        self.text = text  # as the node says it
-        self.address = address  # that was asked
-        self.remedy = remedy  # what to do, where that is known
+        self.text = text  # the node's message
+        self.address = address  # of the node that received the request
+        self.remedy = remedy  # what to do, if known
 
     def __str__(self) -> str:
         asked = f" ({self.code} from {self.address})" if self.address else ""
@@ -30,68 +30,68 @@ class RegattaError(Exception):
 
 
 class Cancelled(RegattaError):
-    """The call was ended before it was answered."""
+    """The call was cancelled before its response arrived."""
 
     code = "CANCELLED"
 
 
 class InvalidArgument(RegattaError):
-    """The request is wrong, whatever the tables hold."""
+    """The request is invalid, regardless of the stored data."""
 
     code = "INVALID_ARGUMENT"
 
 
 class DeadlineExceeded(RegattaError):
-    """The call took longer than its time limit; a write may still take effect."""
+    """The call timed out; a write may still take effect."""
 
     code = "DEADLINE_EXCEEDED"
 
 
 class NotFound(RegattaError):
-    """There is no such table."""
+    """The table does not exist."""
 
     code = "NOT_FOUND"
 
 
 class KeyNotFound(NotFound, KeyError):
-    """`table[key]` was asked for a key that the table doesn't have."""
+    """The key in `table[key]` does not exist."""
 
 
 class PermissionDenied(RegattaError):
-    """The node knows the caller, who has no right to this."""
+    """The caller is authenticated, but lacks the required permission."""
 
     code = "PERMISSION_DENIED"
 
 
 class ResourceExhausted(RegattaError):
-    """The request or its answer is too large, or the node's disk or memory is nearly full."""
+    """The request or its response is too large, or the node's disk or memory is nearly full."""
 
     code = "RESOURCE_EXHAUSTED"
 
 
 class FailedPrecondition(RegattaError):
-    """The request can't be done as things are; a key or a value is too long, for one."""
+    """The request cannot be run in the current state, or a key or a value is too long."""
 
     code = "FAILED_PRECONDITION"
 
 
 class Aborted(RegattaError):
-    """Something else came first: look again before trying anew."""
+    """The request conflicted with another change: read the current state before retrying."""
 
     code = "ABORTED"
 
 
 class OutOfRange(RegattaError):
-    """The changes that a watch was to begin with are no longer known, or the table is another one.
+    """The changes at which a watch should start are no longer known, or the table was replaced.
 
-    With `state=True` a watch goes on with the pairs that the table has now.
+    With `state=True` a watch continues with the table's current keys instead.
     """
 
     code = "OUT_OF_RANGE"
 
     @property
     def oldest(self) -> int | None:
-        """The oldest revision that a watch can begin with, after a gap; None for another table."""
+        """The oldest revision that a watch can start from; None if the table was replaced."""
         found = OLDEST.search(self.text)
         return int(found[1]) if found else None
 
@@ -103,7 +103,7 @@ class Unimplemented(RegattaError):
 
 
 class Internal(RegattaError):
-    """A fault of the node, which its log explains."""
+    """An internal error of the node. See its log."""
 
     code = "INTERNAL"
 
@@ -122,7 +122,7 @@ class RevisionMissing(Unavailable):
 
 
 class NoConnection(Unavailable):
-    """The node can't be reached, so that nothing was written."""
+    """The node is unreachable, so nothing was written."""
 
     def __str__(self) -> str:
         return f"{self.text}. {self.remedy}"
@@ -133,7 +133,7 @@ class NotAccepted(NoConnection):
 
 
 class NoRoute(Unimplemented, Unavailable):
-    """A proxy has no route for the call. That may pass: Traefik has none while it starts."""
+    """A proxy has no route for the call. This may be transient, as while Traefik starts."""
 
 
 class DataLoss(RegattaError):
@@ -143,7 +143,7 @@ class DataLoss(RegattaError):
 
 
 class Unauthenticated(RegattaError):
-    """The call brings no token or certificate that the node knows."""
+    """The call has no token or certificate that the node accepts."""
 
     code = "UNAUTHENTICATED"
 
@@ -157,7 +157,7 @@ BY_CODE = {
     )
 }
 
-# The names of gRPC's codes, in the order of their numbers.
+# The names of the gRPC status codes, indexed by number.
 CODES = (
     *("OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND"),
     *("ALREADY_EXISTS", "PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION"),
@@ -165,22 +165,22 @@ CODES = (
     "UNAUTHENTICATED",
 )
 
-UNREADABLE = "the answer can't be decoded: is it a node of Regatta that has sent it?"
-OUT_OF_TIME = "Deadline Exceeded"  # as gRPC says it; a node says more
+UNREADABLE = "cannot decode the response: is the server a Regatta node?"
+OUT_OF_TIME = "Deadline Exceeded"  # gRPC's text; a node's text is more detailed
 CLOSED = "the client was closed"
 
-# The beginning of a node's text if it lacks a revision.
+# The prefix of a node's message if it lacks a revision.
 HAS_REVISION = "this node has revision "
 
-# The beginnings of gRPC's texts for calls that were not sent for lack of a connection.
+# The prefixes of gRPC's messages for calls that were not sent because there was no connection.
 NOT_RESOLVED = ("errors resolving", "DNS resolution failed")
 NOT_SENT = ("failed to connect to all addresses", *NOT_RESOLVED)
 
-# The beginnings of its texts for connections that ended before the answer came.
+# The prefixes of gRPC's messages for connections that ended before the response arrived.
 BROKEN = ("Stream removed", "Socket closed", "recvmsg:", "sendmsg:", "keepalive")
 
-# The beginnings of the texts that both transports make up if no gRPC status arrives. Their codes
-# say nothing: a node that dies is INTERNAL behind nginx, and UNKNOWN or CANCELLED behind HAProxy.
+# The prefixes of the messages that both transports generate if no gRPC status arrives. Their codes
+# mean nothing: a node that dies is INTERNAL behind nginx, and UNKNOWN or CANCELLED behind HAProxy.
 RESET = r"(?:Stream removed.*)?Received RST_STREAM with error code ([0-9]+)"
 HTTP_STATUS = r"(?:Stream removed.*)?Received http2 header with status: (-?[0-9]+)"
 NO_TRAILERS = (
@@ -199,13 +199,13 @@ DOUBTFUL = ("CANCELLED", "UNKNOWN", "DEADLINE_EXCEEDED", "INTERNAL", "UNAVAILABL
 REJECTIONS: dict[int, tuple[type[RegattaError], str, str]] = {
     400: (
         Internal,
-        "a proxy has rejected the request as invalid",
+        "a proxy rejected the request as invalid",
         "Does it require a client certificate, or is the token too long for it? See its log.",
     ),
     401: (Unauthenticated, "a proxy requires other credentials", "Check the `token`."),
     403: (
         PermissionDenied,
-        "a proxy has denied access",
+        "a proxy denied access",
         "Check its rules, and that it uses HTTP/2 to the nodes (grpc_pass in nginx).",
     ),
     404: (
@@ -242,62 +242,62 @@ NO_GRPC = (
 )
 TIMED_OUT_STATUSES = (408, 499)  # a proxy may have forwarded the request
 
-SILENT = ("it doesn't answer", "Is the address right, and does a firewall let you pass?")
+SILENT = ("connection timed out", "Check the address, and that no firewall blocks it.")
 
-NOBODY_LISTENS = "nobody listens there"
-NO_ADDRESS = "the host has no address"
-PROXY_REFUSES = "the proxy refuses the call"
-OTHER_NAMES = "its certificate is for other names"
-NO_HTTP2 = ("it doesn't offer HTTP/2", "Is this the port for clients? A proxy must enable HTTP/2.")
+NOBODY_LISTENS = "connection refused"
+NO_ADDRESS = "cannot resolve the host name"
+PROXY_REFUSES = "the proxy rejected the connection"
+OTHER_NAMES = "its certificate does not match the host name"
+NO_HTTP2 = ("it does not support HTTP/2", "Is this the API port? A proxy must enable HTTP/2.")
 
 # A part of gRPC's text, its meaning, and the remedy.
 REASONS = (
     ("Connection refused", NOBODY_LISTENS, "Is the node running, and is this its port?"),
-    ("No such file", "there is no such socket", "Is the node running, and is this its socket?"),
+    ("No such file", "the socket does not exist", "Is the node running, and is this its socket?"),
     ("timed out", *SILENT),
     ("Endpoint closing", *SILENT),
-    ("Permission denied", "the socket is not for you", "Its user and group may connect."),
-    ("lookup", NO_ADDRESS, "Is its name right?"),
+    ("Permission denied", "permission denied", "Only the socket's user and group may connect."),
+    ("lookup", NO_ADDRESS, "Check the host name."),
     ("HTTP proxy returned", PROXY_REFUSES, ""),
-    ("is not in peer cert", OTHER_NAMES, "Call it by one of them."),
-    ("Hostname Verification", OTHER_NAMES, "Call it by one of them."),
+    ("is not in peer cert", OTHER_NAMES, "Use a name that the certificate lists."),
+    ("Hostname Verification", OTHER_NAMES, "Use a name that the certificate lists."),
     (
         "certificate has expired",
         "its certificate has expired",
-        "It needs a new one; gRPC takes no other, also if it is told to trust any.",
+        "Renew it: gRPC rejects an expired certificate even in insecure mode.",
     ),
     (
         "certificate is not yet valid",
         "its certificate is not yet valid",
-        "Are the clocks right, there and here?",
+        "Check the clocks of the node and of this machine.",
     ),
     (
         "CERTIFICATE_VERIFY_FAILED",
         "its certificate is not trusted",
-        "`ca` names the file of who has signed it; of a node in development, hack/server.crt.",
+        "Set `ca` to the CA certificate that signed it; for a development node, hack/server.crt.",
     ),
     (
         "Failed to create security handshaker",
-        "a file for TLS is damaged, or is for something else",
+        "a TLS file is damaged or of the wrong kind",
         "Do `cert` and `key` belong together, and does `ca` hold a certificate?",
     ),
-    ("WRONG_VERSION_NUMBER", "it speaks no TLS there", "Does its address begin with http://?"),
+    ("WRONG_VERSION_NUMBER", "the port does not use TLS", "Try http:// in the address."),
     (
         "Expected SETTINGS",
-        "it speaks no plain gRPC there",
-        "Does its address begin with https://? A proxy must enable HTTP/2.",
+        "the port does not serve plaintext gRPC",
+        "Try https:// in the address. A proxy must enable HTTP/2.",
     ),
     ("NO_APPLICATION_PROTOCOL", *NO_HTTP2),
     ("ALPN", *NO_HTTP2),
 )
-# What a proxy may be the cause of, if there is one on the way.
+# Failures that a forward proxy may have caused, if one is in use.
 BY_PROXY = (NOBODY_LISTENS, NO_ADDRESS, PROXY_REFUSES, SILENT[0])
-REFUSED = "Unwrap failed"  # TLS was ended by the node, which had the client's certificate by then
+REFUSED = "Unwrap failed"  # the node ended the TLS session after the client's certificate was sent
 
 
 @contextmanager
 def about(table: str) -> Iterator[None]:
-    """Have errors say which table they are about, where a call is about several."""
+    """Prefix errors with the table name, for operations on several tables."""
     try:
         yield
     except RegattaError as error:
@@ -306,17 +306,17 @@ def about(table: str) -> Iterator[None]:
 
 
 def error_of(failure: Any, address: str, proxy: str = "") -> RegattaError:
-    """Return what a failed call is, which is a grpc.RpcError.
+    """Convert a grpc.RpcError.
 
-    *proxy* is the variable that names a proxy on the way to the node.
+    *proxy* is the environment variable that configures a forward proxy for the node, if any.
     """
     return error_for(failure.code().name, failure.details(), address, proxy)
 
 
 def error_of_call(call: "Call", address: str) -> RegattaError:
-    """Return the same for a call on a link."""
-    if call.is_refused:  # so that a write may be sent again
-        text = f"no connection to {address}: it has not taken the call"
+    """Return the error of a failed call on a link."""
+    if call.is_refused:  # so even a write is safe to retry
+        text = f"no connection to {address}: the request was not accepted"
         return NotAccepted(text, address, "Is the node stopping?")
     reason = call.reason
     if b"%" in reason:
@@ -328,7 +328,7 @@ def error_of_call(call: "Call", address: str) -> RegattaError:
 
 
 def error_for(code: str, text: str | None, address: str, proxy: str = "") -> RegattaError:
-    """Return the same for the name of a code, and the text that came with it."""
+    """Return the error for the name of a status code and its message."""
     text = text or "no reason was given"
     if error := transport_error(code, text, address):
         return error
@@ -341,9 +341,9 @@ def error_for(code: str, text: str | None, address: str, proxy: str = "") -> Reg
     if REFUSED not in text:
         return no_connection(text, address, proxy)
     return Unauthenticated(
-        "the node has refused the client's certificate, or asks for one",
+        "the node rejected the client certificate, or requires one",
         address,
-        "`cert` and `key` name the files that `regatta cert client` has made.",
+        "Set `cert` and `key` to the files that `regatta cert client` created.",
     )
 
 
@@ -353,7 +353,7 @@ def transport_error(code: str, text: str, address: str) -> RegattaError | None:
         if code == "DEADLINE_EXCEEDED":
             return DeadlineExceeded(OUT_OF_TIME, address)
         # Even REFUSED_STREAM proves nothing: HAProxy sends it for requests that it has forwarded.
-        return lost_response(f"the call was reset on the way (HTTP/2 error {reset[1]})", address)
+        return lost_response(f"the call was reset in transit (HTTP/2 error {reset[1]})", address)
     if text.startswith(NO_TRAILERS):
         return lost_response("the response ended without a gRPC status", address)
     if status := re.match(HTTP_STATUS, text):
@@ -361,12 +361,12 @@ def transport_error(code: str, text: str, address: str) -> RegattaError | None:
     if text.startswith(BROKEN) and (
         code in ("UNAVAILABLE", "UNKNOWN", "INTERNAL") or "GOAWAY" in text
     ):
-        return Unavailable("the connection broke before the answer came", address)
+        return Unavailable("the connection was lost before the response arrived", address)
     return None
 
 
 def http_error(status: int, address: str) -> RegattaError:
-    """Return the error for an HTTP response that is not one of gRPC."""
+    """Return the error for an HTTP response that is not a gRPC response."""
     if not 300 <= status < 500 or status in TIMED_OUT_STATUSES:
         return lost_response(f"a proxy got no response from a node (HTTP {status})", address)
     kind, problem, remedy = REDIRECT if status < 400 else REJECTIONS.get(status, NO_GRPC)
@@ -374,14 +374,14 @@ def http_error(status: int, address: str) -> RegattaError:
 
 
 def lost_response(text: str, address: str) -> Unavailable:
-    """Return the error for a call that a proxy has given up."""
+    """Return the error for a call that a proxy has abandoned."""
     error = Unavailable(text, address)
     error._is_by_proxy = True
     return error
 
 
 def unsent(error: RegattaError) -> RegattaError:
-    """Mark an error as one of a request that has not reached a node, and return it."""
+    """Mark an error to show that its request never reached a node, and return it."""
     error._is_unsent = True
     return error
 
@@ -389,7 +389,7 @@ def unsent(error: RegattaError) -> RegattaError:
 def with_outcome(error: RegattaError) -> RegattaError:
     """Make the text of a write's error say whether it may still take effect; return the error.
 
-    A proxy can make up any gRPC status, so a text that does not say it leaves the write in doubt.
+    A proxy can return any gRPC status, so a text without an outcome leaves the write in doubt.
     """
     if isinstance(error, NoConnection | RevisionMissing) or re.search(OUTCOME, error.text):
         return error
@@ -406,8 +406,8 @@ def no_connection(text: str, address: str, proxy: str) -> NoConnection:
         if part not in text:
             continue
         if proxy and reason in BY_PROXY:
-            place = f"{address} through the proxy that {proxy} names"
-            remedy = f"no_proxy={address.split('/')[2].rpartition(':')[0]} goes past it."
+            place = f"{address} through the proxy set in {proxy}"
+            remedy = f"Set no_proxy={address.split('/')[2].rpartition(':')[0]} to bypass it."
             return NoConnection(f"no connection to {place}: {reason}", address, remedy)
         return NoConnection(f"no connection to {address}: {reason}", address, remedy)
-    return NoConnection(f"no connection to {address}: {text}", address, "Can it be reached?")
+    return NoConnection(f"no connection to {address}: {text}", address, "Is the node reachable?")

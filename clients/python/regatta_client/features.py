@@ -1,4 +1,4 @@
-"""Request fields that older nodes would ignore, and how requests are protected."""
+"""Request fields that older nodes would ignore, and the guards that prevent that."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from regatta_client.errors import (
 )
 from regatta_client.settings import MIB
 
-guarded_bytes_max = 4 * MIB - 2048  # a larger request has no room for a guard with a long key
+guarded_bytes_max = 4 * MIB - 2048  # a larger request has no space for a guard with a long key
 UNKNOWN_TARGET = "compare.target"  # in the error of a node that cannot compare revisions
 
 
 class Feature(NamedTuple):
-    """Something that a request relies on. The request goes only to nodes that support it."""
+    """A capability that a request relies on. The request goes only to nodes that support it."""
 
-    name: str  # for errors
-    supported_s: float = 0.0  # for how long a successful probe of a node is trusted
-    missing_s: float = 0.0  # likewise, a probe that found an old node
-    version: str = "0.7"  # the first that supports it
-    refusal: str = UNKNOWN_TARGET  # in the error of an older node that refuses it by itself
+    name: str  # for error messages
+    supported_s: float = 0.0  # how long a successful probe of a node is cached
+    missing_s: float = 0.0  # how long a probe that found an old node is cached
+    version: str = "0.7"  # the first version that supports it
+    refusal: str = UNKNOWN_TARGET  # part of the error with which an older node rejects it
 
     def missing_at(self, address: str) -> Unimplemented:
         """Return the error for a node that does not support the feature."""
@@ -41,7 +41,7 @@ KEEP_TTL = Feature("keeping a TTL (keep_ttl)")
 REVISIONS = Feature("conditions on revisions (mod_revision, create_revision)")
 RESTORED_TTLS = Feature("the TTLs of the keys in this backup")
 MAX_AGE_READS = Feature("a maximum age of reads (regatta-max-age)", supported_s=1.0, missing_s=1.0)
-# Older nodes refuse these by themselves: they lack the method, or find no TTL in the request.
+# Older nodes reject these on their own: they lack the method, or find no TTL in the request.
 COUNTER_TTL = Feature("a TTL for a counter (ttl_ms)", 60.0, version="0.8", refusal="unknown method")
 ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="ttl_ms must be set")
 
@@ -49,7 +49,7 @@ ADDED_TTL = Feature("adding a TTL (add_ttl_ms)", 60.0, version="0.8", refusal="t
 def guarded(feature: Feature) -> Feature:
     """Return *feature* for a request that compares revisions, which needs few probes.
 
-    Version 0.6 refuses such a request by itself. The original Regatta does not.
+    Version 0.6 rejects such a request on its own. Go Regatta does not.
     """
     return feature._replace(supported_s=60.0)
 
@@ -68,7 +68,7 @@ def first_ttl_put(request: pb.TxnRequest) -> pb.RequestOp.Put | None:
 def with_guard(request: pb.TxnRequest, key: bytes) -> pb.TxnRequest:
     """Return a copy of a transaction with one more condition, which is always true.
 
-    Version 0.6 ignores unknown fields, but refuses a condition on a revision before it writes. So
+    Version 0.6 ignores unknown fields, but rejects a condition on a revision before it writes. So
     the guard also works if a proxy sends the probe and the write to different nodes.
     """
     copy = pb.TxnRequest()
@@ -78,10 +78,10 @@ def with_guard(request: pb.TxnRequest, key: bytes) -> pb.TxnRequest:
 
 
 def may_be_due_to_guard(error: RegattaError) -> bool:
-    """Return whether a node that refused a guarded write may accept it without the guard.
+    """Return whether a node that rejected a guarded write may accept it without the guard.
 
-    The guard needs the permission to read its key, and counts as an operation. Followers of the
-    original Regatta refuse both forms, but should name the caller's field.
+    The guard needs permission to read its key, and counts as an operation. Clusters that follow Go
+    Regatta reject both forms, but their error should name the caller's field, not the guard's.
     """
     return (
         isinstance(error, PermissionDenied)
@@ -91,7 +91,7 @@ def may_be_due_to_guard(error: RegattaError) -> bool:
 
 
 def explained(error: RegattaError, feature: Feature | None) -> RegattaError:
-    """Return *error*, or Unimplemented if it is an old node's refusal of *feature*."""
+    """Return *error*, or Unimplemented if it is an old node's rejection of *feature*."""
     if feature is None or not isinstance(error, InvalidArgument | Unimplemented):
         return error
     return feature.missing_at(error.address) if feature.refusal in error.text else error

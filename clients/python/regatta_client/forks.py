@@ -1,4 +1,4 @@
-"""Lets clients reconnect in a process that was forked from theirs."""
+"""Lets clients reconnect in a forked child process."""
 
 import os
 import sys
@@ -13,23 +13,23 @@ from regatta_client.green import reinit_after_fork
 
 
 class Forked(Protocol):
-    """Holds what a child can't use: connections, or a lock that another thread may have."""
+    """An object with state that a child cannot use: connections, or a lock that may be held."""
 
     def after_fork(self) -> None:
-        """Replace those; called in the child."""
+        """Replace that state. Called in the child."""
 
 
-inherited: list[object] = []  # channels of gRPC, which may hang in a child when they are freed
+inherited: list[object] = []  # gRPC channels, kept because freeing them may hang in a child
 _told: weakref.WeakSet[Forked] = weakref.WeakSet()
 _process_id = os.getpid()
-# Whether uWSGI is yet to fork its workers. It does so without Python's preparations, so a thread
-# that holds the GIL at that moment would block the worker for ever.
+# Whether uWSGI has yet to fork its workers. It forks without Python's fork hooks, so a thread that
+# holds the GIL at that moment would block the worker forever.
 is_preloading = False
 _after_preloading: list[Callable[[], object]] = []
 
 
 def tell(holder: Forked) -> None:
-    """Have after_fork() called in each child, as long as *holder* lives."""
+    """Register *holder*, so that its after_fork() is called in each child while it is alive."""
     _told.add(holder)
 
 
@@ -47,7 +47,7 @@ def _tell_all() -> None:
 
 
 def _start_worker(other_hook: Callable[[], object] | None) -> None:
-    """Do what is due after uWSGI's fork. Without a master, the first worker was not forked."""
+    """Run the post-fork jobs of a uWSGI worker. Without a master, the first one was not forked."""
     global is_preloading
     reinit_after_fork()
     _tell_all()
@@ -59,7 +59,7 @@ def _start_worker(other_hook: Callable[[], object] | None) -> None:
 
 
 class _Uwsgi(ModuleType):
-    """The module `uwsgi`, which has only one hook: whoever sets it later must not remove ours."""
+    """The module `uwsgi`, which has only one hook. Setting it later must not remove ours."""
 
     def __setattr__(self, name: str, value: Any) -> None:
         is_hook = name == "post_fork_hook"

@@ -1,16 +1,16 @@
-"""Files of backups are in Snappy's framed format: frames, of which each holds up to 64 KiB."""
+"""Locates data in backup files, which use Snappy's framing format with up to 64 KiB per frame."""
 
 from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO
 
-COMPRESSED, UNCOMPRESSED = 0, 1  # kinds of frames that hold something, behind a checksum of 4 bytes
+COMPRESSED, UNCOMPRESSED = 0, 1  # the frame types that carry data, after a 4-byte checksum
 
 
 def place_of(files: list[Path], position: int) -> tuple[int, int, int]:
-    """Return where to begin so that *position* in the records comes with the first frame.
+    """Find the frame that contains *position* of the uncompressed record stream.
 
-    That is the file's number, the place in it, and the position of what is there.
+    Return the file's index, the frame's offset in the file, and the frame's uncompressed position.
     """
     reached = 0
     for number, path in enumerate(files):
@@ -23,7 +23,7 @@ def place_of(files: list[Path], position: int) -> tuple[int, int, int]:
 
 
 def frames_in(file: BinaryIO) -> Iterator[tuple[int, int]]:
-    """Yield where each frame of a file begins, and how many bytes it holds."""
+    """Yield the offset and the uncompressed size of each frame in a file."""
     at = 0
     while len(start := file.read(13)) >= 4:
         size = int.from_bytes(start[1:4], "little")
@@ -33,7 +33,7 @@ def frames_in(file: BinaryIO) -> Iterator[tuple[int, int]]:
 
 
 def unpacked_size(kind: int, size: int, content: bytes) -> int:
-    """Return how many bytes a frame of *size* bytes holds, whose *content* begins so."""
+    """Return the uncompressed size of a frame of *size* bytes that starts with *content*."""
     if kind == UNCOMPRESSED:
         return size - 4
     if kind != COMPRESSED:

@@ -66,14 +66,14 @@ def uses_eventlet() -> bool:
 
 
 def is_patched(patcher: str, function: str, module: str) -> bool:
-    """Ask a patcher about a module. Another thread may still be importing the patcher."""
+    """Return whether *patcher* has patched a module. Another thread may still be importing it."""
     ask = getattr(sys.modules.get(patcher), function, None)
     return ask is not None and bool(ask(module))
 
 
 @cache
 def adapt_grpc() -> bool:
-    """Make gRPC's library yield to gevent's threads; return whether it does.
+    """Make the gRPC library yield to gevent's threads; return whether it does.
 
     The first call decides, since the library crashes if it is adapted after its first use.
     """
@@ -95,12 +95,12 @@ def reinit_after_fork() -> None:
 
 
 def grpc_yields() -> bool:
-    """Return whether gRPC's library lets other greenlets of this thread run while it waits."""
+    """Return whether the gRPC library lets other greenlets of this thread run while it waits."""
     return uses_gevent() and adapt_grpc() and bool(sys.modules["gevent"].get_hub().main_hub)
 
 
 def start_grpc_reader(job: Callable[[], None]) -> None:
-    """Run *job*, which waits in gRPC's library, so that it blocks no other thread or greenlet.
+    """Run *job*, which waits in the gRPC library, so that it blocks no other thread or greenlet.
 
     A greenlet is preferred, because gevent's locks, which gRPC uses, are unreliable across threads.
     """
@@ -131,7 +131,7 @@ def system_lock() -> "threading.Lock":
 
 
 def check_watch() -> None:
-    """Raise FailedPrecondition if a watch through gRPC's library would hang."""
+    """Raise FailedPrecondition if a watch through the gRPC library would hang."""
     if uses_eventlet():
         raise FailedPrecondition(
             "watches, mirrors and waits for a lock would block all green threads of eventlet",

@@ -1,7 +1,7 @@
 """Connections that accept any certificate, for `insecure=True`.
 
-gRPC always verifies certificates. So the one that the node presents is passed to it as trusted, and
-one of its names as the expected one. An expired certificate is refused all the same.
+gRPC always verifies certificates. So the node's own certificate is passed to gRPC as trusted, and
+one of its names as the expected name. An expired certificate is still rejected.
 """
 
 import socket
@@ -17,7 +17,7 @@ handshake_timeout_s = 5.0
 def certificate_of(address: Address) -> tuple[bytes | None, list[tuple[str, Any]]]:
     """Return a node's certificate as PEM, and a gRPC option with one of its names.
 
-    If there is none, the call itself fails, with gRPC's reason.
+    If the certificate cannot be fetched, the call itself fails later, with gRPC's error.
     """
     pem, names = "", []
     with suppress(OSError):
@@ -27,7 +27,7 @@ def certificate_of(address: Address) -> tuple[bytes | None, list[tuple[str, Any]
 
 
 def handshake(address: Address, trusted: str | None) -> tuple[bytes, list[str]]:
-    """Return the certificate that a node shows, and its names if it is *trusted*.
+    """Return the certificate that a node presents, and its names if it is *trusted*.
 
     Raises OSError.
     """

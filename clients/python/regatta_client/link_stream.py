@@ -12,7 +12,7 @@ from regatta_client.interrupts import take_first
 
 
 class LinkStream:
-    """Reads the socket only while its caller waits, so that TCP holds the node back."""
+    """Reads the socket only while its caller waits, so that TCP applies backpressure."""
 
     def __init__(
         self, link: Link, path: str, request: bytes, url: str, release: Callable[..., None]
@@ -34,7 +34,7 @@ class LinkStream:
                 if call.code > 0:
                     raise error_of_call(call, self._url)
                 if call.code == 0:
-                    raise Unavailable("the node has ended the call", self._url)
+                    raise Unavailable("the node closed the stream", self._url)
                 left_s = until_s - clock.monotonic()
                 if not link.receive() and call.code < 0:
                     if left_s <= 0:
@@ -62,7 +62,7 @@ class LinkStream:
             self._in_use.release()
 
     def abandon(self) -> None:
-        """Leave the connection to the parent of this process."""
+        """Leave the connection to the parent process."""
         link, self._link = self._link, None
         if link is not None and link.descriptor >= 0:
             # A green thread survives the fork and still waits for the descriptor, so it stays open.

@@ -1,4 +1,4 @@
-"""Encodes and decodes messages with protobuf. `_messages` has the most frequent ones, compiled."""
+"""Encodes and decodes messages with protobuf. `_messages` is a compiled version for hot paths."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Answer = TypeVar("Answer", bound=Message)
 
 
 def decode(answer: bytes, kind: type[Answer]) -> Answer:
-    """Return the message in an answer. Raises Internal."""
+    """Decode a response. Raises Internal."""
     try:
         return kind.FromString(answer)
     except DecodeError:
@@ -36,7 +36,7 @@ def encode_gets(table: bytes, keys: Iterable[bytes], linearizable: bool) -> byte
 
 
 def encode_writes(table: bytes, writes: Iterable[Write]) -> bytes:
-    """Return a TxnRequest that stores and deletes pairs."""
+    """Return a TxnRequest that puts and deletes keys."""
     operations = [Delete(key) if value is None else Put(key, value) for key, value in writes]
     messages = [one.to_message() for one in operations]
     return pb.TxnRequest(table=table, success=messages).SerializeToString()

@@ -37,10 +37,10 @@ class Mirrored(Mapping[bytes, bytes]):
         self._position = Position(0)
         self._unreported: Changes = deque()  # applied, but not yet passed to the listener
         self._has_listener = has_listener
-        self._reports_load = False  # the listener gets the first state, too
+        self._reports_load = False  # the listener also gets the initial state
         self._keys: SortedKeys | None = None  # of _by_key; None while a draft changes them
-        self._current_s = -math.inf  # it has everything that was written before
-        # What the current call has sent, and readers don't see yet.
+        self._current_s = -math.inf  # the mirror has all writes from before this time
+        # Data from the current call that is not yet visible to readers.
         self._incarnation = b""
         self._state: Draft | None = None
         self._incomplete: list[WatchResponse] = []
@@ -67,7 +67,7 @@ class Mirrored(Mapping[bytes, bytes]):
     def get(self, key: Text, /, default: Default) -> bytes | Default: ...
 
     def get(self, key: Text, /, default: object = None) -> object:
-        """Return the value of a key, or *default* if it is not there."""
+        """Return the value of a key, or *default* if the key does not exist."""
         return self._by_key.get(key if type(key) is bytes else to_bytes(key, "key"), default)
 
     def __contains__(self, key: object) -> bool:
@@ -76,21 +76,21 @@ class Mirrored(Mapping[bytes, bytes]):
     def __len__(self) -> int:
         return len(self._by_key)
 
-    # Loops see the pairs of one moment, since others may change meanwhile.
+    # Iteration uses a copy, since the contents may change meanwhile.
 
     def __iter__(self) -> Iterator[bytes]:
         return iter(list(self._by_key))
 
     def keys(self) -> KeysView[bytes]:
-        """Return all keys as they are now."""
+        """Return a snapshot of all keys."""
         return self._by_key.copy().keys()
 
     def values(self) -> ValuesView[bytes]:
-        """Return all values as they are now."""
+        """Return a snapshot of all values."""
         return self._by_key.copy().values()
 
     def items(self) -> ItemsView[bytes, bytes]:
-        """Return all pairs as they are now."""
+        """Return a snapshot of all keys and values."""
         return self._by_key.copy().items()
 
     def snapshot(self) -> tuple[int, dict[bytes, bytes]]:
@@ -111,13 +111,13 @@ class Mirrored(Mapping[bytes, bytes]):
 
     @property
     def age_s(self) -> float:
-        """How old it is at most: it has everything that was written so many seconds ago."""
+        """The maximum staleness: the mirror has all writes older than this many seconds."""
         return clock.monotonic() - self._current_s
 
-    # Changes. Others get their turn whenever one of these yields.
+    # Updates. Other threads and tasks can run whenever one of these generators yields.
 
     def _rewind(self, request: WatchRequest) -> None:
-        """Drop what readers don't see yet, and have *request* resume from what they see.
+        """Drop the unpublished data, and set *request* to resume from the published position.
 
         Even an interrupted state resumes from there, so that no node sends an older one.
         """
@@ -148,7 +148,7 @@ class Mirrored(Mapping[bytes, bytes]):
     def _change(self, responses: list[WatchResponse], position: Position) -> Iterator[None]:
         """Apply responses in one step.
 
-        They may leave out overwritten changes, so only their end is a state of the table.
+        They may omit overwritten changes, so only the final result is a real state of the table.
         """
         by_key, keys, self._keys = self._by_key, self._keys, None
         if keys is None:  # this process was forked in the middle of a change
@@ -191,7 +191,7 @@ class Mirrored(Mapping[bytes, bytes]):
         deleted: Iterable[bytes] = (),
         written: Mapping[bytes, bytes] | None = None,
     ) -> None:
-        """Change *by_key* and make it the contents, all in one call of C code."""
+        """Update *by_key* and publish it as the contents, all in one call into C code."""
         names, values = ("_by_key", "_position", "_unreported"), (by_key, position, changes)
         steps = chain(
             map(by_key.pop, deleted),
@@ -202,7 +202,7 @@ class Mirrored(Mapping[bytes, bytes]):
 
 
 def free(old: dict[bytes, bytes]) -> Iterator[None]:
-    """Empty a dict in steps, unless a reader is about to look into it."""
+    """Empty a dict incrementally, unless a reader still has a reference to it."""
     if sys.getrefcount(old) <= 3:  # the caller's reference, this function's, and the argument
         while len(old) > steps_at_once:
             for _ in range(steps_at_once):

@@ -1,4 +1,4 @@
-"""What a transaction compares and does."""
+"""The conditions, operations and results of transactions."""
 
 from __future__ import annotations
 
@@ -10,31 +10,31 @@ from regatta_client.arguments import Text, check_count, to_bytes, to_ttl_ms, wro
 from regatta_client.values import Pair, Range, chosen_range, key_range, to_pair
 
 NOT_JOINED = (
-    "Python asks whether a condition is true, which only the node can tell: list conditions that "
-    'must all be true, as in when=[Key("a") > "1", Key("a") < "5"], in place of `and` and '
-    '`"1" < Key("a") < "5"`; for `or` and `in` run a transaction for each; for `not` put the '
-    "operations into `otherwise`; for `if` test `succeeded` of what txn() returns"
+    "a condition has no truth value, because only the node can evaluate it: instead of `and` or "
+    '`"1" < Key("a") < "5"`, list the conditions, as in when=[Key("a") > "1", Key("a") < "5"]; '
+    "for `or` and `in`, run one transaction per case; for `not`, put the operations into "
+    "`otherwise`; for `if`, test `succeeded` in the result of txn()"
 )
-NOT_COMPARED = "a key is compared with ==, !=, < or >, or tested with exists()"
+NOT_COMPARED = "unsupported comparison: use ==, !=, < or >, or exists()"
 
 
 class Condition(NamedTuple):
-    """How the value of a key must compare; a key that is not there never does."""
+    """A comparison of a key's value. It is always false for a missing key."""
 
     key: bytes
     how: str
     value: bytes | None
 
     def to_message(self) -> pb.Compare:
-        """Return what is sent."""
+        """Return the protobuf message."""
         return pb.Compare(result=self.how, key=self.key, value=self.value)
 
     def __bool__(self) -> NoReturn:
-        """Python would take one of several conditions, and drop the others without a word."""
+        """Raise TypeError: `and` and `or` would silently keep only one of the conditions."""
         raise TypeError(NOT_JOINED)
 
     def __and__(self, other: object) -> NoReturn:
-        """People know `&`, `|` and `~` from other libraries."""
+        """Raise TypeError for `&`, `|` and `~`, which users may expect from other libraries."""
         raise TypeError(NOT_JOINED)
 
     def __or__(self, other: object) -> NoReturn:
@@ -45,12 +45,12 @@ class Condition(NamedTuple):
 
 
 class RevisionCondition(Condition):
-    """How a revision of a key must compare; that of a key that is not there is 0."""
+    """A comparison of a key's revision. The revisions of a missing key are 0."""
 
     target, revision = "MOD_REVISION", 0
 
     def to_message(self) -> pb.Compare:
-        """Return what is sent."""
+        """Return the protobuf message."""
         if self.target == "MOD_REVISION":
             return pb.Compare(
                 result=self.how, key=self.key, target=self.target, mod_revision=self.revision
@@ -85,14 +85,14 @@ class Revision:
 
     def _compared(self, how: str, revision: int) -> Condition:
         if not hasattr(revision, "__index__"):
-            raise wrong_type("revision", "a whole number", revision)
+            raise wrong_type("revision", "an integer", revision)
         condition = RevisionCondition(self._key, how, None)
         condition.target, condition.revision = self._target, int(revision)
         return condition
 
 
 class Existence(Condition):
-    """That a key is there. It may be called, too."""
+    """The condition that a key exists. Both `exists` and `exists()` are accepted."""
 
     __slots__ = ()
 
@@ -111,17 +111,17 @@ class Key:
 
     @property
     def exists(self) -> Existence:
-        """The key is there, whatever its value is."""
+        """The condition that the key exists, with any value."""
         return Existence(self._key, "EQUAL", None)
 
     @property
     def mod_revision(self) -> Revision:
-        """The revision of its last write, 0 if the key is not there."""
+        """The revision of the key's last write, 0 if it does not exist."""
         return Revision(self._key, "MOD_REVISION")
 
     @property
     def create_revision(self) -> Revision:
-        """The revision that made the key, 0 if it is not there."""
+        """The revision that created the key, 0 if it does not exist."""
         return Revision(self._key, "CREATE_REVISION")
 
     def __eq__(self, value: Text) -> Condition:  # type: ignore[override]
@@ -149,7 +149,7 @@ class Key:
 
     def _compared(self, how: str, value: Text) -> Condition:
         if value is None:
-            raise TypeError("`value` takes bytes or text, and not None: exists() tests for a key")
+            raise TypeError("`value` must be bytes or text, not None: use exists() to test a key")
         return Condition(self._key, how, to_bytes(value, "value"))
 
 
@@ -160,12 +160,12 @@ class Get:
         self._key = to_bytes(key, "key")
 
     def to_message(self) -> pb.RequestOp:
-        """Return what is sent."""
+        """Return the protobuf message."""
         return pb.RequestOp(request_range=pb.RequestOp.Range(key=self._key))
 
 
 class Scan:
-    """Reads keys that begin with a prefix, or from *start* up to *end*; all without any of them."""
+    """Reads the keys with a prefix, or from *start* up to *end*; by default all keys."""
 
     def __init__(
         self,
@@ -181,7 +181,7 @@ class Scan:
         self._limit, self._keys_only = limit, keys_only
 
     def to_message(self) -> pb.RequestOp:
-        """Return what is sent."""
+        """Return the protobuf message."""
         key, end = self._range
         return pb.RequestOp(
             request_range=pb.RequestOp.Range(
@@ -191,10 +191,10 @@ class Scan:
 
 
 class Put:
-    """Writes a pair; its result has the one before if *previous* is true.
+    """Stores a key. With *previous*, the result includes the previous Pair.
 
-    It is deleted after *ttl_s* seconds unless it is renewed. With *keep_ttl*, it keeps the time
-    that it has left.
+    With *ttl_s*, the key expires after that many seconds unless it is renewed. With *keep_ttl*, it
+    keeps its current expiry time.
     """
 
     def __init__(
@@ -210,7 +210,7 @@ class Put:
         self._previous, self._ttl_ms, self._keep_ttl = previous, to_ttl_ms(ttl_s), keep_ttl
 
     def to_message(self) -> pb.RequestOp:
-        """Return what is sent."""
+        """Return the protobuf message."""
         return pb.RequestOp(
             request_put=pb.RequestOp.Put(
                 key=self._key,
@@ -223,13 +223,13 @@ class Put:
 
 
 class Delete:
-    """Deletes a key; its result has the pair if *previous* is true."""
+    """Deletes a key. With *previous*, the result includes the deleted Pair."""
 
     def __init__(self, key: Text, *, previous: bool = False) -> None:
         self._range, self._previous = (to_bytes(key, "key"), b""), previous
 
     def to_message(self) -> pb.RequestOp:
-        """Return what is sent."""
+        """Return the protobuf message."""
         key, end = self._range
         return pb.RequestOp(
             request_delete_range=pb.RequestOp.DeleteRange(
@@ -258,28 +258,28 @@ Operation = Get | Scan | Put | Delete
 
 
 class Result(NamedTuple):
-    """What came of an operation: the pairs that it read, or that were there before it."""
+    """The result of an operation: the pairs that it read, overwrote or deleted."""
 
     pairs: tuple[Pair, ...]
-    pair_count: int  # that were read or deleted
-    more: bool  # there are further pairs than a Scan has read
+    pair_count: int  # the number of keys read or deleted
+    more: bool  # the range has more keys than the Scan returned
 
     @property
     def pair(self) -> Pair | None:
-        """The only pair, or the first one."""
+        """The first pair, or None."""
         return self.pairs[0] if self.pairs else None
 
 
 class TxnResult(NamedTuple):
-    """What came of a transaction, with a result for each operation that was run."""
+    """The result of a transaction, with a Result for each operation that was run."""
 
-    succeeded: bool  # all conditions were true, so that `then` was run, and not `otherwise`
+    succeeded: bool  # all conditions were true, so `then` was run instead of `otherwise`
     results: list[Result]
-    revision: int  # 0 if it has only read
+    revision: int  # 0 for a read-only transaction
 
 
 def to_result(response: Any) -> Result:
-    """Return what a message of type ResponseOp has."""
+    """Convert a ResponseOp message."""
     kind = response.WhichOneof("response")
     answer = getattr(response, kind)
     if kind == "response_range":
@@ -291,19 +291,19 @@ def to_result(response: Any) -> Result:
 
 
 def to_messages(operations: Operation | Iterable[Operation], name: str) -> list[pb.RequestOp]:
-    """Return what is sent of the operations that the argument called *name* has."""
+    """Convert the operations in the argument called *name* to protobuf messages."""
     taken = "a list of Get, Scan, Put, Delete and DeleteRange"
     return [one.to_message() for one in listed(operations, (Get, Scan, Put, Delete), name, taken)]
 
 
 def to_compares(conditions: Condition | Iterable[Condition]) -> list[pb.Compare]:
-    """Return what is sent of the conditions of a transaction."""
+    """Convert the conditions of a transaction to protobuf messages."""
     taken = 'a list of conditions such as Key("ada") == "1"'
     return [one.to_message() for one in listed(conditions, (Condition,), "when", taken)]
 
 
 def listed(given: Any, kinds: tuple[type, ...], name: str, taken: str) -> list[Any]:
-    """Return what was given for an argument, one or several. Raises TypeError for other kinds."""
+    """Return one or several instances of *kinds* as a list. Raises TypeError for other types."""
     if isinstance(given, kinds):
         return [given]
     if not isinstance(given, Iterable) or isinstance(given, str | bytes):
@@ -316,7 +316,7 @@ def listed(given: Any, kinds: tuple[type, ...], name: str, taken: str) -> list[A
 
 
 def written_ranges(request: Any, answer: Any) -> Iterator[Range]:
-    """Yield what a write has changed: a PutRequest, a DeleteRangeRequest or a TxnRequest."""
+    """Yield the ranges changed by a PutRequest, a DeleteRangeRequest or a TxnRequest."""
     if not hasattr(request, "compare"):
         if getattr(answer, "deleted", 1):
             yield request.key, getattr(request, "range_end", b"")

@@ -1,8 +1,8 @@
-# Made from regatta/base/pem.py by `make python-client`: change that.
+# Generated from regatta/base/pem.py by `make python-client`. Do not edit.
 """Reads certificates and keys in all common variants of PEM, and normalizes them (RFC 7468).
 
-Variants have any line ends, no line end between two blocks, the indentation of a YAML file, the
-escapes \\n of JSON, or all on one line as in a variable. Kubernetes secrets are in base64 again.
+It accepts any line endings, no line break between two blocks, YAML indentation, JSON's \\n escapes,
+a single line as in an environment variable, and the extra base64 layer of Kubernetes secrets.
 """
 
 import os
@@ -26,7 +26,7 @@ class PemFile:
     """The certificates and private keys in a file, each as normalized PEM."""
 
     def __init__(self, path: Path) -> None:
-        """Raises OSError if the file can't be read."""
+        """Raises OSError if the file cannot be read."""
         self.path = path
         self._data = path.read_bytes()
         text = text_of(self._data)
@@ -36,8 +36,7 @@ class PemFile:
         self.keys = [one for label, one in self._found if label.endswith("PRIVATE KEY")]
 
     def fault(self, wanted: str) -> str:
-        """Return why there is no *wanted*, "certificate" or "private key", or "" if there is
-        one."""
+        """Return why the file lacks the *wanted* "certificate" or "private key", else ""."""
         if self._is_cut:
             return f"is not a PEM {wanted}: a line with BEGIN or END is damaged or missing"
         if self.certificates if wanted == "certificate" else self.keys:
@@ -51,9 +50,9 @@ class PemFile:
 
     @contextmanager
     def file_with(self, texts: Sequence[str]) -> Iterator[Path]:
-        """Yield a path whose file has just *texts*, for libraries that only read files.
+        """Yield the path of a file that contains only *texts*, for libraries that need a file.
 
-        That is the file itself if it has nothing else.
+        This is the original file if it contains nothing else.
         """
         if "".join(texts).encode() == self._data:
             yield self.path
@@ -64,7 +63,7 @@ class PemFile:
 
 @contextmanager
 def in_memory(texts: Sequence[str]) -> Iterator[Path]:
-    """Yield the path of a file in memory that has *texts*, and that only this process can open."""
+    """Yield the path of an in-memory file with *texts* that only this process can open."""
     descriptor = os.memfd_create("pem", os.MFD_CLOEXEC)
     with open(descriptor, "wb", buffering=0) as file:
         file.write("".join(texts).encode())
@@ -72,17 +71,17 @@ def in_memory(texts: Sequence[str]) -> Iterator[Path]:
 
 
 def text_of(data: bytes) -> str:
-    """Decode a PEM file, also one that is encoded in base64 again or has JSON escapes."""
+    """Decode a PEM file, which may have an extra base64 layer or JSON escapes."""
     if data.strip().startswith(BASE64_OF_BEGIN):
         with suppress(ValueError):
             data = b64decode(data)
-    # Text around the blocks may have any encoding. Zero bytes come from UTF-16 without a mark.
+    # Text around the blocks may have any encoding. Zero bytes come from UTF-16 without a BOM.
     text = data.decode(encoding_of(data), errors="replace").replace("\0", "")
     return text.replace("\\r", "").replace("\\n", "\n")
 
 
 def normalized(label: str, body: str) -> str:
-    """Return a block with lines of line_length, as RFC 7468 requires."""
+    """Return a PEM block wrapped at line_length, as RFC 7468 requires."""
     lines = [line.strip(" \t\"',\\") for line in body.splitlines()]
     headers = [line for line in lines if ":" in line]  # of encrypted keys
     coded = "".join("".join(line for line in lines if ":" not in line).split())

@@ -1,6 +1,6 @@
-"""Which nodes are reached past the proxy that the environment names.
+"""Decides which nodes are reached through the forward proxy configured in the environment.
 
-gRPC asks it for this machine as well, and knows only a part of what people write in no_proxy.
+On its own, gRPC would use the proxy even for this machine, and supports only some no_proxy forms.
 """
 
 import os
@@ -13,13 +13,13 @@ from regatta_client.address import Address
 if TYPE_CHECKING:
     from ipaddress import IPv4Address, IPv6Address
 
-PROXIES = ("grpc_proxy", "https_proxy", "http_proxy")  # the first that is set counts, for gRPC
+PROXIES = ("grpc_proxy", "https_proxy", "http_proxy")  # gRPC uses the first one that is set
 HOSTS = "/etc/hosts"
 EXCEPTIONS = ("no_grpc_proxy", "no_proxy", "NO_PROXY")
 
 
 def proxy_variable(address: Address) -> str:
-    """Return which variable names the proxy on the way to a node, or "" if there is none."""
+    """Return the environment variable that sets the proxy for a node, or "" if none applies."""
     named = next((name for name in PROXIES if name in os.environ), "")
     if address.is_socket or not os.environ.get(named):
         return ""
@@ -30,7 +30,7 @@ def proxy_variable(address: Address) -> str:
 
 
 def is_here(host: str) -> bool:
-    """Tell whether a host is this machine."""
+    """Return whether a host is this machine."""
     address = address_of(host)
     if address is not None:
         return address.is_loopback or address.is_unspecified
@@ -42,7 +42,7 @@ def is_here(host: str) -> bool:
 
 
 def names_here() -> set[str]:
-    """Return the names that the system's file of hosts has for this machine."""
+    """Return the names of this machine in the hosts file."""
     found: set[str] = set()
     with suppress(OSError), open(HOSTS, encoding="utf-8", errors="replace") as file:
         for line in file:
@@ -54,7 +54,7 @@ def names_here() -> set[str]:
 
 
 def covers(entry: str, host: str, port: str) -> bool:
-    """Tell whether an entry of no_proxy is for a host: a name, domain, address or network."""
+    """Return whether a no_proxy entry (a name, domain, address or network) matches a host."""
     name, _, entry_port = entry.rpartition(":")
     if entry_port == port and (":" not in name or name.endswith("]")):
         entry = name
@@ -73,8 +73,8 @@ def covers(entry: str, host: str, port: str) -> bool:
 
 
 def address_of(host: str) -> "IPv4Address | IPv6Address | None":
-    """Return the IP address that a host is given by, if it is not a name."""
-    from ipaddress import ip_address  # takes long to load, and few machines have proxies
+    """Parse *host* as an IP address, or return None if it is a name."""
+    from ipaddress import ip_address  # slow to load, and few machines have proxies
 
     try:
         address = ip_address(host.partition("%")[0])

@@ -9,7 +9,7 @@ from regatta_client.errors import RegattaError, ResourceExhausted, Unimplemented
 from regatta_client.tries import PASSING, Node, avoid_s, first_wait_s
 
 longest_wait_s = 5.0  # between two attempts
-doublings_max = 16  # of the wait, which is at its limit long before
+doublings_max = 16  # limits the exponent; the wait reaches its maximum much earlier
 
 
 class Reconnects:
@@ -21,7 +21,7 @@ class Reconnects:
         self._deadline_s = clock.monotonic() + timeout_s
         self._answered_s = math.inf  # when the first response of the current attempt arrived
         self._tried = 0
-        self._failed = 0  # since an attempt that lasted
+        self._failed = 0  # failures since the last long-lived attempt
         self._has_begun = False
         self._lacking_count = 0  # consecutive attempts at nodes without the method
 
@@ -65,6 +65,6 @@ class Reconnects:
         return is_transient and (self._has_begun or has_attempts_left or now_s < self._deadline_s)
 
     def wait_s(self) -> float:
-        """Return a random backoff, so that clients don't all return at once."""
+        """Return a random backoff, so that clients do not all reconnect at once."""
         rounds = min(self._failed // len(self._nodes), doublings_max)
         return random.uniform(0.0, min(first_wait_s * 2.0**rounds, longest_wait_s))

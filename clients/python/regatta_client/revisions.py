@@ -1,4 +1,4 @@
-"""What a client has written, so that its reads can ask for it."""
+"""Tracks the revisions that a client has written, for `read_your_writes`."""
 
 import threading
 from typing import Any
@@ -11,7 +11,7 @@ class Revisions:
 
     def __init__(self) -> None:
         self._by_table: dict[bytes, int] = {}
-        self._mirrors: list[Any] = []  # which writes wait for
+        self._mirrors: list[Any] = []  # writes wait for these
         self._lock = threading.Lock()  # several threads may write at once
         forks.tell(self)
 
@@ -20,14 +20,14 @@ class Revisions:
         self._lock = threading.Lock()
 
     def newest(self, table: bytes) -> int:
-        """Return the newest one, 0 before the first write."""
+        """Return the newest revision written to a table, 0 before the first write."""
         return self._by_table.get(table, 0)
 
     def note(self, table: bytes, revision: int, known: int) -> None:
-        """Take note of the revision of a write, 0 if it has only read.
+        """Record the revision of a write, which is 0 if it only read.
 
-        *known* was the newest one when the write began. It is forgotten if the write has an earlier
-        one: then the table was restored from a backup, or made anew.
+        *known* was the newest revision when the write began. It is discarded if the write has a
+        lower revision, which means that the table was restored from a backup or recreated.
         """
         with self._lock:
             newest = self.newest(table)
@@ -35,13 +35,13 @@ class Revisions:
             self._by_table[table] = revision if went_back else max(newest, revision)
 
     def forget(self, table: bytes, revision: int) -> None:
-        """Forget a revision that the table doesn't have any more."""
+        """Forget a revision that the table no longer has."""
         with self._lock:
             if self.newest(table) == revision:
                 del self._by_table[table]
 
     def add_mirror(self, mirror: Any) -> None:
-        """Have writes wait for a mirror, until that is closed."""
+        """Make writes wait for a mirror until it is closed."""
         with self._lock:
             self._mirrors = [*(one for one in self._mirrors if not one.is_closed), mirror]
 

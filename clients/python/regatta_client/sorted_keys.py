@@ -1,15 +1,15 @@
-"""Keys in order, so that a range can be deleted without a look at all keys."""
+"""A sorted set of keys, so that a range can be deleted without scanning all keys."""
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator, Sequence
 
 from regatta_client.values import ZERO
 
-block_keys = 1024  # in one list, which is halved when it has twice as many
+block_keys = 1024  # per block; a block is split when it has twice as many
 
 
 class SortedKeys:
-    """The keys of a mirror. No call takes long, so that other threads get their turn."""
+    """The keys of a mirror. Every operation is short, so that other threads can run."""
 
     def __init__(self) -> None:
         # The keys in order, and a lower bound of each block.
@@ -53,5 +53,5 @@ class SortedKeys:
                 yield found
 
     def _find(self, key: bytes) -> int:
-        """Return which block a key belongs to."""
+        """Return the index of the block that a key belongs to."""
         return bisect_right(self._bounds, key) - 1

@@ -1,4 +1,4 @@
-"""Streaming calls for threads, whose reads have a time limit."""
+"""Streaming calls for threads, with a timeout on each read."""
 
 import atexit
 from collections import deque
@@ -12,7 +12,7 @@ from regatta_client.green import GreenWakeup, grpc_yields, start_grpc_reader, us
 from regatta_client.interrupts import Wakeup, take_first
 
 read_ahead = 4  # messages
-exit_s_max = 1.0  # for the threads of streams, when the program ends
+exit_s_max = 1.0  # how long to wait for reader threads at exit
 _running: set["GrpcStream"] = set()
 _is_exiting = False
 
@@ -27,16 +27,16 @@ class Stream(Protocol):
         """End the call, from any thread. With *is_lost* its connection is not used again."""
 
     def abandon(self) -> None:
-        """Leave the connection to the parent of this process."""
+        """Leave the connection to the parent process."""
 
 
 class GrpcStream:
-    """A stream of gRPC's library. A thread reads it, because those reads have no time limit."""
+    """A stream of the gRPC library. A thread reads it, because gRPC's reads have no timeout."""
 
     def __init__(
         self, call: Any, connection: Connection, explain: Callable[[Any], RegattaError]
     ) -> None:
-        """*explain* converts an error of gRPC."""
+        """*explain* converts a gRPC error."""
         self._call, self._connection, self._explain = call, connection, explain
         # No queue.Queue: gevent replaces it by one that works within one system thread only.
         self._received: deque[bytes | Exception] = deque()
@@ -57,7 +57,7 @@ class GrpcStream:
         if isinstance(found, Exception):
             raise self._explain(found)
         self._room.send()
-        take_first(self._received)  # last, so that a signal handler can't lose the message
+        take_first(self._received)  # last, so that a signal handler cannot lose the message
         return found
 
     def close(self, *, is_lost: bool = False) -> None:
@@ -68,7 +68,7 @@ class GrpcStream:
         self._room.send()
 
     def abandon(self) -> None:
-        """Leave the connection to the parent of this process."""
+        """Leave the connection to the parent process."""
         forks.inherited.append(self)
         _running.discard(self)
 
@@ -79,17 +79,17 @@ class GrpcStream:
                 self._ready.send()
                 while len(self._received) >= read_ahead and not self._is_closed:
                     self._room.wait()
-            self._received.append(Unavailable("the node has ended the call"))
+            self._received.append(Unavailable("the node closed the stream"))
         except Exception as error:
             self._received.append(error)
-        if not _is_exiting:  # else its reader would reconnect
+        if not _is_exiting:  # otherwise the reader would reconnect
             self._ready.send()
         _running.discard(self)
 
 
 @atexit.register
 def _stop_all() -> None:
-    """End all calls under gevent, where a thread in gRPC's library crashes Python's shutdown."""
+    """End all calls under gevent, where a thread in the gRPC library crashes Python's shutdown."""
     global _is_exiting
     if not uses_gevent():
         return

@@ -1,4 +1,4 @@
-"""Limits one wait for a call of gRPC's library, whose own time limit is for the whole call."""
+"""A timeout for one wait on a gRPC call. gRPC's own timeout covers the whole call."""
 
 import threading
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from typing import Any
 
 @contextmanager
 def time_limit(call: Any, seconds: float) -> Iterator[None]:
-    """Cancel *call* and raise TimeoutError if the block takes longer."""
+    """Cancel *call* and raise TimeoutError if the block exceeds *seconds*."""
     expired = threading.Event()
 
     def expire() -> None:

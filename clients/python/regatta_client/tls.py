@@ -1,4 +1,4 @@
-"""TLS for a link, on bytes in memory."""
+"""TLS for a link, on memory buffers."""
 
 import socket
 import ssl
@@ -10,19 +10,19 @@ from regatta_client.pem import in_memory
 from regatta_client.settings import Settings
 from regatta_client.trust import system_roots
 
-RECORD_BYTES = 16 << 10  # of data, at most
+RECORD_BYTES = 16 << 10  # the maximum payload of a TLS record
 
 
 class Tls:
-    """The client's side of a TLS connection. Its methods raise OSError."""
+    """The client side of a TLS connection. Its methods raise OSError."""
 
     def __init__(self, context: ssl.SSLContext, host: str) -> None:
         self._received, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
-        name = host.encode("ascii")  # text would load the codec for international names
+        name = host.encode("ascii")  # a str would load the IDNA codec
         self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
 
     def shake_hands(self, connected: socket.socket, left_s: Callable[[], float]) -> None:
-        """Do the handshake on a socket that blocks. The last part goes out with the first data."""
+        """Do the handshake on a blocking socket. Its last message is sent with the first data."""
         while True:
             try:
                 self._tls.do_handshake()
@@ -33,15 +33,15 @@ class Tls:
             if not self._received.write(connected.recv(RECORD_BYTES)):
                 raise ConnectionResetError
         if self._tls.selected_alpn_protocol() != "h2":
-            raise ConnectionError("the server doesn't offer HTTP/2")
+            raise ConnectionError("the server does not support HTTP/2")
 
     def encrypt(self, data: bytes) -> bytes:
-        """Return what to send for *data*."""
+        """Return the TLS records for *data*."""
         self._tls.write(data)
         return self._unsent.read()
 
     def decrypt(self, received: bytes, take: Callable[[bytes], object]) -> None:
-        """Pass on the data of all records that are complete."""
+        """Pass the plaintext of all complete records to *take*."""
         self._received.write(received)
         try:
             while self._received.pending:
@@ -53,7 +53,7 @@ class Tls:
 
 
 def context_for(settings: Settings, address: Address) -> ssl.SSLContext:
-    """Return a context that trusts what gRPC would be told to trust. Raises OSError."""
+    """Return a context that trusts the same certificates as the gRPC channel. Raises OSError."""
     if settings.insecure:
         from regatta_client.insecure import certificate_of  # rarely needed
 
@@ -61,11 +61,11 @@ def context_for(settings: Settings, address: Address) -> ssl.SSLContext:
     else:
         ca = settings.ca or system_roots()
     if ca is None:
-        raise ssl.SSLError("only gRPC knows whom to trust")
+        raise ssl.SSLError("no CA certificates found; only gRPC can use its own")
     return make_context(ca, settings.cert, settings.key, checks_name=not settings.insecure)
 
 
-@lru_cache(maxsize=8)  # it takes up to 100 ms to load the certificates of a system
+@lru_cache(maxsize=8)  # loading the system's CA certificates takes up to 100 ms
 def make_context(
     ca: bytes, cert: bytes | None, key: bytes | None, *, checks_name: bool
 ) -> ssl.SSLContext:

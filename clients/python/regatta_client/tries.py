@@ -1,4 +1,4 @@
-"""Which node is asked next when one doesn't answer, and when."""
+"""The retry policy: which node to try next after a failure, and when."""
 
 import math
 from collections.abc import Sequence
@@ -22,19 +22,19 @@ from regatta_client.errors import (
 from regatta_client.proxies import proxy_variable
 from regatta_client.settings import endless_s
 
-avoid_s = 10.0  # a node that has not answered is asked after the others for so long
-rounds_max = 5  # in which every node is tried
-proxy_rounds_max = 5  # quick ones before those: a proxy may pick a dead node several times
-resend_wait_s = 0.01  # longer after each quick round
+avoid_s = 10.0  # for this long, a node that did not respond is tried last
+rounds_max = 5  # each round tries every node
+proxy_rounds_max = 5  # additional quick rounds: a proxy may pick a dead node several times
+resend_wait_s = 0.01  # added to the wait after each quick round
 resend_wait_s_max = 0.1
-first_wait_s = 0.1  # at most, after the first round; then twice as long each time
+first_wait_s = 0.1  # the maximum backoff after the first round; it doubles with each round
 
 # Errors after which a watch resumes at another node.
 PASSING = (Unavailable, DeadlineExceeded, Cancelled)
 
 
 class Node:
-    """A node as a client has come to know it."""
+    """The client's state for one node."""
 
     def __init__(self, address: Address, *, is_apart: bool = False) -> None:
         self.address = address
@@ -46,43 +46,43 @@ class Node:
 
 
 class Tries:
-    """The tries of one call. Only reads and renewals may be sent twice.
+    """The attempts of one call. Only reads and renewals may be sent twice.
 
     Any call is retried at the next node after UNIMPLEMENTED, since nothing was done. A call that a
-    server did not accept is sent again as often as its time limit allows.
+    server did not accept is sent again as often as its timeout allows.
     """
 
     _failed = 0
-    _rounds = 0  # in which every node has failed
+    _rounds = 0  # rounds in which every node has failed
     _resends = 0  # quick rounds, in which a server did not accept the call or a proxy lost it
-    _is_resent = False  # the current round is one of those
-    _missing: RevisionMissing | None = None  # what a node has said
-    _reason: Unavailable | None = None  # why the last try failed that ended in time
-    _lacking: frozenset[Node] = frozenset()  # nodes without the method, which are not asked again
+    _is_resent = False  # the current round is a quick round
+    _missing: RevisionMissing | None = None  # the last such error from a node
+    _reason: Unavailable | None = None  # the last failure that was not a timeout
+    _lacking: frozenset[Node] = frozenset()  # nodes without the method, which are not tried again
     _error: RegattaError | None = None  # the last error of any other node
 
     def __init__(
         self, nodes: Sequence[Node], timeout_s: float, is_read: bool, is_renewal: bool = False
     ) -> None:
-        """*nodes* are asked in their order."""
+        """*nodes* are tried in order."""
         self._nodes = nodes
         self._may_repeat = is_read or is_renewal
-        # Among so many nodes is one that can answer: any node a read, one of most a renewal.
-        # A renewal has at least two tries, since a proxy may pass the first to a node that hangs.
+        # How many nodes share the timeout: all for a read, and a majority for a renewal. A renewal
+        # has at least two attempts, since a proxy may pass the first to a node that hangs.
         self._enough = max(len(nodes) // 2 + 1, 2) if is_renewal else len(nodes) if is_read else 1
-        if not 0 <= timeout_s <= endless_s:  # gRPC knows no endless time
+        if not 0 <= timeout_s <= endless_s:  # gRPC does not accept an infinite timeout
             timeout_s = endless_s if timeout_s > 0 else 0.0
         now_s = clock.monotonic()
         self._deadline_s = now_s + timeout_s
-        self.node = nodes[0]  # to ask now
-        self.until_s = now_s + timeout_s / self._enough  # some time is left to the other nodes
+        self.node = nodes[0]  # the node of the current attempt
+        self.until_s = now_s + timeout_s / self._enough  # leave time for the other nodes
 
     def left_s(self) -> float:
         """Return how much time is left."""
         return max(self._deadline_s - clock.monotonic(), 0.0)
 
     def first_response_s(self, usual_s: float) -> float:
-        """Return how long this try of a stream waits for its first response.
+        """Return how long this attempt of a stream waits for its first response.
 
         The node may be slow instead of hanging, so each round waits longer than the one before.
         """
@@ -90,7 +90,7 @@ class Tries:
         return endless_s if is_last else min(usual_s * 2.0**self._rounds, endless_s)
 
     def wait_s(self, failure: Any) -> float:
-        """Return how long to wait until the next try. Raises what is wrong if there is none."""
+        """Return the delay before the next attempt. Raises the error if no attempt is left."""
         try:
             return self._schedule(error_at(self.node, failure))
         except RegattaError as error:
@@ -103,11 +103,11 @@ class Tries:
         wait_s = self._advance()
         if self._missing and self._rounds:  # it has waited long enough
             raise self._missing
-        # A write that had no effect may go to nodes that are not yet asked.
+        # A write that had no effect may go to nodes that have not been tried yet.
         if not (self._may_repeat or (is_unsent and self._rounds == rounds_before)):
             raise error
         if self._rounds == rounds_max or wait_s >= self.left_s():
-            # A second round may begin with hardly any time left, which says nothing.
+            # A second round may start with almost no time left, so its timeout is uninformative.
             raise (self._reason if self._failed > len(self._nodes) else None) or error
         shares = max(self._enough - self._failed, 1)
         self.until_s = self._deadline_s - (self.left_s() - wait_s) * (shares - 1) / shares
@@ -117,7 +117,7 @@ class Tries:
         """Record a failure, and return the error to report. Raises it if no retry can help."""
         if isinstance(error, Unavailable | DeadlineExceeded):
             self._error = error
-            self.node.probed_s = -math.inf  # another version may take its place
+            self.node.probed_s = -math.inf  # the node may restart with another version
             if isinstance(error, NotAccepted):
                 self._is_resent = True
             else:
@@ -155,14 +155,14 @@ class Tries:
 
 
 def error_at(node: Node, failure: Any) -> RegattaError:
-    """Return the error for a failed try, which gRPC may have raised."""
+    """Return the error for a failed attempt, which gRPC may have raised."""
     if isinstance(failure, RegattaError):
         return failure
     return error_of(failure, node.address.url, proxy_variable(node.address))
 
 
 def jitter(most_s: float) -> float:
-    """Return some time, so that clients don't come back all at once."""
+    """Return a random delay, so that clients do not all retry at once."""
     import random  # rarely needed, and slow to load
 
     return random.uniform(0.0, most_s)

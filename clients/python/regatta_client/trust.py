@@ -1,4 +1,4 @@
-"""The certificates that the system trusts: gRPC by itself knows only a list that comes with it."""
+"""Loads the system's CA certificates. On its own, gRPC only uses its bundled list."""
 
 import os
 import re
@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 GRPC_VARIABLE = "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"
-# Where systems keep them, for a Python that was built elsewhere: Debian, Fedora, SUSE, macOS.
+# CA bundles of Debian, Fedora, SUSE and macOS, for a Python that was built on another system.
 FILES = (
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -15,14 +15,14 @@ FILES = (
     "/etc/ssl/cert.pem",
 )
 BEGIN, END = b"-----BEGIN CERTIFICATE-----", b"-----END CERTIFICATE-----"
-HASHED = re.compile(r"[0-9a-f]{8}\.[0-9]+$")  # as OpenSSL looks for them in a directory
+HASHED = re.compile(r"[0-9a-f]{8}\.[0-9]+$")  # the file names that OpenSSL looks up in a directory
 
 
 def system_roots() -> bytes | None:
-    """Return what Python trusts, or None if gRPC is told what to trust, or nothing is found."""
+    """Return the CAs that Python trusts; None if there are none, or if GRPC_VARIABLE is set."""
     if GRPC_VARIABLE in os.environ:
         return None
-    found: dict[bytes, None] = {}  # each once, in their order
+    found: dict[bytes, None] = {}  # an ordered set
     for path in root_files():
         with suppress(OSError), open(path, "rb") as file:
             for part in file.read().split(END)[:-1]:
@@ -31,8 +31,8 @@ def system_roots() -> bytes | None:
 
 
 def root_files() -> Iterator[str]:
-    """Yield where certificates may be: as SSL_CERT_FILE and SSL_CERT_DIR say, or usually."""
-    import ssl  # takes long to load, and few calls need it
+    """Yield the candidate CA files: from SSL_CERT_FILE and SSL_CERT_DIR, or the defaults."""
+    import ssl  # slow to load, and few calls need it
 
     places = ssl.get_default_verify_paths()
     yield os.environ.get(places.openssl_cafile_env, places.openssl_cafile)

@@ -1,1 +1,1 @@
-"""The client for asyncio. `regatta_client.blocking` is made from this by `make python-client`."""
+"""The client classes. `make python-client` generates the package `blocking` from `aio`."""

@@ -1,4 +1,4 @@
-"""Tables are written to a directory, each as it is at one moment."""
+"""Backs up tables to a directory, each as a consistent snapshot."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -23,27 +23,27 @@ from regatta_client.pb.regatta_pb2 import StatusRequest, StatusResponse
 from regatta_client.pb.replication_pb2 import SnapshotChunk
 from regatta_client.settings import endless_s
 
-tries_max = 5  # of a table, where the node stops or the table is reset meanwhile
+tries_max = 5  # attempts per table, if the node stops or the table is reset during the backup
 retry_s = 1.0
 
 
 class AsyncBackup:
-    """Takes tables into new files, and has the directory's manifest name them in the end."""
+    """Downloads tables into new files, and finally lists them in the directory's manifest."""
 
     is_incremental = False
-    rewrite: Callable[[Path], None] | None = None  # is given each new file, and may change it
+    rewrite: Callable[[Path], None] | None = None  # called with each new file, and may modify it
 
     def __init__(self, nodes: AsyncNodes, directory: Path, listener: BackupListener) -> None:
         self._nodes = nodes
         self._directory = directory
         self._listener = listener
-        self._before: dict[str, SavedTable] = {}  # what the directory's backup has
-        self._new: set[str] = set()  # files
+        self._before: dict[str, SavedTable] = {}  # the tables of the existing backup
+        self._new: set[str] = set()  # names of the files that this backup has created
 
     async def run(self, names: Iterable[str] | None) -> list[CopiedTable]:
-        """Take the tables of these names, or all. Others stay if some are named.
+        """Back up the named tables and keep the backup's other tables, or back up all tables.
 
-        If that can't be, the directory is as it was.
+        On failure the directory is left unchanged.
         """
         with backup_files.locked(self._directory):
             return await self._run(None if names is None else listed_names(names))
@@ -56,7 +56,7 @@ class AsyncBackup:
             taken = await self._take_all(names)
             tables = taken if names is None else self._before | taken
             kept = [tables[name] for name in sorted(tables)]
-            # In no thread, which would go on with it when this is cancelled.
+            # Not in a thread, which would keep running if this task is cancelled.
             backup_files.write_manifest(self._directory, started, kept)
         except BaseException:
             self._remove(self._new)
@@ -66,7 +66,7 @@ class AsyncBackup:
         return [to_copied(table) for table in taken.values()]
 
     def _remove(self, names: set[str]) -> None:
-        """Remove files that no manifest names."""
+        """Remove files that the manifest does not list."""
         for name in names:
             (self._directory / name).unlink(missing_ok=True)
 
@@ -82,17 +82,17 @@ class AsyncBackup:
         return taken
 
     async def _names(self) -> list[str]:
-        """Return what all tables are called."""
+        """Return the names of all tables."""
         answer = await self._nodes.call(
             "/regatta.v1.Cluster/Status", StatusRequest(), StatusResponse, is_read=True
         )
         return list(answer.tables)
 
     async def _take(self, name: str, *, was_there: bool) -> SavedTable | None:
-        """Return a table that is in the backup now, None if it was deleted meanwhile."""
+        """Back up one table. Return None if it was deleted in the meantime."""
         before = self._before.get(name) if self.is_incremental else None
         if before is not None and not (before.index and await self._is_whole(before)):
-            before = None  # others who write backups don't say as of when they are
+            before = None  # backups by other tools do not record a revision
         tries_left = tries_max
         while True:
             tries_left -= 1
@@ -102,29 +102,29 @@ class AsyncBackup:
                 if before is None:
                     raise
                 before = None
-                self._listener.note(f"{name}: {error.text}: all of it is taken")
+                self._listener.note(f"{name}: {error.text}: taking a full backup")
             except (NotFound, Unavailable, Aborted) as error:
                 is_gone = isinstance(error, NotFound) and "deleted" not in error.text
                 if is_gone and was_there:
-                    self._listener.note(f"{name} was deleted meanwhile, and is not in the backup")
+                    self._listener.note(f"{name} was deleted during the backup, and is skipped")
                     return None
                 if is_gone or not tries_left:
                     raise
-                was_there = True  # if it was deleted, there may be a new one of its name
-                self._listener.note(f"{name}: {error.text}; trying again")
+                was_there = True  # a deleted table may have been recreated under the same name
+                self._listener.note(f"{name}: {error.text}; retrying")
                 await asyncio.sleep(retry_s)
 
     async def _is_whole(self, table: SavedTable) -> bool:
-        """Tell whether the files of a table are there as they were written."""
+        """Return whether all files of a table exist and are intact."""
         try:
             await asyncio.to_thread(backup_files.check_files, self._directory, table)
         except (ValueError, OSError) as error:
-            self._listener.note(f"{error}: all of it is taken")
+            self._listener.note(f"{error}: taking a full backup")
             return False
         return True
 
     async def _download(self, name: str, before: SavedTable | None) -> SavedTable:
-        """Write a table to a file, or what has changed in it since *before*."""
+        """Write a table to a file, or only its changes since *before*."""
         taken = files_of(self._before.values()) | self._new
         file_name = backup_files.free_name(name, "changes" if before else "bak", taken)
         part = self._directory / f"{file_name}.part"
@@ -150,7 +150,7 @@ class AsyncBackup:
     async def _write(
         self, request: BackupRequest, name: str, path: Path
     ) -> tuple[SnapshotChunk, str]:
-        """Write what a node sends to a file; return its last message and the file's MD5."""
+        """Write a node's stream to a file; return the last message and the file's MD5."""
         md5, size, last = backup_files.md5(), 0, SnapshotChunk()
         method = "/maintenance.v1.Maintenance/Backup"
         answers = self._nodes.stream(method, request, SnapshotChunk, timeout_s=endless_s)
@@ -161,17 +161,17 @@ class AsyncBackup:
                 size += len(last.data)
                 self._listener.progress(name, size, 0)
         if not last.index:
-            raise Unimplemented("the node has sent no end: it is of another version")
+            raise Unimplemented("the backup stream has no end marker: incompatible node version")
         return last, md5.hexdigest()
 
 
 def to_copied(table: SavedTable) -> CopiedTable:
-    """Return what is told of a table that a backup has."""
+    """Return the public description of a table in a backup."""
     return CopiedTable(table.name, table.key_count or 0, table.index)
 
 
 def request_for(name: str, before: SavedTable | None) -> BackupRequest:
-    """Return what asks for a table, or for what has changed since *before*."""
+    """Return the request for a whole table, or for its changes since *before*."""
     request = BackupRequest(table=backup_files.name_of(name))
     if before is not None:
         request.since_index = before.index

@@ -1,4 +1,4 @@
-"""Calls through gRPC's library: scans, backups, and other calls for which there is no link."""
+"""Calls through the gRPC library: scans, backups, and other calls that cannot use a link."""
 
 import asyncio
 import os
@@ -30,7 +30,7 @@ from regatta_client.settings import Metadata, Settings
 from regatta_client.tries import Node, Tries, error_at
 from regatta_client.trust import system_roots
 
-os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
 
 import grpc
 
@@ -41,7 +41,7 @@ SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}
 
 
 class AsyncChannels:
-    """Channels to nodes, each opened when it is needed first."""
+    """gRPC channels to the nodes, each opened on first use."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -52,7 +52,7 @@ class AsyncChannels:
     async def call(
         self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata
     ) -> bytes:
-        """Return what one node answers. Raises RegattaError."""
+        """Return the response of one node. Raises RegattaError."""
         connection = self._connection(node)
         method = connection.method("unary_unary", path, None)
         timeout_s = max(until_s - clock.monotonic(), 0.0)
@@ -74,7 +74,7 @@ class AsyncChannels:
         needs: Metadata,
         feature: Feature | None,
     ) -> AsyncIterator[Answer]:
-        """Yield what a node answers to a read. It is tried again only before the first answer."""
+        """Yield the responses to a streaming read. It is retried only before the first response."""
         metadata = [*self._metadata, *needs]
         has_begun = False
         while True:
@@ -94,7 +94,7 @@ class AsyncChannels:
                         found = await anext(responses, None)
                 return
             except TimeoutError:
-                text = f"no response came for {first_s:g} s"
+                text = f"no response within {first_s:g} s"
                 wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
             except grpc.RpcError as error:
                 if has_begun:
@@ -105,7 +105,7 @@ class AsyncChannels:
             await asyncio.sleep(wait_s)
 
     def listen(self, node: Node, path: str, request: bytes) -> AsyncGrpcStream:
-        """Begin a call without a time limit, whose responses are a stream."""
+        """Start a server-streaming call without a timeout."""
         connection = self._connection(node)
         if connection.is_green:
             check_watch()
@@ -127,7 +127,7 @@ class AsyncChannels:
         answer: type[Answer],
         feature: Feature | None,
     ) -> Answer:
-        """Return what a node answers to a stream, which is sent once, as writes are."""
+        """Send a stream of requests and return the response. Like a write, it is sent only once."""
         while True:
             await self._find_node(tries, feature)
             connection = self._connection(tries.node)
@@ -154,19 +154,19 @@ class AsyncChannels:
             await asyncio.sleep(wait_s)
 
     async def close(self, nodes: list[Node], *, is_interrupted: bool) -> None:
-        """Close the connections to nodes; a later call opens them anew. Ctrl-C doesn't wait."""
+        """Close the connections; a later call reopens them. After Ctrl-C, do not wait."""
         for node in nodes:
             connection, node.connection = node.connection, None
             if connection is None:
                 continue
             if is_interrupted and connection.loop is None:
-                # gRPC waits for ever for a call that it was just beginning.
+                # gRPC would wait forever for a call that was interrupted while it was starting.
                 start_thread(connection.channel.close, "regatta-close")
             else:
                 await connection.channel.close()
 
     def _connection(self, node: Node) -> Connection:
-        """Return the connection to a node, a new one if there is none or it is of no use."""
+        """Return the connection to a node, opening a new one if none is usable."""
         loop = asyncio.get_running_loop()
         is_green = loop is None and (uses_gevent() or uses_eventlet())
         with self._opening:
@@ -184,7 +184,7 @@ class AsyncChannels:
     def _open(self, node: Node, *, was_lost: bool, is_green: bool) -> grpc.aio.Channel:
         adapt_grpc()
         options: list[tuple[str, Any]] = [GRPC_OPTION] if is_green else []
-        if was_lost or node.is_apart:  # else gRPC would take a connection that is there
+        if was_lost or node.is_apart:  # otherwise gRPC would reuse an existing connection
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
@@ -194,7 +194,7 @@ class AsyncChannels:
 def open_channel(
     settings: Settings, address: Address, more: Sequence[tuple[str, Any]]
 ) -> grpc.aio.Channel:
-    """Return a channel to a node, with *more* options of gRPC."""
+    """Return a channel to a node, with *more* gRPC options."""
     options = [*settings.options(address), *more]
     compression = grpc.Compression.Gzip if settings.compression else None
     if not address.encrypted:

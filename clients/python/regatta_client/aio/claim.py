@@ -35,20 +35,20 @@ from regatta_client.values import Pair, behind_prefix, key_bytes_max
 
 QUEUES = b"~waiters/"
 TICKET_MAX = 2**64 - 1
-entry_bytes = 33  # behind the queue's prefix: a ticket, a hyphen and an ID
-waiter_ttl_s_max = 15.0  # a dead waiter delays its queue for so long
+entry_bytes = 33  # after the queue's prefix: a ticket, a hyphen and an ID
+waiter_ttl_s_max = 15.0  # a dead waiter delays its queue for this long
 waiter_value_bytes_max = 4096
-restricted_s = 600.0  # until a queue outside of the lock's name is tried again; nodes log denials
+restricted_s = 600.0  # until the shared queue is tried again after a denial, which nodes log
 receipt_wait_s = 5.0
-attempt_s_min = 1.0  # for a call of a waiter
+attempt_s_min = 1.0  # the shortest timeout of a waiter's request
 short_attempts = 4
 
 
 class NoKeys(Condition):
-    """That there is no key from `key` up to `value`."""
+    """The condition that no key exists in the range from `key` up to `value`."""
 
     def to_message(self) -> pb.Compare:
-        """Return what is sent."""
+        """Return the protobuf message."""
         return pb.Compare(
             key=self.key,
             range_end=self.value,
@@ -61,8 +61,8 @@ class NoKeys(Condition):
 def queues_of(name: bytes) -> list[bytes]:
     """Return the prefixes of a lock's queue, in the order in which they are tried.
 
-    The first is apart from the locks, so that listings of a prefix show only those. The second is
-    for subjects with a grant on a prefix.
+    The first is separate from the locks, so that a scan of a prefix returns only locks. The second
+    is for subjects whose permissions are limited to a prefix.
     """
     import hashlib  # slow to load
 
@@ -80,22 +80,22 @@ class AsyncClaim:
         self._name, self._value, self._ttl_s = name, value, ttl_s
         self._holders = holders
         self._id = os.urandom(8).hex().encode()
-        self._queues = queues_of(name)  # the first is used; without any, it waits unqueued
+        self._queues = queues_of(name)  # the first is used; if there is none, wait without a queue
         if clock.monotonic() < holders.restricted_until_s.get(table.name, 0.0):
             del self._queues[0]
         self._waiter_ttl_s = min(ttl_s, waiter_ttl_s_max)
         self._waiter_value = value if len(value) <= waiter_value_bytes_max else b""
-        self._arrival = 0  # the revision of the first attempt, once that has a response
-        self._latency_s = 0.0  # of that attempt
+        self._arrival = 0  # the revision of the first attempt, once its response has arrived
+        self._latency_s = 0.0  # of the first attempt
         self._may_be_queued = False
-        self._due_s: float | None = None  # to renew the waiter's key; None if it must be written
+        self._due_s: float | None = None  # when to renew the waiter's key; None if not written
         self._is_in_doubt = False  # a write of the lock's key had no response
         self._is_withdrawn = False
-        self._foreign = 0  # the newest token that is known to be somebody else's
+        self._foreign = 0  # the newest token that is known to belong to another claim
         self._lease: AsyncLease | None = None
         self._background = AsyncBackground()
         self._watch: AsyncKeyWatch | None = None
-        self._watched = b"", 0  # its key, and the create_revision that it waits to see change
+        self._watched = b"", 0  # the watched key, and its current create_revision
 
     @property
     def _entry(self) -> bytes:
@@ -129,7 +129,7 @@ class AsyncClaim:
         return holds()
 
     async def acquire(self, until_s: float) -> AsyncLease | None:
-        """Return the lock's key once it is taken, or None at that time. Raises RegattaError.
+        """Return the lock's lease once it is acquired, or None at *until_s*. Raises RegattaError.
 
         Unless the caller keeps the lock, it has to run withdraw().
         """
@@ -145,9 +145,9 @@ class AsyncClaim:
             self._holders.queues.leave(*self._place)
 
     async def _wait(self, until_s: float, attempt_s: float) -> AsyncLease | None:
-        """Wait in the queue. Calls get *attempt_s*, so that a node that hangs delays it little.
+        """Wait in the queue. Requests time out after *attempt_s*, in case a node hangs.
 
-        That time doubles after several timeouts in a row, in case all nodes are slow.
+        The timeout doubles after several consecutive timeouts, in case all nodes are slow.
         """
         patient, timeouts = self._table, 0
         while True:
@@ -173,7 +173,7 @@ class AsyncClaim:
                 return None
 
     async def _arrive(self) -> None:
-        """Take the lock if it is free and nobody waits, with the first queue that is allowed."""
+        """Take the lock if it is free and has no waiters, using the first permitted queue."""
         while True:
             self._holders.check()
             begun_s = clock.monotonic()
@@ -191,7 +191,7 @@ class AsyncClaim:
                 return
 
     async def _take(self) -> None:
-        """Take the lock if it is free and nobody is ahead. That also leaves the queue."""
+        """Take the lock if it is free and no waiter is ahead, and leave the queue on success."""
         when = [Key(self._name).create_revision == 0]
         then: list[Operation] = [Put(self._name, self._value, ttl_s=self._ttl_s)]
         otherwise: list[Operation] = []
@@ -224,10 +224,10 @@ class AsyncClaim:
         return AsyncLease(self._lease_table, self._name, token, self._ttl_s, begun_s)
 
     async def _adopt(self, holder: Pair | None) -> None:
-        """Recognize the lock as this claim's if a write without a response has taken it.
+        """Adopt the lock if an earlier write of this claim acquired it but got no response.
 
-        The value proves nothing, since others may have the same. But that write has also deleted
-        a key with this claim's ID, which the table's history shows.
+        The value proves nothing, since other claims may use the same one. But that write has also
+        deleted a key with this claim's ID, which the table's history shows.
         """
         if not (self._is_in_doubt and self._queues and holder and holder.value == self._value):
             return
@@ -257,7 +257,7 @@ class AsyncClaim:
             return False
         finally:
             watch.close()
-        raise DeadlineExceeded("no node said in time who has acquired the lock")
+        raise DeadlineExceeded("timed out while determining the holder of the lock")
 
     async def _confirm(self, lease: AsyncLease) -> bool:
         """Return whether the lock is still held after a write that was slow or had no response."""
@@ -273,7 +273,7 @@ class AsyncClaim:
     async def _advance(self, until_s: float) -> None:
         """Wait for the predecessor, or for the holder and then take the lock.
 
-        It returns when the waiter's key is due, so that a silent watch can't stall the queue.
+        Return when the waiter's key is due for renewal, so a silent watch cannot stall the queue.
         """
         blocker = await self._find_blocker()
         if self._lease is not None or (self._queues and self._due_s is None):
@@ -320,7 +320,7 @@ class AsyncClaim:
         return next((pair for pair in queue.pairs if pair.key != key), holder.pair)
 
     async def _wait_for_deletion(self, blocker: Pair, until_s: float) -> bool:
-        """Return true once a key is deleted, or false if it is replaced or at that time."""
+        """Return true once a key is deleted, or false if it is replaced or *until_s* is reached."""
         watch, watched = self._watch, (blocker.key, blocker.create_revision)
         if watch is None or watched != self._watched:
             self._close_watch()
@@ -345,17 +345,17 @@ class AsyncClaim:
         return self._may_be_queued or is_in_doubt or self._lease is not None
 
     async def withdraw(self) -> bool:
-        """Delete all that this claim has written; return false if a write may still arrive."""
+        """Delete all keys of this claim; return false if a write may still arrive."""
         is_in_doubt = self._is_in_doubt and self._lease is None and bool(self._queues)
         if self._may_be_queued or is_in_doubt:
-            # As a write, this is applied after those that the leader has received.
+            # This is a write, so it is applied after all writes that the leader has received.
             done = await self._table.txn(then=[Delete(self._key), Get(self._name)])
             if is_in_doubt:
                 await self._adopt(done.results[1].pair)
         if self._lease is not None:
             await self._lease.delete()
             return True
-        # Another node may have been slow to forward a write: look once more.
+        # Another node may have been slow to forward a write: check once more.
         is_last, self._is_withdrawn = self._is_withdrawn, True
         return is_last or not (is_in_doubt or self._due_s is None)
 

@@ -1,4 +1,4 @@
-"""The client: where the nodes are, and everything that is not about one table."""
+"""The client object: connection settings, and all operations that are not about one table."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
     from regatta_client.listener import BackupListener, CopiedTable
 
 hash_timeout_s = 60.0
-ttl_s = 15.0  # of what a program holds
+ttl_s = 15.0  # the default for locks, elections and sessions
 
 
 class AsyncClient:
-    """A client of one node or of several, which are asked by turns."""
+    """A client for one node, or for several nodes that are used round-robin."""
 
     def __init__(
         self,
@@ -51,27 +51,26 @@ class AsyncClient:
         compression: Literal["gzip"] | None = None,
         insecure: bool = False,
     ) -> None:
-        """Take note of the nodes; the first call connects.
+        """Store the settings. The first request opens a connection.
 
-        Addresses are URLs with https, http, unix or unixs; host:port stands for https. *ca* is a
-        PEM file with the authority that has signed the nodes' certificates; without it, those are
-        trusted that the system trusts. *cert* and *key* are those of the client. Reads that are not
-        *linearizable* may be some milliseconds behind; with *read_your_writes* they have what this
-        client has written.
+        Addresses are URLs with https, http, unix or unixs; host:port implies https. *ca* is a PEM
+        file with the CA certificate used to verify the nodes; by default the system's CAs are
+        trusted. *cert* and *key* are the client's certificate and private key. Reads that are not
+        *linearizable* may be a few milliseconds stale; with *read_your_writes* they include this
+        client's own writes.
 
-        With *insecure*, whatever certificate a node shows is fine unless it has expired: that is
-        for trying things out.
+        With *insecure*, any certificate that has not expired is accepted. Use it only for testing.
 
-        Raises ValueError for what can't be, and OSError if a file can't be read.
+        Raises ValueError for invalid arguments, and OSError if a file cannot be read.
         """
         if (cert is None) != (key is None):
-            raise ValueError("`cert` and `key` go together")
+            raise ValueError("`cert` and `key` must be used together")
         check_seconds("timeout_s", timeout_s)
         if token is not None and not isinstance(token, str):
             raise wrong_type("token", "text", token)
         if token and not is_sendable(token):
-            remedy = ": token.strip() takes the line end off" if is_sendable(token.strip()) else ""
-            raise ValueError(f"`token` has more than letters, digits and signs of ASCII{remedy}")
+            remedy = ": remove the newline with token.strip()" if is_sendable(token.strip()) else ""
+            raise ValueError(f"`token` must contain only printable ASCII characters{remedy}")
         has_certificate = ca is not None or cert is not None
         self._settings = Settings(
             parse_addresses(address, has_token=bool(token), has_certificate=has_certificate),
@@ -92,11 +91,11 @@ class AsyncClient:
         self.membership = AsyncMembership(self._nodes)
 
     def table(self, name: Text) -> AsyncTable:
-        """Return a table, which need not be there yet."""
+        """Return a handle for a table, which need not exist yet."""
         return AsyncTable(self._nodes, self._settings, to_bytes(name, "name"), self._revisions)
 
     def session(self, ttl_s: float = ttl_s) -> AsyncSession:
-        """Return a session, which keeps pairs alive as long as this program runs."""
+        """Return a session, which keeps keys alive as long as this program runs."""
         return AsyncSession(ttl_s, self._holders)
 
     def lock(
@@ -104,17 +103,17 @@ class AsyncClient:
     ) -> AsyncLock:
         """Return a lock: `async with client.lock("name") as lock:` waits until it is held.
 
-        It is a key of *table* with a *value* that shows who holds it, by default the host and the
-        process ID. If the program fails, others can acquire it after *ttl_s* seconds.
+        The lock is a key in *table* whose *value* identifies the holder, by default with the host
+        and process ID. If the program fails, others can acquire the lock after *ttl_s* seconds.
         """
         return AsyncLock(self.table(table), name, value, ttl_s, self._holders)
 
     def election(self, name: Text, *, table: Text = "locks", ttl_s: float = ttl_s) -> AsyncElection:
-        """Return an election, for which *table* and *ttl_s* are as those of a lock."""
+        """Return an election. *table* and *ttl_s* have the same meaning as in lock()."""
         return AsyncElection(self.table(table), name, ttl_s, self._holders)
 
     async def status(self) -> Status:
-        """Return how a node is, and every table there."""
+        """Return the status of one node and of its tables."""
         answer = await self._nodes.call(
             "/regatta.v1.Cluster/Status", pb.StatusRequest(), pb.StatusResponse, is_read=True
         )
@@ -131,7 +130,7 @@ class AsyncClient:
         return [to_member(member) for member in answer.members]
 
     async def replication(self) -> ReplicationStatus:
-        """Return whom a node follows, how far behind it is, and who follows it."""
+        """Return a node's replication status: its leader cluster, its lag and its followers."""
         answer = await self._nodes.call(
             "/regatta.v1.Replication/Status",
             pb.ReplicationStatusRequest(),
@@ -141,17 +140,17 @@ class AsyncClient:
         return to_replication(answer)
 
     async def hold(self, *tables: Text) -> int:
-        """Keep tables of a follower as they are, all without names; return how many."""
+        """Pause replication of tables in a follower cluster, by default all; return the count."""
         return await self._hold(tables, release=False)
 
     async def release(self, *tables: Text) -> int:
-        """Let held tables follow their leader again, all without names; return how many."""
+        """Resume replication of held tables, by default all; return the count."""
         return await self._hold(tables, release=True)
 
     async def promote(self, *, force: bool = False) -> dict[str, int]:
-        """Have a follower take the writes; return the last revision that each table has followed.
+        """Make a follower cluster accept writes; return each table's last replicated revision.
 
-        Without *force* it raises FailedPrecondition while the leader answers.
+        Without *force*, raises FailedPrecondition while the leader cluster is reachable.
         """
         answer = await self._nodes.call(
             "/regatta.v1.Maintenance/Promote",
@@ -167,13 +166,13 @@ class AsyncClient:
             "/regatta.v1.Maintenance/Hold",
             request,
             pb.HoldResponse,
-            is_read=True,  # it can be repeated
+            is_read=True,  # idempotent
             timeout_s=hash_timeout_s,
         )
         return answer.table_count
 
     async def hash(self, table: Text = b"", *, timeout_s: float = hash_timeout_s) -> int:
-        """Return a hash of a table, or of all; nodes with the same pairs have the same."""
+        """Return a hash of one table or of all. Nodes with the same data return the same hash."""
         answer = await self._nodes.call(
             "/regatta.v1.Maintenance/Hash",
             pb.HashRequest(table=to_bytes(table, "table")),
@@ -193,14 +192,14 @@ class AsyncClient:
         listener: BackupListener | None = None,
         watcher: BackupListener | None = None,
     ) -> list[CopiedTable]:
-        """Write tables to a directory, or all of them, each as it is at one moment.
+        """Back up tables, by default all, to a directory. Each table is a consistent snapshot.
 
-        They take the place of the backup that is there once all are written; if some are named, it
-        keeps the others. If *incremental*, only what has changed since is added to it. *rewrite* is
-        given each new file before it belongs to the backup, and may change it. `regatta restore`
-        puts the tables back, too. *watcher* is the old name of *listener*.
+        The existing backup is replaced once all tables are written; if *tables* is given, its other
+        tables are kept. If *incremental*, only the changes since that backup are added. *rewrite*
+        is called with each new file before the file joins the backup, and may modify it. `regatta
+        restore` can read the backup, too. *watcher* is the old name of *listener*.
 
-        Raises ValueError if there is no backup to add to, and OSError if a file can't be written.
+        Raises ValueError if there is no backup to add to, and OSError if a file cannot be written.
         """
         from regatta_client.aio.backup import AsyncBackup  # few programs need it
         from regatta_client.listener import BackupListener
@@ -217,13 +216,13 @@ class AsyncClient:
         listener: BackupListener | None = None,
         watcher: BackupListener | None = None,
     ) -> list[CopiedTable]:
-        """Put tables back as a backup has them, or all of them; each changes in one moment.
+        """Restore tables, by default all, from a backup. Each table is replaced atomically.
 
-        Where no node can be reached, it is tried again for a minute. After an interruption the same
-        call goes on where it was. *watcher* is the old name of *listener*.
+        If no node is reachable, the restore is retried for a minute. After an interruption, the
+        same call resumes where it stopped. *watcher* is the old name of *listener*.
 
-        Raises LookupError if the backup has no such table, OSError if a file can't be read, and
-        ValueError if one is damaged, before it changes anything of the table.
+        Raises LookupError if the backup has no such table, OSError if a file cannot be read, and
+        ValueError if a file is damaged, in each case before the table is changed.
         """
         from regatta_client.aio.restore import AsyncRestore
         from regatta_client.backup_files import chosen_tables
@@ -238,9 +237,9 @@ class AsyncClient:
     async def give_up_restore(
         self, directory: str | Path, *, tables: Iterable[str] | None = None
     ) -> list[str]:
-        """Free what unfinished restores of a backup's tables take on the disks; return their names.
+        """Abandon unfinished restores of a backup's tables to free disk space; return the names.
 
-        Raises what restore() does.
+        Raises the same errors as restore().
         """
         from regatta_client.aio.restore import give_up
         from regatta_client.backup_files import chosen_tables
@@ -276,5 +275,5 @@ class AsyncClient:
 
 
 def is_sendable(token: str) -> bool:
-    """Tell whether a token may stand in a header."""
+    """Return whether a token is valid in an HTTP header."""
     return token.isascii() and token.isprintable()

@@ -15,15 +15,15 @@ from regatta_client.local_queues import LocalQueues
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
 
-interrupted_wait_s = 1.0  # that a cancellation, or the closing of a client, waits for a cleanup
+interrupted_wait_s = 1.0  # how long a cancellation or close() waits for a cleanup
 cleanup_pause_s = 1.0  # between two attempts
 cleanup_s_max = 60.0
-# Held locks with a watch. Each takes a connection, or one of the 1,000 streams of a connection.
+# Held locks that are watched. Each uses a connection, or one of a connection's 1,000 streams.
 watched_locks_max = 100
 
 
 class Holder(Protocol):
-    """Renews keys, or waits for one."""
+    """An object that renews keys or waits for a key."""
 
     def interrupt(self) -> None:
         """End all waits, because the client is closing."""
@@ -41,7 +41,7 @@ class AsyncHolders:
     """The holders of one client in one process, until the client is closed."""
 
     def __init__(self) -> None:
-        # Tables in which this client may use only the keys with some prefix.
+        # Tables in which this client's permissions are limited to a key prefix.
         self.restricted_until_s: dict[bytes, float] = {}
         self.queues = LocalQueues()
         self.watch_slots = threading.Semaphore(watched_locks_max)
@@ -69,7 +69,7 @@ class AsyncHolders:
 
     @contextmanager
     def waiting(self, holder: Holder) -> Iterator[None]:
-        """Do the same, and give *holder* time to leave this block before the connections close."""
+        """Like add(), but also let *holder* leave this block before the connections close."""
         self.add(holder)
         self._waiting.add(holder)
         try:
@@ -84,8 +84,8 @@ class AsyncHolders:
     ) -> None:
         """Run *cleanup* in the background, and wait up to *wait_s* for its first attempt.
 
-        So neither a second cancellation stops it, nor does a silent node hold up the caller. It is
-        retried until its keys, whose TTL is *ttl_s*, have expired.
+        This way a second cancellation cannot stop it, and a silent node cannot block the caller. It
+        is retried until its keys, whose TTL is *ttl_s*, have expired.
         """
         background, is_tried = AsyncBackground(), False
         end_s = clock.monotonic() + min(ttl_s, cleanup_s_max)

@@ -11,7 +11,7 @@ from regatta_client.aio.table import AsyncTable
 from regatta_client.errors import CLOSED, Cancelled, NotFound, RegattaError
 from regatta_client.values import Pair
 
-if TYPE_CHECKING:  # they load protobuf
+if TYPE_CHECKING:  # these modules load protobuf
     from regatta_client.aio.watch import AsyncWatch
     from regatta_client.changes import Update
 
@@ -23,15 +23,15 @@ class AsyncKeyWatch:
 
     def __init__(self, table: AsyncTable, key: bytes) -> None:
         self.pair: Pair | None = None
-        self.revision = 0  # as of which `pair` is known; 0 without a table
+        self.revision = 0  # the revision at which `pair` is current; 0 if the table is missing
         self._table, self._key = table, key
         self._watch: AsyncWatch | None = None
         self._is_known = self._is_closed = False
 
     async def wait_for(self, holds: Callable[[int], bool], timeout_s: float) -> bool:
-        """Return true once *holds* accepts the key's create_revision, or false after that time.
+        """Return true once *holds* accepts the key's create_revision, or false after *timeout_s*.
 
-        That of a missing key is 0. Raises RegattaError, after which it may be called again.
+        A missing key has create_revision 0. Raises RegattaError; the call may then be repeated.
         """
         until_s = clock.monotonic() + timeout_s
         while not (self._is_known and holds(self.pair.create_revision if self.pair else 0)):

@@ -1,4 +1,4 @@
-"""Locks and elections: which of several programs holds a name."""
+"""Distributed locks and leader elections."""
 
 import asyncio
 import math
@@ -23,7 +23,7 @@ from regatta_client.errors import DeadlineExceeded, RegattaError
 from regatta_client.per_process import PerProcess
 from regatta_client.values import Pair
 
-withdrawal_wait_s = 2.0  # that a timeout waits until its keys are deleted
+withdrawal_wait_s = 2.0  # how long acquire() waits for its keys to be deleted after a timeout
 
 
 class Holding(NamedTuple):
@@ -31,7 +31,7 @@ class Holding(NamedTuple):
 
     claim: AsyncClaim
     leases: AsyncLeases
-    owner: object  # the thread or task that has acquired it
+    owner: object  # the thread or task that acquired the lock
 
 
 class Turns:
@@ -40,8 +40,8 @@ class Turns:
     def __init__(self, parent: "Turns | None") -> None:
         self.holding: Holding | None = None
         self.is_inherited: bool = parent is not None and bool(parent.holding or parent.is_inherited)
-        self.in_block: weakref.WeakSet[object] = weakref.WeakSet()  # those inside `with`
-        self._claims: deque[AsyncClaim] = deque()  # only the first one calls the nodes
+        self.in_block: weakref.WeakSet[object] = weakref.WeakSet()  # callers inside `with`
+        self._claims: deque[AsyncClaim] = deque()  # only the first claim sends requests
         self._mutex = threading.RLock()  # a signal handler may release the lock
 
     def join(self, claim: AsyncClaim) -> None:
@@ -73,13 +73,13 @@ class Turns:
 
 
 class AsyncLock:
-    """A name that one program holds at a time, with a token that is higher each time.
+    """A distributed lock, with a fencing token that increases with each acquisition.
 
     Waiters acquire it in the order of their arrival. Threads or tasks may share the object, and
     then take turns. A forked child does not hold its parent's lock.
 
-    A holder that is paused for too long loses the lock without knowing it. So what the lock
-    protects should refuse a lower token than it has seen.
+    A holder that is paused for too long loses the lock without knowing it. The protected resource
+    should therefore reject any token lower than the highest it has seen.
     """
 
     def __init__(
@@ -105,12 +105,12 @@ class AsyncLock:
 
     @property
     def is_held(self) -> bool:
-        """Whether this process certainly holds the lock at this moment."""
+        """Whether this process is guaranteed to hold the lock at this moment."""
         return self.remaining_s > 0
 
     @property
     def remaining_s(self) -> float:
-        """For how many more seconds the lock is certainly held; 0 if it is not held.
+        """How many more seconds the lock is guaranteed to be held; 0 if it is not held.
 
         The time counts from the start of the last successful renewal.
         """
@@ -118,16 +118,16 @@ class AsyncLock:
         return holding.leases.remaining_s if holding else 0.0
 
     async def acquire(self, timeout_s: float = math.inf) -> bool:
-        """Wait until the caller holds the lock; return false if that takes longer.
+        """Wait until the caller holds the lock; return false after *timeout_s*.
 
-        Raises RegattaError if no node responds at first; later, it waits for one. Raises Cancelled
-        if the client is closed meanwhile, and RuntimeError if the caller holds the lock already.
+        Raises RegattaError if no node responds at first; later outages are waited out. Raises
+        Cancelled if the client is closed, and RuntimeError if the caller already holds the lock.
         """
         check_seconds("timeout_s", timeout_s)
         until_s = clock.monotonic() + timeout_s
         turns, caller = self._turns.get(), asyncio.current_task()
         if (holding := turns.holding) is not None and holding.owner is caller:
-            raise RuntimeError("the lock is held already: release it first")
+            raise RuntimeError("the lock is already held: release it first")
         try:
             if not await self._take_turn(turns, caller, until_s):
                 return False
@@ -167,7 +167,7 @@ class AsyncLock:
         return is_held
 
     async def wait_until_lost(self, timeout_s: float = math.inf) -> bool:
-        """Return true once the lock is lost, or false after that time or when it is released.
+        """Return true once the lock is lost, or false after *timeout_s* or when it is released.
 
         A lock is lost as soon as it may have expired, and is not renewed after that.
         """
@@ -177,8 +177,8 @@ class AsyncLock:
         return await holding.leases.wait_for(lambda: holding.leases.is_lost, timeout_s)
 
     async def release(self) -> None:
-        """Let others have the lock, from any thread or task; that it was lost is no error."""
-        # If a block has released the lock early, another thread or task may hold it at its end.
+        """Release the lock, from any thread or task. Releasing a lost lock is not an error."""
+        # If a `with` block released the lock early, another thread or task may hold it by its end.
         caller = asyncio.current_task()
         await self._release(caller if caller in self._turns.get().in_block else None)
 
@@ -191,7 +191,7 @@ class AsyncLock:
                 turns.leave(holding.claim)
 
     async def holder(self) -> Pair | None:
-        """Return the key of whoever holds the lock; its create_revision is the token."""
+        """Return the lock's key, or None if the lock is free. Its create_revision is the token."""
         return await holder_of(self._table, self.name)
 
     async def __aenter__(self) -> Self:
@@ -228,7 +228,7 @@ class AsyncLock:
 
 
 class AsyncElection:
-    """The choice of one of several candidates, which leads until it resigns or fails."""
+    """A leader election. The elected candidate leads until it resigns or fails."""
 
     def __init__(
         self,
@@ -241,7 +241,7 @@ class AsyncElection:
         self._table, self._ttl_s, self._holders = table, ttl_s, holders
 
     def campaign(self, value: Text) -> AsyncLock:
-        """Return a lock: while this candidate holds it, it leads, and others see *value*."""
+        """Return a lock. This candidate leads while it holds the lock, and others see *value*."""
         value = to_bytes(value, "value")
         return AsyncLock(self._table, self.name, value, self._ttl_s, self._holders)
 
@@ -261,10 +261,10 @@ class AsyncElection:
         finally:
             watch.close()
         if not has_leader or watch.pair is None:
-            raise DeadlineExceeded(f"nobody leads after {timeout_s:g} s")
+            raise DeadlineExceeded(f"no leader was elected within {timeout_s:g} s")
         return watch.pair
 
 
 def own_name() -> str:
-    """Return what others see of a program that holds a lock: its host and process."""
+    """Return the default value of a lock: the host name and process ID."""
     return f"{socket.gethostname()}:{os.getpid()}"

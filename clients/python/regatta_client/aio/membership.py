@@ -1,4 +1,4 @@
-"""Nodes are taken into a cluster and out of it here."""
+"""Adds, removes and lists cluster members."""
 
 from __future__ import annotations
 
@@ -12,40 +12,40 @@ Members = list[MemberStatus]
 
 
 class AsyncMembership:
-    """The members of a cluster, for who may administer it. Tables follow a change one by one.
+    """Cluster membership, for administrators. A change is applied to the tables one by one.
 
-    Each change returns all members as they are then. Raises FailedPrecondition for what would end
-    the quorum, and where a node is alone; NotFound if there is no such member.
+    Each change returns the resulting members. Raises FailedPrecondition if a change would break the
+    quorum or the node is standalone, and NotFound if there is no such member.
     """
 
     def __init__(self, nodes: AsyncNodes) -> None:
         self._nodes = nodes
 
     async def add(self, id: int, address: str, *, learner: bool = False) -> Members:
-        """Take a node in, which others call at host:port. A learner never votes."""
+        """Add a node whose Raft address is host:port. A learner never votes."""
         return await self._change(
             "Add", pb.AddMemberRequest(id=id, address=address, learner=learner)
         )
 
     async def remove(self, id: int) -> Members:
-        """Take a node out for ever, or give up adding it."""
+        """Remove a node permanently, or cancel its addition."""
         return await self._change("Remove", pb.RemoveMemberRequest(id=id))
 
     async def replace(self, id: int, new_id: int, new_address: str) -> Members:
-        """Have a new node, which others call at host:port, take the place of another one."""
+        """Replace member *id* with a new node whose Raft address is host:port."""
         request = pb.ReplaceMemberRequest(id=id, new_id=new_id, new_address=new_address)
         return await self._change("Replace", request)
 
     async def promote(self, id: int) -> Members:
-        """Have a node vote that learns, or that was about to leave."""
+        """Turn a learner, or a member that was about to leave, into a voter."""
         return await self._change("Promote", pb.PromoteMemberRequest(id=id))
 
     async def drain(self, id: int, *, undo: bool = False) -> Members:
-        """Have others lead all tables until the node is taken back, which *undo* does."""
+        """Move the leadership of all tables off a node, until this is called with *undo*."""
         return await self._change("Drain", pb.DrainMemberRequest(id=id, undo=undo))
 
     async def transfer(self, id: int, table: str = "") -> int:
-        """Have a node lead a table, or all; return how many are handed over."""
+        """Make a node the leader of one table or of all; return how many are transferred."""
         answer = await self._nodes.call(
             "/regatta.v1.Members/Transfer",
             pb.TransferRequest(id=id, table=table),
@@ -54,7 +54,7 @@ class AsyncMembership:
         return answer.table_count
 
     async def list(self) -> Members:
-        """Return all members, and how far the tables have followed."""
+        """Return all members, and the progress of membership changes across the tables."""
         return await self._change("List", pb.ListMembersRequest(), is_read=True)
 
     async def _change(self, method: str, request: Message, *, is_read: bool = False) -> Members:

@@ -1,4 +1,4 @@
-"""Mirrors: copies of tables in the memory of the program."""
+"""Mirrors: in-memory copies of tables that a watch keeps up to date."""
 
 import asyncio
 import math
@@ -22,14 +22,14 @@ from regatta_client.values import Range, overlap
 
 progress_s = 1.0  # between progress reports, which give the mirror's age
 fork_delay_s = 0.05  # a child may be about to close all its files, or to run another program
-ABSENT = (NotFound, *PASSING)  # errors despite which a mirror that is not required starts
+ABSENT = (NotFound, *PASSING)  # errors that start() tolerates if the mirror is not required
 FORKED = "a mirror of the asyncio client stops at a fork: use the blocking client's mirror"
 
 
 class AsyncMirror(Mirrored):
     """A read-only mapping with the contents of a table or of a range, which follows their changes.
 
-    Reads look into the memory of the program, never at a node, and any thread may read.
+    Reads are served from local memory and never contact a node. Any thread may read.
     """
 
     def __init__(
@@ -43,19 +43,19 @@ class AsyncMirror(Mirrored):
         AsyncBackground.check_callback("on_change", on_change)
         request.progress_interval_ms = int(progress_s * 1000)
         self.table = request.table
-        self.error: RegattaError | None = None  # why it doesn't follow the table at the moment
+        self.error: RegattaError | None = None  # why the mirror is currently not being updated
         self._nodes, self._settings, self._on_change = nodes, settings, on_change
-        self._reported_revision = 0  # up to which on_change has returned
-        self._has_stopped = False  # following the table, after `error` was set
+        self._reported_revision = 0  # on_change has returned for all changes up to this revision
+        self._has_stopped = False  # updates have stopped; set after `error`
         self._background = AsyncBackground()
         # Before uWSGI forks, no thread may run: then the mirror only advances in waits.
         self._is_paused = forks.is_preloading and self._background.restarts_after_fork
         self._call = self._new_call(request)
 
     async def start(self, timeout_s: float, *, required: bool = True) -> None:
-        """Begin to follow the table, and return once it is loaded. Raises RegattaError.
+        """Start following the table, and return once it is loaded. Raises RegattaError.
 
-        Unless it is *required*, return as well if the table or all nodes are missing.
+        Unless the mirror is *required*, also return if the table is missing or no node responds.
         """
         call = self._call
         call.is_persistent = self._reports_load = not required
@@ -83,7 +83,7 @@ class AsyncMirror(Mirrored):
         return self.is_loaded
 
     async def wait_for(self, revision: int, timeout_s: float = 5.0) -> None:
-        """Return once the mirror has a revision of the table. Raises DeadlineExceeded."""
+        """Wait until the mirror has reached *revision*. Raises DeadlineExceeded."""
         if not await self._wait(partial(self._has, revision), timeout_s):
             raise DeadlineExceeded(
                 f"the mirror has revision {self._reported_revision} after {timeout_s:g} s, "
@@ -91,7 +91,7 @@ class AsyncMirror(Mirrored):
             )
 
     async def wait_for_write(self, ranges: Iterable[Range], revision: int) -> None:
-        """Return once the mirror has a write of its client to *ranges*, or after the time limit."""
+        """Wait until the mirror includes its client's write to *ranges*, or until the timeout."""
         own = self._call.request.key, self._call.request.range_end
         if not self._background.is_current() and any(overlap(own, one) for one in ranges):
             await self._wait(
@@ -100,7 +100,7 @@ class AsyncMirror(Mirrored):
 
     @property
     def is_closed(self) -> bool:
-        """Whether it no longer follows the table, as it or its client was closed."""
+        """Whether updates have stopped because the mirror or its client was closed."""
         return self._call.is_closed
 
     def close(self) -> None:
@@ -108,12 +108,12 @@ class AsyncMirror(Mirrored):
         self._call.close()
 
     def _has(self, revision: int) -> bool:
-        """Return whether a revision is applied and, for all but on_change itself, reported."""
+        """Return whether a revision is applied and, unless on_change is the caller, reported."""
         is_listener = self._background.is_current()
         return (self.revision if is_listener else self._reported_revision) >= revision
 
     async def _wait(self, holds: Callable[[], object], timeout_s: float) -> bool:
-        """Return true once *holds* returns something true, or false after *timeout_s*."""
+        """Return true once *holds* returns a true value, or false after *timeout_s*."""
         if holds():
             return True
         call = self._call
@@ -130,7 +130,7 @@ class AsyncMirror(Mirrored):
         return bool(holds())
 
     # Following the table. A green thread may survive a fork, and then stops at its next check of
-    # `call.is_closed`: the child has another call.
+    # `call.is_closed`, because the child uses a new call.
 
     def _new_call(self, request: WatchRequest) -> AsyncWatchCall:
         call = AsyncWatchCall(self._nodes, request, self._settings.timeout_s)
@@ -178,14 +178,14 @@ class AsyncMirror(Mirrored):
         """Call on_change for the changes that are applied."""
         changes, count = self._unreported, 0
         while changes and self._on_change is not None and not call.is_closed:
-            key, value = changes[0]  # it stays until the end, for a child that is forked meanwhile
+            key, value = changes[0]  # removed only afterwards, in case the process forks meanwhile
             try:
                 await self._background.call(self._on_change, key, value)
             except Exception:
                 import logging  # rarely needed, and slow to load
 
                 log = logging.getLogger("regatta_client")
-                log.exception("a mirror's on_change has failed for %r", key)
+                log.exception("a mirror's on_change failed for %r", key)
             changes.popleft()
             if (count := count + 1) % steps_at_once == 0:
                 await asyncio.sleep(0)
@@ -211,7 +211,7 @@ class AsyncMirror(Mirrored):
             self._background.start(partial(self._run, self._call, fork_delay_s))
 
     async def _resume(self) -> None:
-        """Catch up, since a worker of uWSGI may start long after the master, and then follow."""
+        """Catch up, since a uWSGI worker may start long after the master, and then follow."""
         self.error = None
         await self._wait(
             lambda: self.age_s < 3 * progress_s or (self.error and self._call.has_tried_all),

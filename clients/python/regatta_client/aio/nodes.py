@@ -1,4 +1,4 @@
-"""Calls to the nodes that a client knows: by turns, and again where that does no harm."""
+"""Sends requests to a client's nodes round-robin, and retries them where that is safe."""
 
 import asyncio
 import itertools
@@ -27,22 +27,22 @@ if TYPE_CHECKING:
 
 
 class Watching(Protocol):
-    """The call of a watch."""
+    """The RPC of a watch."""
 
     def close(self) -> None:
-        """End it, from any thread."""
+        """End the RPC, from any thread."""
 
     def after_fork(self) -> None:
-        """Leave its connection to the parent of this process."""
+        """Leave the connection to the parent process."""
 
 
 class AsyncNodes:
-    """Connections to nodes, each opened when it is needed first."""
+    """Connections to the nodes, each opened on first use."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self._turns = itertools.count()
-        # Tables on which this client may write but not compare, so that its writes have no guard.
+        # Tables that this client may write but not read, so its writes are sent without a guard.
         self.unreadable_until_s: dict[bytes, float] = {}
         self._begin()
         forks.tell(self)
@@ -51,15 +51,15 @@ class AsyncNodes:
         addresses = self._settings.addresses
         self._nodes = [Node(address) for address in addresses]
         self._directs = {node: direct_to(self._settings, node.address) for node in self._nodes}
-        # Watches have gRPC channels of their own: their many attempts while a node is down would
-        # make gRPC wait before other calls connect again.
+        # Watches have their own gRPC channels: their frequent attempts while a node is down would
+        # increase gRPC's reconnect backoff for other calls.
         self._listening = [Node(address, is_apart=True) for address in addresses]
         self._channels: AsyncChannels | None = None
         self._watches: weakref.WeakSet[Watching] = weakref.WeakSet()
         self._watches_lock = threading.Lock()
 
     def after_fork(self) -> None:
-        """Leave all connections to the parent of this process."""
+        """Leave all connections to the parent process."""
         forks.inherited.extend(node.connection for node in self._nodes + self._listening)
         watches = list(self._watches)
         self._begin()
@@ -104,8 +104,8 @@ class AsyncNodes:
         feature: Feature | None = None,
         timeout_s: float | None = None,
     ) -> bytes:
-        """Do the same with encoded messages."""
-        if timeout_s is None and len(self._nodes) == 1:  # the same, with two calls less
+        """Like call(), but with encoded messages."""
+        if timeout_s is None and len(self._nodes) == 1:  # _tries() inlined, to save two calls
             tries = Tries(self._nodes, self._settings.timeout_s, is_read, is_renewal)
         else:
             tries = self._tries(timeout_s, is_read=is_read, is_renewal=is_renewal)
@@ -114,7 +114,7 @@ class AsyncNodes:
             try:
                 if feature is not None:
                     await require(feature, tries, self._send)
-                # The same as _send(), which would cost every read and write one more call.
+                # _send() inlined, to save a function call on every read and write.
                 direct, found = self._directs[node], None
                 if direct is not None:
                     found = await direct.call(path, request, tries.until_s, needs)
@@ -145,7 +145,7 @@ class AsyncNodes:
         feature: Feature | None = None,
         timeout_s: float,
     ) -> AsyncIterator[Answer]:
-        """Yield what a node answers to a read. It is tried again only before the first answer."""
+        """Yield the responses to a streaming read. It is retried only before the first response."""
         channels = self._grpc()
         tries = self._tries(timeout_s, is_read=True)
         return channels.stream(tries, path, request, answer, needs, feature)
@@ -160,7 +160,7 @@ class AsyncNodes:
             self._watches.add(watch)
 
     async def listen(self, node: Node, path: str, request: bytes, until_s: float) -> "AsyncStream":
-        """Begin a call without a time limit at one of the listeners().
+        """Start a streaming call without a timeout at one of the listeners().
 
         Raises RegattaError; DeadlineExceeded if there is no connection yet at *until_s*.
         """
@@ -177,13 +177,13 @@ class AsyncNodes:
         feature: Feature | None = None,
         timeout_s: float,
     ) -> Answer:
-        """Return what a node answers to a stream, which is sent once, as writes are."""
+        """Send a stream of requests and return the response. Like a write, it is sent only once."""
         channels = self._grpc()
         tries = self._tries(timeout_s, is_read=False)
         return await channels.upload(tries, path, requests, answer, feature)
 
     async def close(self, *, is_interrupted: bool = False) -> None:
-        """Close all connections; a later call opens them anew. After Ctrl-C it doesn't wait."""
+        """Close all connections; a later call reopens them. After Ctrl-C, do not wait."""
         with self._watches_lock:
             watches = list(self._watches)
         for watch in watches:
@@ -195,7 +195,7 @@ class AsyncNodes:
 
     def _grpc(self) -> "AsyncChannels":
         if self._channels is None:
-            from regatta_client.aio.channels import AsyncChannels  # takes long to load
+            from regatta_client.aio.channels import AsyncChannels  # slow to load
 
             self._channels = self._channels or AsyncChannels(self._settings)
         return self._channels
@@ -208,13 +208,13 @@ class AsyncNodes:
         return Tries(self._in_turn(self._nodes), timeout_s, is_read, is_renewal)
 
     def _in_turn(self, nodes: list[Node]) -> list[Node]:
-        """Return all nodes: another one first each time, but last those that have just failed."""
+        """Return all nodes in round-robin order, with those that failed recently at the end."""
         first, now_s = next(self._turns) % len(nodes), clock.monotonic()
         return sorted(nodes[first:] + nodes[:first], key=lambda node: node.avoided_until_s > now_s)
 
 
 def direct_to(settings: Settings, address: Address) -> "AsyncDirect | None":
-    """Return what makes unary calls to a node, or None if that takes gRPC."""
+    """Return the compiled transport to a node, or None if the gRPC library must be used."""
     if not compiled.is_used or settings.compression or proxy_variable(address):
         return None
     from regatta_client.async_direct import AsyncDirect

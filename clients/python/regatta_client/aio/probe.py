@@ -1,4 +1,4 @@
-"""Finds out whether a node supports the request fields of version 0.7, before they are sent."""
+"""Detects whether a node supports the request fields of version 0.7, before they are sent."""
 
 from typing import Protocol
 
@@ -17,7 +17,7 @@ from regatta_client.settings import Metadata
 from regatta_client.tries import Node, Tries
 
 HEALTH, TOUCH = "/grpc.health.v1.Health/Check", "/regatta.v1.KV/Touch"
-WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service that came with 0.7
+WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service added in 0.7
 
 
 class AsyncSend(Protocol):
@@ -48,7 +48,7 @@ async def is_current(node: Node, until_s: float, send: AsyncSend) -> bool:
     """Return whether a node has version 0.7 or later. Raises RegattaError.
 
     The health check comes first, since it needs no permission and is not counted as an error. A
-    proxy may not pass it on, so an empty Touch, which changes nothing, has the last word.
+    proxy may not forward it, so a negative result is confirmed with an empty, harmless Touch.
     """
     try:
         await send(node, HEALTH, WATCH_HEALTH, until_s, ())

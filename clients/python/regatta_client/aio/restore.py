@@ -1,4 +1,4 @@
-"""Tables are put back as a backup has them, through interruptions."""
+"""Restores tables from a backup, and resumes after interruptions."""
 
 import asyncio
 import math
@@ -20,12 +20,12 @@ from regatta_client.settings import endless_s
 
 METHOD = "/maintenance.v1.Maintenance/Restore"
 retry_s = 1.0
-patience_s = 60.0  # without getting any further, until it is given up
+patience_s = 60.0  # give up after this long without progress
 raised_revision_min = 10**15  # a restore raises revisions to the Unix time in microseconds
 
 
 class AsyncRestore:
-    """Sends tables, and goes on where it was when the connection breaks."""
+    """Uploads tables, and resumes where it stopped if the connection breaks."""
 
     def __init__(self, nodes: AsyncNodes, directory: Path, listener: BackupListener) -> None:
         self._nodes = nodes
@@ -33,11 +33,11 @@ class AsyncRestore:
         self._listener = listener
 
     async def run(self, table: SavedTable) -> CopiedTable:
-        """Return once a table is restored. Raises ValueError if its files are damaged."""
+        """Restore one table. Raises ValueError if its files are damaged."""
         try:
             await asyncio.to_thread(backup_files.check_files, self._directory, table)
         except ValueError as error:
-            remedy = "take another copy of the backup; nothing of the table was changed"
+            remedy = "use another copy of the backup; the table was not changed"
             raise ValueError(f"{error}: {remedy}") from None
         with about(table.name):
             answer = await self._insist(table)
@@ -51,14 +51,14 @@ class AsyncRestore:
         return done
 
     async def _insist(self, table: SavedTable) -> RestoreResponse:
-        """Send a table until all of it is there, or nothing has moved for a while."""
-        position, until_s = -1, math.inf  # when it is given up
+        """Upload a table, retrying until it is complete or makes no progress for a while."""
+        position, until_s = -1, math.inf  # give up at until_s
         while True:
             try:
                 info = RestoreInfo(table=name_of(table.name), id=id_of(table), asks=True)
                 reached = await say(self._nodes, info)
                 if reached.position > max(position, 0):
-                    self._listener.note(f"{table.name}: going on behind {reached.position:,} bytes")
+                    self._listener.note(f"{table.name}: resuming after {reached.position:,} bytes")
                 if reached.position != position:
                     position, until_s = reached.position, math.inf
                 return await self._send(table, position)
@@ -66,9 +66,9 @@ class AsyncRestore:
                 now_s = clock.monotonic()
                 until_s = min(until_s, now_s + patience_s)
                 if now_s >= until_s:
-                    error.remedy = error.remedy or "Restore it again: it goes on where it was."
+                    error.remedy = error.remedy or "Run the restore again to resume it."
                     raise
-                self._listener.note(f"{table.name}: {error.text}; trying again")
+                self._listener.note(f"{table.name}: {error.text}; retrying")
                 await asyncio.sleep(retry_s)
 
     async def _send(self, table: SavedTable, position: int) -> RestoreResponse:
@@ -85,19 +85,19 @@ class AsyncRestore:
 
 
 async def give_up(nodes: AsyncNodes, table: str) -> None:
-    """Have the nodes forget what has come of a table."""
+    """Make the nodes discard the partial restore of a table."""
     with about(table):
         await say(nodes, RestoreInfo(table=name_of(table), gives_up=True))
 
 
 async def say(nodes: AsyncNodes, info: RestoreInfo) -> RestoreResponse:
-    """Return what a node answers to a message without a backup."""
+    """Send only *info*, without backup data, and return the response."""
     message = RestoreMessage(info=info)
     return await nodes.upload(METHOD, lambda: iter([message]), RestoreResponse, timeout_s=endless_s)
 
 
 def id_of(table: SavedTable) -> bytes:
-    """Return what stands for a backup of a table, so that nodes know it again."""
+    """Return the ID by which nodes recognize a table's backup when a restore resumes."""
     digest: bytes = backup_files.md5("".join(file.md5 for file in table.files).encode()).digest()
     return digest
 
@@ -105,7 +105,7 @@ def id_of(table: SavedTable) -> bytes:
 def messages(
     directory: Path, table: SavedTable, position: int, listener: BackupListener
 ) -> Iterator[RestoreMessage]:
-    """Yield what is to be sent if the restore has come to *position* in the records."""
+    """Yield the messages that resume a restore at *position* in the record stream."""
     files = [directory / file.file_name for file in table.files]
     number, begin, reached = place_of(files, position)
     info = RestoreInfo(

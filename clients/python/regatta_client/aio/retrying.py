@@ -12,7 +12,7 @@ retry_s_max = 5.0  # enough for an election, or for a proxy to avoid a dead node
 
 
 class AsyncAttempt(Protocol):
-    """A write that may be repeated."""
+    """A write that is safe to retry."""
 
     async def __call__(self) -> None:
         """Raise RegattaError if it fails."""

@@ -1,4 +1,4 @@
-"""Tables are made, listed and deleted here."""
+"""Creates, lists and deletes tables."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ class AsyncTables:
         self._nodes = nodes
 
     async def create(self, name: str) -> str:
-        """Make an empty table, and return its id. Raises InvalidArgument if it is there."""
+        """Create an empty table, and return its ID. Raises InvalidArgument if it exists."""
         answer = await self._nodes.call(
             "/regatta.v1.Tables/Create", pb.CreateTableRequest(name=name), pb.CreateTableResponse
         )
         return answer.id
 
     async def delete(self, name: str) -> None:
-        """Delete a table with all its pairs. Raises InvalidArgument if it is not there."""
+        """Delete a table with all its keys. Raises InvalidArgument if it does not exist."""
         await self._nodes.call(
             "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
         )
@@ -36,7 +36,7 @@ class AsyncTables:
         return answer.revision
 
     async def list(self) -> list[TableInfo]:
-        """Return all tables that the caller may see, in the order of their names."""
+        """Return all tables that the caller may see, sorted by name."""
         answer = await self._nodes.call(
             "/regatta.v1.Tables/List", pb.ListTablesRequest(), pb.ListTablesResponse, is_read=True
         )

@@ -1,4 +1,4 @@
-"""Watches of a table: its changes as they happen."""
+"""Watches: streams of a table's changes."""
 
 import math
 from collections import deque
@@ -16,10 +16,10 @@ from regatta_client.pb.regatta_pb2 import WatchRequest
 
 
 class AsyncWatch:
-    """Yields changes of a table, each once and in the order of their revisions.
+    """Yields the changes of a table, each exactly once and in revision order.
 
-    It begins with a loop over it, or with its `async with` block, which starts once no later change
-    will be missed. It resumes at the next node when one fails, and ends with the loop or the block.
+    It starts with a loop over it, or with its `async with` block, which is entered once no later
+    change can be missed. It resumes at the next node if one fails, and ends with the loop or block.
     A wait that is cancelled, times out or is interrupted by a signal handler loses nothing.
     """
 
@@ -29,11 +29,11 @@ class AsyncWatch:
         self._updates: deque[Update] = deque()
         self._changes: deque[Change] = deque()
         self._range = request.key, request.range_end
-        self._has_pairs = request.since_revision > 0  # the caller knows some
-        self._queued = self._call.result_count, self._reader.position  # what `_updates` has got
+        self._has_pairs = request.since_revision > 0  # the caller may already know some keys
+        self._queued = self._call.result_count, self._reader.position  # of the queued updates
 
     def updates(self) -> "AsyncUpdates":
-        """Yield all changes of a revision together, and the state marks, progress and failures."""
+        """Yield changes grouped by revision, and also state markers, progress and failures."""
         return AsyncUpdates(self)
 
     async def next_update(self, timeout_s: float = math.inf) -> Update | None:
@@ -62,7 +62,7 @@ class AsyncWatch:
             changes = update.changes
             if update.kind == "state-begin" and self._has_pairs:
                 changes = (deleted(*self._range, update.position), *changes)
-            # No call comes between these statements, so no signal handler does.
+            # These statements call no function, so no signal handler can run between them.
             self._has_pairs |= update.kind == "state-begin"
             self._changes += changes
             del self._updates[0]
@@ -82,7 +82,7 @@ class AsyncWatch:
     async def _receive(self, until_s: float) -> bool:
         """Queue the updates of one response. Return false if none has arrived."""
         count, position = self._queued
-        if count != self._call.result_count:  # an exception has lost a response: get it again
+        if count != self._call.result_count:  # a response was lost to an exception: fetch it again
             self._call.suspend()
             self._reader.rewind(position)
             self._queued = self._call.result_count, position
@@ -115,7 +115,7 @@ class AsyncWatch:
 
 
 class AsyncUpdates:
-    """Iterates over the updates of a watch. Unlike a generator, it outlasts a cancelled wait."""
+    """Iterates over the updates of a watch. Unlike a generator, it survives a cancelled wait."""
 
     def __init__(self, watch: AsyncWatch) -> None:
         self._watch: AsyncWatch | None = watch
@@ -135,5 +135,5 @@ class AsyncUpdates:
 
 
 def deleted(key: bytes, range_end: bytes, position: Position) -> Change:
-    """Return the change that deletes all that a watch selects."""
+    """Return a change that deletes all keys that a watch selects."""
     return Change(key, None, 0, None, range_end or None, position)

@@ -15,7 +15,7 @@ from regatta_client.reconnects import Reconnects
 
 WATCH = "/regatta.v1.Watch/Watch"
 check_s = 0.25  # between two checks for close() while there is no stream
-read_s_max = 3600.0  # of one read: the system's timers are limited
+read_s_max = 3600.0  # per read, because system timers have a maximum
 
 
 class AsyncWatchCall:
@@ -51,7 +51,7 @@ class AsyncWatchCall:
         return self._reconnects is not None and self._reconnects.has_tried_all
 
     async def read(self, until_s: float) -> WatchResponse | RegattaError | None:
-        """Return the next response, or why the call will resume elsewhere.
+        """Return the next response, or the error because of which the call moves to another node.
 
         Return None at *until_s*, or once the call is closed. `lag_ms` includes the time that the
         response spent in buffers. Raises RegattaError, and closes the call, if no retry can help.
@@ -80,13 +80,13 @@ class AsyncWatchCall:
             stream.close(is_lost=is_lost)
 
     def close(self) -> None:
-        """End the call for good, from any thread."""
+        """End the call permanently, from any thread."""
         self.is_closed = True
         if (stream := self._stream) is not None:
             stream.close()
 
     def after_fork(self) -> None:
-        """Leave the stream to the parent of this process."""
+        """Leave the stream to the parent process."""
         stream, self._stream, self._is_reading = self._stream, None, False
         if stream is not None:
             stream.abandon()
@@ -110,7 +110,7 @@ class AsyncWatchCall:
         return None
 
     async def _read_once(self, reconnects: Reconnects, until_s: float) -> WatchResponse | None:
-        """Return a response, or None after some waiting. Raises why the attempt has failed."""
+        """Return a response, or None after a short wait. Raises RegattaError on failure."""
         if self._failure is not None:
             raise self._failure
         now_s = clock.monotonic()
@@ -127,11 +127,11 @@ class AsyncWatchCall:
             return self._accept(reconnects, decode(message, WatchResponse), now_s)
         if clock.monotonic() >= self._due_s:
             url = reconnects.node.address.url
-            raise DeadlineExceeded(f"nothing new came for {silent_s:g} s", url)
+            raise DeadlineExceeded(f"no response for {silent_s:g} s", url)
         return None
 
     async def _open(self, reconnects: Reconnects, until_s: float) -> AsyncStream | None:
-        """Begin the call. Return None if the connection is not ready at *until_s*."""
+        """Start the call. Return None if the connection is not ready at *until_s*."""
         self._delays = Delays(clock.monotonic())
         request = self.request.SerializeToString()
         try:
@@ -143,7 +143,7 @@ class AsyncWatchCall:
     def _accept(
         self, reconnects: Reconnects, response: WatchResponse, asked_s: float
     ) -> WatchResponse | None:
-        """Return the response for the caller, or None if the call has to begin again."""
+        """Return the response for the caller, or None if the call has to be restarted."""
         self._due_s = math.inf
         reconnects.note_response()
         if self.request.newest_only and not response.resume_token:

@@ -1,2 +1,2 @@
-# Made from aio/__init__.py by `make python-client`: change that.
-"""The client for asyncio. `regatta_client.blocking` is made from this by `make python-client`."""
+# Generated from aio/__init__.py by `make python-client`. Do not edit.
+"""The client classes. `make python-client` generates the package `blocking` from `aio`."""

@@ -1,26 +1,31 @@
-# Made from aio/batch.py by `make python-client`: change that.
-"""Many writes with few calls."""
+# Generated from aio/batch.py by `make python-client`. Do not edit.
+"""Groups many writes into few requests."""
 
+from collections.abc import Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING, Self
+from typing import Protocol, Self
 
 from regatta_client.arguments import Text, check_count, to_bytes
 from regatta_client.values import Write
 
-if TYPE_CHECKING:
-    from regatta_client.blocking.table import Table
+pending_bytes_max = 1 << 20  # a request is limited to 4 MiB, and a value to half of that
 
-pending_bytes_max = 1 << 20  # a request may have 4 MiB, and a value half of that
+
+class Writer(Protocol):
+    """The part of a table that a batch uses."""
+
+    def _write_many(self, writes: Sequence[Write]) -> object:
+        """Apply *writes* in one transaction. Raises RegattaError."""
 
 
 class Batch:
-    """Writes that are sent together, in their order, as transactions.
+    """Collects writes and sends them in order, as transactions.
 
-    What is pending is sent when there is enough of it, and at the end of the block. If that is an
-    error, what is pending then is not written.
+    Pending writes are sent when the batch is full, and at the end of the `with` block. If the block
+    raises an exception, the pending writes are discarded.
     """
 
-    def __init__(self, table: "Table", max_pending: int) -> None:
+    def __init__(self, table: Writer, max_pending: int) -> None:
         check_count("max_pending", max_pending)
         if max_pending < 1:
             raise ValueError("max_pending must be at least 1")
@@ -28,20 +33,20 @@ class Batch:
         self._max_pending = max_pending
         self._pending: list[Write] = []
         self._pending_bytes = 0
-        self.count = 0  # of writes that are done
+        self.count = 0  # completed writes
 
     def put(self, key: Text, value: Text) -> None:
-        """Store a pair. Raises RegattaError for this write or one before it."""
+        """Store a key. Raises RegattaError for this write or an earlier one."""
         key, value = to_bytes(key, "key"), to_bytes(value, "value")
         self._add((key, value), len(key) + len(value))
 
     def delete(self, key: Text) -> None:
-        """Delete a key. Raises RegattaError for this write or one before it."""
+        """Delete a key. Raises RegattaError for this write or an earlier one."""
         key = to_bytes(key, "key")
         self._add((key, None), len(key))
 
     def flush(self) -> None:
-        """Send what is pending, and return once it is written."""
+        """Send the pending writes, and wait until they are stored."""
         pending, self._pending, self._pending_bytes = self._pending, [], 0
         if pending:
             self._table._write_many(pending)

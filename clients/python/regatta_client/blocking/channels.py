@@ -1,5 +1,5 @@
-# Made from aio/channels.py by `make python-client`: change that.
-"""Calls through gRPC's library: scans, backups, and other calls for which there is no link."""
+# Generated from aio/channels.py by `make python-client`. Do not edit.
+"""Calls through the gRPC library: scans, backups, and other calls that cannot use a link."""
 
 import os
 import threading
@@ -31,7 +31,7 @@ from regatta_client.time_limit import time_limit
 from regatta_client.tries import Node, Tries, error_at
 from regatta_client.trust import system_roots
 
-os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is raised as well
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would also print the errors that it raises
 
 import grpc
 
@@ -40,7 +40,7 @@ SHUFFLED = '{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}
 
 
 class Channels:
-    """Channels to nodes, each opened when it is needed first."""
+    """gRPC channels to the nodes, each opened on first use."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -49,7 +49,7 @@ class Channels:
         self._metadata = [("authorization", f"Bearer {token}")] if token else []
 
     def call(self, node: Node, path: str, request: bytes, until_s: float, needs: Metadata) -> bytes:
-        """Return what one node answers. Raises RegattaError."""
+        """Return the response of one node. Raises RegattaError."""
         connection = self._connection(node)
         method = connection.method("unary_unary", path, None)
         timeout_s = max(until_s - clock.monotonic(), 0.0)
@@ -71,7 +71,7 @@ class Channels:
         needs: Metadata,
         feature: Feature | None,
     ) -> Iterator[Answer]:
-        """Yield what a node answers to a read. It is tried again only before the first answer."""
+        """Yield the responses to a streaming read. It is retried only before the first response."""
         metadata = [*self._metadata, *needs]
         has_begun = False
         while True:
@@ -91,7 +91,7 @@ class Channels:
                         found = next(responses, None)
                 return
             except TimeoutError:
-                text = f"no response came for {first_s:g} s"
+                text = f"no response within {first_s:g} s"
                 wait_s = tries.wait_s(DeadlineExceeded(text, tries.node.address.url))
             except grpc.RpcError as error:
                 if has_begun:
@@ -102,7 +102,7 @@ class Channels:
             clock.sleep(wait_s)
 
     def listen(self, node: Node, path: str, request: bytes) -> GrpcStream:
-        """Begin a call without a time limit, whose responses are a stream."""
+        """Start a server-streaming call without a timeout."""
         connection = self._connection(node)
         if connection.is_green:
             check_watch()
@@ -124,7 +124,7 @@ class Channels:
         answer: type[Answer],
         feature: Feature | None,
     ) -> Answer:
-        """Return what a node answers to a stream, which is sent once, as writes are."""
+        """Send a stream of requests and return the response. Like a write, it is sent only once."""
         while True:
             self._find_node(tries, feature)
             connection = self._connection(tries.node)
@@ -151,19 +151,19 @@ class Channels:
             clock.sleep(wait_s)
 
     def close(self, nodes: list[Node], *, is_interrupted: bool) -> None:
-        """Close the connections to nodes; a later call opens them anew. Ctrl-C doesn't wait."""
+        """Close the connections; a later call reopens them. After Ctrl-C, do not wait."""
         for node in nodes:
             connection, node.connection = node.connection, None
             if connection is None:
                 continue
             if is_interrupted and connection.loop is None:
-                # gRPC waits for ever for a call that it was just beginning.
+                # gRPC would wait forever for a call that was interrupted while it was starting.
                 start_thread(connection.channel.close, "regatta-close")
             else:
                 connection.channel.close()
 
     def _connection(self, node: Node) -> Connection:
-        """Return the connection to a node, a new one if there is none or it is of no use."""
+        """Return the connection to a node, opening a new one if none is usable."""
         loop = None
         is_green = loop is None and (uses_gevent() or uses_eventlet())
         with self._opening:
@@ -181,7 +181,7 @@ class Channels:
     def _open(self, node: Node, *, was_lost: bool, is_green: bool) -> grpc.Channel:
         adapt_grpc()
         options: list[tuple[str, Any]] = [GRPC_OPTION] if is_green else []
-        if was_lost or node.is_apart:  # else gRPC would take a connection that is there
+        if was_lost or node.is_apart:  # otherwise gRPC would reuse an existing connection
             options.append(("grpc.use_local_subchannel_pool", 1))
         if was_lost:
             options.append(("grpc.service_config", SHUFFLED))
@@ -191,7 +191,7 @@ class Channels:
 def open_channel(
     settings: Settings, address: Address, more: Sequence[tuple[str, Any]]
 ) -> grpc.Channel:
-    """Return a channel to a node, with *more* options of gRPC."""
+    """Return a channel to a node, with *more* gRPC options."""
     options = [*settings.options(address), *more]
     compression = grpc.Compression.Gzip if settings.compression else None
     if not address.encrypted:

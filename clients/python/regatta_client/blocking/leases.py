@@ -1,5 +1,5 @@
-# Made from aio/leases.py by `make python-client`: change that.
-"""Renews the keys of a session or a lock, and knows for how long they certainly exist."""
+# Generated from aio/leases.py by `make python-client`. Do not edit.
+"""Renews the keys of a session or a lock, and tracks how long they are guaranteed to exist."""
 
 import math
 import threading
@@ -17,12 +17,12 @@ from regatta_client.errors import NotFound, RegattaError, ResourceExhausted
 from regatta_client.operations import Delete, Key
 from regatta_client.tries import PASSING
 
-renewals = 3  # in one TTL
-retries = 20  # likewise, while no node responds
+renewals = 3  # per TTL
+retries = 20  # per TTL, while no node responds
 # After an outage a key has at most a minute left, however long its TTL is.
 retry_pause_s_max, renewal_s_max = 1.0, 20.0
 renewal_s_min = 1.0
-job_keys_per_s = 4  # of the TTL: a renewal may wait for others at the node
+job_keys_per_s = 4  # per second of TTL: a renewal may have to wait for others at the node
 job_keys_min = 16
 watch_delay_s = 0.2  # a lock that is released sooner is never watched
 
@@ -35,10 +35,10 @@ class Lease:
     ) -> None:
         """*begun_s* is when the write was sent."""
         self.table, self.key, self.ttl_s = table, key, ttl_s
-        self.revision = revision  # that created it
-        self.until_s = begun_s + ttl_s  # it certainly exists until then, on the monotonic clock
+        self.revision = revision  # its create_revision
+        self.until_s = begun_s + ttl_s  # guaranteed to exist until then, on the monotonic clock
         self.is_gone = False
-        self._latency_s = clock.monotonic() - begun_s  # of a write, as far as it is known
+        self._latency_s = clock.monotonic() - begun_s  # estimated latency of a write
         self._tried_s = math.inf  # when the first renewal since the last success began
 
     @property
@@ -52,7 +52,7 @@ class Lease:
         self._tried_s = min(self._tried_s, begun_s)
         try:
             exists = self.table.renew(self.key, self.ttl_s, self.revision, timeout_s=timeout_s)
-        except NotFound:  # the table
+        except NotFound:  # the table is missing
             exists = False
         # The time may include a node that hung, so it counts only if the short attempts failed.
         took_s = clock.monotonic() - begun_s
@@ -62,7 +62,7 @@ class Lease:
         return begun_s + self.ttl_s if exists else self.until_s
 
     def _timeout_s(self) -> float:
-        """Return the time limit of a renewal, of which a silent node can use up half.
+        """Return the timeout of a renewal. A silent node can use up half of it.
 
         For a fifth of the TTL the attempts are short, because a proxy may pick a node that hangs
         several times. Then an attempt has the rest of the TTL, in case all nodes are slow.
@@ -76,9 +76,9 @@ class Lease:
         return begun_s - self._tried_s < self.ttl_s / 5
 
     def delete(self, *, is_retried: bool = False) -> None:
-        """Delete the key unless somebody else has created it since. Raises RegattaError.
+        """Delete the key unless another client has recreated it. Raises RegattaError.
 
-        If it *is_retried* after an error, it does not wait long for a node.
+        If the caller retries after errors (*is_retried*), use a short timeout.
         """
         short_s = max(4 * self._latency_s, renewal_s_min)
         table = self.table._with_timeout(short_s) if is_retried else self.table
@@ -94,13 +94,13 @@ class Leases:
     """Keys that are renewed together, until one of them is gone."""
 
     def __init__(self, ttl_s: float, holders: Holders, *, is_lock: bool = False) -> None:
-        """The key of a lock is watched, and is given up once it is uncertain that it exists."""
+        """A lock's key is watched, and is given up as soon as it may have expired."""
         self._ttl_s, self.holders, self._is_lock = ttl_s, holders, is_lock
         self.is_closed = False
         self._leases: list[Lease] = []
         self._mutex = threading.RLock()
         self._background = Background()
-        self._jobs: list[Background] = []  # each renews some keys, one after the other
+        self._jobs: list[Background] = []  # each renews a share of the keys sequentially
         self._job_keys = max(int(ttl_s * job_keys_per_s), job_keys_min)
         self._watcher: Background | None = None
         self._watch: KeyWatch | None = None
@@ -114,13 +114,13 @@ class Leases:
 
     @property
     def remaining_s(self) -> float:
-        """For how many more seconds all keys certainly exist; 0 without keys."""
+        """How many more seconds all keys are guaranteed to exist; 0 without keys."""
         until_s = min((lease.until_s for lease in self._leases), default=-math.inf)
         return 0.0 if self.is_given_up else max(until_s - clock.monotonic(), 0.0)
 
     @property
     def is_given_up(self) -> bool:
-        """Whether the renewals have ended for another reason than close(). It stays true."""
+        """Whether the renewals have ended for a reason other than close(). Once true, stays so."""
         if self._leases and (not self.holders.is_active or (self._is_lock and self._is_late())):
             self._is_given_up = True
         return self._is_given_up
@@ -138,7 +138,7 @@ class Leases:
         return self.is_closed or self.is_given_up
 
     def add(self, lease: Lease) -> bool:
-        """Renew a key from now on; return false if it is too late for that, after close()."""
+        """Start renewing a key; return false if close() has already been called."""
         with self._mutex:
             if self.is_closed:
                 return False
@@ -155,13 +155,13 @@ class Leases:
         self.interrupt()
 
     def interrupt(self) -> None:
-        """Wake all that wait for the end."""
+        """Wake all threads or tasks that wait for the renewals to end."""
         self._background.notify()
         if (watch := self._watch) is not None:
             watch.close()
 
     def wait_for(self, holds: Callable[[], bool], timeout_s: float) -> bool:
-        """Return true once a kind of loss *holds*, or false after that time or after close()."""
+        """Return true once the loss check *holds* is true; false after *timeout_s* or close()."""
         end_s = clock.monotonic() + timeout_s
         count = 0
 
@@ -172,12 +172,12 @@ class Leases:
             now_s, count = clock.monotonic(), len(self._leases)
             if (is_lost := holds()) or self.is_closed or now_s >= end_s:
                 return is_lost
-            # Nobody sends a notification when the time of a key runs out.
+            # There is no notification when a key's TTL runs out.
             next_s = min([end_s, *(one.until_s for one in self._leases if one.until_s > now_s)])
             self._background.wait_for(has_changed, next_s - now_s)
 
     def _renew(self, first: int, due_s: float) -> None:
-        """Renew the keys from the index *first* on, as many as one job may have."""
+        """Renew one job's share of the keys, starting at index *first*."""
         if (
             self._is_lock
             and not self._pause(min(watch_delay_s, due_s - clock.monotonic()))
@@ -212,7 +212,7 @@ class Leases:
             return False
         if lease.is_gone:
             self.give_up()
-        elif not self._has_ended():  # a lock stays lost, even if nobody has looked meanwhile
+        elif not self._has_ended():  # a lost lock stays lost, even if the loss went unobserved
             lease.until_s = max(lease.until_s, until_s)
         return True
 
@@ -226,26 +226,26 @@ class Leases:
             self.holders.watch_slots.release()
 
     def _watch_once(self, lease: Lease) -> bool:
-        """Wait until the key seems to be gone; return false if it can't be watched."""
+        """Wait until the key seems to be gone; return false if it cannot be watched."""
         watch = self._watch = KeyWatch(lease.table, lease.key)
         try:
             if self._has_ended():
                 return False
             watch.wait_for(lambda revision: revision != lease.revision, math.inf)
-        except RegattaError as error:  # without the permission to read, the renewals must do
+        except RegattaError as error:  # without read permission, rely on the renewals alone
             return isinstance(error, (*PASSING, ResourceExhausted))
         finally:
             watch.close()
         if watch.revision > lease.revision:
             self.give_up()
-        else:  # the table is an older one, or the node is in a follower cluster that lags
+        else:  # the table is an older incarnation, or the node is in a lagging follower cluster
             self._renew_one(lease)
         return True
 
     def close(self) -> None:
         """End the renewals, and delete all keys. Raises the first RegattaError.
 
-        A lock that is lost expires anyway, so an outage is no error then.
+        A lost lock expires anyway, so in that case an outage is not an error.
         """
         is_void = self._is_lock and self.is_lost
         with self._mutex:
@@ -254,7 +254,7 @@ class Leases:
         self.interrupt()
         try:
             self._delete(leases, 0.0 if is_void else min(self._ttl_s, retry_s_max))
-        except PASSING:  # others would have to wait until the keys expire
+        except PASSING:  # keep trying, or other clients would have to wait until the keys expire
             self.holders.clean_up(partial(self._delete, leases), self._ttl_s, 0.0)
             if not is_void:
                 raise

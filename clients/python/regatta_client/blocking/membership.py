@@ -1,5 +1,5 @@
-# Made from aio/membership.py by `make python-client`: change that.
-"""Nodes are taken into a cluster and out of it here."""
+# Generated from aio/membership.py by `make python-client`. Do not edit.
+"""Adds, removes and lists cluster members."""
 
 from __future__ import annotations
 
@@ -13,38 +13,38 @@ Members = list[MemberStatus]
 
 
 class Membership:
-    """The members of a cluster, for who may administer it. Tables follow a change one by one.
+    """Cluster membership, for administrators. A change is applied to the tables one by one.
 
-    Each change returns all members as they are then. Raises FailedPrecondition for what would end
-    the quorum, and where a node is alone; NotFound if there is no such member.
+    Each change returns the resulting members. Raises FailedPrecondition if a change would break the
+    quorum or the node is standalone, and NotFound if there is no such member.
     """
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
 
     def add(self, id: int, address: str, *, learner: bool = False) -> Members:
-        """Take a node in, which others call at host:port. A learner never votes."""
+        """Add a node whose Raft address is host:port. A learner never votes."""
         return self._change("Add", pb.AddMemberRequest(id=id, address=address, learner=learner))
 
     def remove(self, id: int) -> Members:
-        """Take a node out for ever, or give up adding it."""
+        """Remove a node permanently, or cancel its addition."""
         return self._change("Remove", pb.RemoveMemberRequest(id=id))
 
     def replace(self, id: int, new_id: int, new_address: str) -> Members:
-        """Have a new node, which others call at host:port, take the place of another one."""
+        """Replace member *id* with a new node whose Raft address is host:port."""
         request = pb.ReplaceMemberRequest(id=id, new_id=new_id, new_address=new_address)
         return self._change("Replace", request)
 
     def promote(self, id: int) -> Members:
-        """Have a node vote that learns, or that was about to leave."""
+        """Turn a learner, or a member that was about to leave, into a voter."""
         return self._change("Promote", pb.PromoteMemberRequest(id=id))
 
     def drain(self, id: int, *, undo: bool = False) -> Members:
-        """Have others lead all tables until the node is taken back, which *undo* does."""
+        """Move the leadership of all tables off a node, until this is called with *undo*."""
         return self._change("Drain", pb.DrainMemberRequest(id=id, undo=undo))
 
     def transfer(self, id: int, table: str = "") -> int:
-        """Have a node lead a table, or all; return how many are handed over."""
+        """Make a node the leader of one table or of all; return how many are transferred."""
         answer = self._nodes.call(
             "/regatta.v1.Members/Transfer",
             pb.TransferRequest(id=id, table=table),
@@ -53,7 +53,7 @@ class Membership:
         return answer.table_count
 
     def list(self) -> Members:
-        """Return all members, and how far the tables have followed."""
+        """Return all members, and the progress of membership changes across the tables."""
         return self._change("List", pb.ListMembersRequest(), is_read=True)
 
     def _change(self, method: str, request: Message, *, is_read: bool = False) -> Members:

@@ -1,5 +1,5 @@
-# Made from aio/probe.py by `make python-client`: change that.
-"""Finds out whether a node supports the request fields of version 0.7, before they are sent."""
+# Generated from aio/probe.py by `make python-client`. Do not edit.
+"""Detects whether a node supports the request fields of version 0.7, before they are sent."""
 
 from typing import Protocol
 
@@ -18,7 +18,7 @@ from regatta_client.settings import Metadata
 from regatta_client.tries import Node, Tries
 
 HEALTH, TOUCH = "/grpc.health.v1.Health/Check", "/regatta.v1.KV/Touch"
-WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service that came with 0.7
+WATCH_HEALTH = b"\n\x10regatta.v1.Watch"  # a HealthCheckRequest for a service added in 0.7
 
 
 class Send(Protocol):
@@ -49,7 +49,7 @@ def is_current(node: Node, until_s: float, send: Send) -> bool:
     """Return whether a node has version 0.7 or later. Raises RegattaError.
 
     The health check comes first, since it needs no permission and is not counted as an error. A
-    proxy may not pass it on, so an empty Touch, which changes nothing, has the last word.
+    proxy may not forward it, so a negative result is confirmed with an empty, harmless Touch.
     """
     try:
         send(node, HEALTH, WATCH_HEALTH, until_s, ())

@@ -1,4 +1,4 @@
-# Made from aio/retrying.py by `make python-client`: change that.
+# Generated from aio/retrying.py by `make python-client`. Do not edit.
 """Retries the writes of locks and sessions, which are safe to repeat."""
 
 from typing import Protocol
@@ -12,7 +12,7 @@ retry_s_max = 5.0  # enough for an election, or for a proxy to avoid a dead node
 
 
 class Attempt(Protocol):
-    """A write that may be repeated."""
+    """A write that is safe to retry."""
 
     def __call__(self) -> None:
         """Raise RegattaError if it fails."""

@@ -1,4 +1,4 @@
-# Made from aio/session.py by `make python-client`: change that.
+# Generated from aio/session.py by `make python-client`. Do not edit.
 """Sessions: keys that exist as long as the program runs."""
 
 import math
@@ -17,11 +17,11 @@ from regatta_client.operations import Delete, Key, Put, TxnResult
 from regatta_client.per_process import PerProcess
 from regatta_client.tries import PASSING
 
-look_s = 5.0  # between two attempts of a put that waits, if it sees no change
+look_s = 5.0  # between two attempts of a waiting put, if its watch reports no change
 
 
 class SessionState:
-    """What a session has in one process."""
+    """The state of a session in one process."""
 
     def __init__(self, leases: Leases, parent: "SessionState | None") -> None:
         self.leases = leases
@@ -56,13 +56,13 @@ class Session:
 
     @property
     def is_gone(self) -> bool:
-        """Whether the session is lost for good: a key is gone, or the client was closed."""
+        """Whether the session is permanently lost: a key is gone, or the client was closed."""
         state = self._states.get()
         return state.is_inherited or state.leases.is_given_up
 
     @property
     def remaining_s(self) -> float:
-        """For how many more seconds all keys certainly exist; 0 without keys, or if one is lost."""
+        """How many more seconds all keys are guaranteed to exist; 0 if none, or if one is lost."""
         return self._states.get().leases.remaining_s
 
     @property
@@ -81,13 +81,13 @@ class Session:
     ) -> bool:
         """Create a key and keep it alive, or update a key of this session; return whether it did.
 
-        *if_exists* says what happens if somebody else has the key: "skip" returns false, "wait"
-        waits up to *timeout_s* until the key is gone, and "replace" takes it from its owner.
+        *if_exists* applies if another owner has the key: "skip" returns false, "wait" waits up to
+        *timeout_s* until the key is gone, and "replace" takes the key from its owner.
 
         Raises FailedPrecondition if the session is closed or gone.
         """
         if if_exists not in ("skip", "wait", "replace"):
-            raise ValueError(f'`if_exists` takes "skip", "wait" or "replace", not {if_exists!r}')
+            raise ValueError(f'`if_exists` must be "skip", "wait" or "replace", not {if_exists!r}')
         check_seconds("timeout_s", timeout_s)
         key, until_s = to_bytes(key, "key"), clock.monotonic() + timeout_s
         if self._write(table, key, value, replaces=if_exists == "replace") == 0:
@@ -95,7 +95,7 @@ class Session:
         return if_exists == "wait" and self._put_when_free(table, key, value, until_s)
 
     def take(self, table: Table, key: Text, value: Text) -> int:
-        """Do what put() does by default; return 0, or the revision at which it was refused."""
+        """Like put() without options, but return 0, or the revision at which it was rejected."""
         return self._write(table, to_bytes(key, "key"), value)
 
     def _put_when_free(self, table: Table, key: bytes, value: Text, until_s: float) -> bool:
@@ -116,7 +116,7 @@ class Session:
         return False
 
     def _write(self, table: Table, key: bytes, value: Text, *, replaces: bool = False) -> int:
-        """Write a key; return 0, or the revision as of which it is not this session's."""
+        """Write a key; return 0, or a revision at which the key is not this session's."""
         state = self._states.get()
         leases = state.leases
         self._check_usable(leases)
@@ -138,7 +138,7 @@ class Session:
         name, put = (table._nodes, table.name, key), Put(key, value, ttl_s=self.ttl_s)
         own, begun_s = state.own.get(name), clock.monotonic()
         if replaces and own is None:
-            # The key gets a new create_revision, so that its owner can't renew or delete it.
+            # The key gets a new create_revision, so that its old owner cannot renew or delete it.
             done = table._without_mirrors().txn(then=[Delete(key), put])
         else:
             is_expected = Key(key).create_revision == (own.revision if own else 0)
@@ -175,15 +175,15 @@ class Session:
             )
 
     def wait_until_lost(self, timeout_s: float = math.inf) -> bool:
-        """Return true once is_lost is, or false after that time or when the session is closed."""
+        """Return true once is_lost is true, or false after *timeout_s* or close()."""
         return self._states.get().leases.wait_for(lambda: self.is_lost, timeout_s)
 
     def wait_until_gone(self, timeout_s: float = math.inf) -> bool:
-        """Do the same for is_gone, and so keep waiting through an outage."""
+        """Like wait_until_lost(), but for is_gone, so it keeps waiting through an outage."""
         return self._states.get().leases.wait_for(lambda: self.is_gone, timeout_s)
 
     def close(self) -> None:
-        """Delete the keys that are still this session's. It tries all before it raises an error."""
+        """Delete the keys that this session still owns. Try all of them before raising an error."""
         self._states.get().leases.close()
 
     def __enter__(self) -> Self:

@@ -1,5 +1,5 @@
-# Made from aio/table.py by `make python-client`: change that.
-"""A table: its pairs are read and written here."""
+# Generated from aio/table.py by `make python-client`. Do not edit.
+"""Reads, writes and watches the keys of one table."""
 
 from __future__ import annotations
 
@@ -75,25 +75,25 @@ Default = TypeVar("Default")
 
 READ, SCAN, TXN = "/regatta.v1.KV/Range", "/regatta.v1.KV/IterateRange", "/regatta.v1.KV/Txn"
 MIN_REVISION, MAX_AGE = "regatta-min-revision", "regatta-max-age"
-# Behind an encoded request these make it linearizable, since the last value of a field counts.
+# Appended to an encoded request, these make it linearizable, since a field's last value wins.
 LINEARIZABLE = {READ: b"\x28\x01", TXN: b"\xa0\x06\x00"}
 PUT = "/regatta.v1.KV/Put"
 # Tells nodes that a transaction that writes may return more than gRPC's default of 4 MiB.
 LARGE_RESPONSES = (("regatta-max-response-bytes", str(answer_bytes_max)),)
 MISSING = object()  # no default
 page_pairs = 4096
-# Of a read's time limit: to wait for a revision, and to find out whether it is gone.
+# Shares of a read's timeout: to wait for a revision, and to check whether it still exists.
 waiting_share, looking_share = 0.7, 0.15
 scan_timeout_s = 600.0
-delete_timeout_s = 60.0  # of a range
+delete_timeout_s = 60.0  # for delete_range()
 unguarded_s = 600.0  # until a guard is tried again on a table where it was denied
-progress_s = 10.0  # between signs of life from a watch
+progress_s = 10.0  # between the progress reports of a watch
 
 
 class Table:
-    """A table of a client. The first put makes it, if it is not there yet."""
+    """A handle for a table. The first put creates the table if it does not exist."""
 
-    _write_timeout_s: float | None = None  # if it is not the client's
+    _write_timeout_s: float | None = None  # overrides the client's timeout
 
     def __init__(self, nodes: Nodes, settings: Settings, name: bytes, revisions: Revisions) -> None:
         self._nodes = nodes
@@ -106,8 +106,8 @@ class Table:
         """The newest revision that this client has written to the table, 0 before the first one."""
         return self._revisions.newest(self.name)
 
-    # Reads. Each is linearizable, or not, as the client is if it isn't told. With *max_age_s* it is
-    # not, and may lack what was written in so many seconds, but nothing older.
+    # Reads. *linearizable* defaults to the client's setting. With *max_age_s* it defaults to false,
+    # and the read may miss writes of the last *max_age_s* seconds, but no older ones.
 
     @overload
     def get(
@@ -137,13 +137,13 @@ class Table:
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> object:
-        """Return the pair of a key, or *default* if it is not there."""
+        """Return the Pair of a key, or *default* if the key does not exist."""
         key, codec = to_bytes(key, "key"), compiled.codec
         linearizable, needs = self._recency(linearizable, max_age_s)
         request = codec.encode_get(self.name, key, linearizable)
         if needs:
             answer = self._read(READ, request, key, needs)
-        else:  # the most frequent call of all
+        else:  # fast path for the most frequent request
             answer = self._nodes.exchange(READ, request, is_read=True)
         return codec.decode_pair(answer) or default
 
@@ -154,9 +154,9 @@ class Table:
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> list[Pair | None]:
-        """Return the pair of each key, or None if it is not there, all as they are at one moment.
+        """Return the Pair of each key, or None for a missing key, all from one snapshot.
 
-        That is one call, with the limits of a transaction.
+        This is a single request, subject to the limits of a transaction.
         """
         listed, codec = to_keys(keys), compiled.codec
         linearizable, needs = self._recency(linearizable, max_age_s)
@@ -173,7 +173,7 @@ class Table:
         return pair.value
 
     def exists(self, key: Text) -> bool:
-        """Tell whether a key is there."""
+        """Return whether a key exists."""
         answer = self._range(pb.RangeRequest(key=to_bytes(key, "key"), count_only=True))
         return answer.count > 0
 
@@ -186,7 +186,7 @@ class Table:
         linearizable: bool | None = None,
         max_age_s: float | None = None,
     ) -> int:
-        """Return how many keys begin with *prefix*, or are from *start* up to *end*; or of all."""
+        """Count the keys with *prefix*, or from *start* up to *end*; by default all keys."""
         key, range_end = key_range(prefix, start, end)
         request = pb.RangeRequest(key=key, range_end=range_end, count_only=True)
         return (self._range(request, linearizable, max_age_s)).count
@@ -203,10 +203,10 @@ class Table:
         max_age_s: float | None = None,
         timeout_s: float = scan_timeout_s,
     ) -> Iterator[Pair]:
-        """Yield pairs in the order of their keys, all as they are at one moment.
+        """Yield key-value pairs in key order, all from one snapshot.
 
-        They begin with *prefix*, or are from *start* up to, but not including, *end*; or it is all.
-        A *limit* of 0 is none.
+        Select keys by *prefix*, or from *start* up to but not including *end*; the default is all
+        keys. A *limit* of 0 means no limit.
         """
         check_count("limit", limit)
         key, range_end = key_range(prefix, start, end)
@@ -244,20 +244,20 @@ class Table:
         linearizable: bool | None = None,
         progress_s: float = progress_s,
     ) -> Watch:
-        """Return the changes of a key, or of a range as scan() takes it: from now on, without end.
+        """Return a stream of the future changes of a key, or of a range selected as in scan().
 
-        They begin after *since* if that is given, which is a revision, or the position of a change.
-        With *state*, the pairs that are there come first; if that and *since* are given, they do if
-        the changes after it are no longer known, which is OutOfRange otherwise. With *newest_only*,
-        changes are left out that were overwritten before they could be sent. updates() has the
-        progress every *progress_s* seconds if nothing else happens.
+        With *since*, a revision or the position of a change, the stream starts after that point.
+        With *state*, the current keys come first. With both, the current keys come only if the
+        changes after *since* are no longer known, which otherwise raises OutOfRange. *newest_only*
+        omits changes that were overwritten before they could be sent. While nothing changes,
+        updates() reports progress every *progress_s* seconds.
         """
         from regatta_client.blocking.watch import Watch  # it loads protobuf
         from regatta_client.changes import to_position
 
         position = to_position(since)
         if since is not None and not position.revision and not state:
-            raise ValueError("since: changes begin after a revision above 0, or with state=True")
+            raise ValueError("since: must be a revision above 0, unless state=True")
         settings = self._settings
         if linearizable is None:
             linearizable = settings.linearizable or settings.read_your_writes
@@ -286,14 +286,14 @@ class Table:
         required: bool = True,
         timeout_s: float = scan_timeout_s,
     ) -> Mirror:
-        """Return a copy of the table, or of a range as scan() takes it, that follows all changes.
+        """Return a continuously updated copy of the table, or of a range selected as in scan().
 
         It is a read-only mapping in memory, and complete when it is returned. *on_change* is called
         with the key and the new value for each change after that, or with None for a delete.
 
         Unless the table is *required*, a missing table, unreachable nodes and the end of
-        *timeout_s* are no errors: the mirror is empty until `is_loaded`, and *on_change* is called
-        for the first contents as well.
+        *timeout_s* are not errors: the mirror is empty until `is_loaded`, and *on_change* is called
+        for the initial contents as well.
         """
         from regatta_client.blocking.mirror import Mirror  # it loads protobuf
 
@@ -313,10 +313,10 @@ class Table:
         return mirror
 
     def keys(self) -> Iterator[bytes]:
-        """Yield all keys in their order.
+        """Yield all keys in order.
 
-        They are read page by page, each as it is then: whoever takes them may take any time, and
-        write to the table meanwhile.
+        The keys are read page by page, each page from its own snapshot, so the caller may take any
+        amount of time and may write to the table meanwhile.
         """
         for pair in self._pages(keys_only=True):
             yield pair.key
@@ -356,7 +356,7 @@ class Table:
         )
 
     def _read(self, path: str, request: bytes, key: bytes, needs: Metadata) -> bytes:
-        """Return the answer to a read that begins at *key*."""
+        """Return the response to a read that starts at *key*."""
         if not needs:
             return self._nodes.exchange(path, request, is_read=True)
         call = partial(self._nodes.exchange, path, is_read=True)
@@ -378,7 +378,7 @@ class Table:
     def _look_for_revision(self, key: bytes, error: RegattaError) -> None:
         """Find out why nodes lack this client's last write, before a read is made linearizable.
 
-        Forget that write if it is gone, as after a restore. Raises *error* if nobody knows.
+        Forget that write if it is gone, as after a restore. Raises *error* if the check fails.
         """
         revision = self.revision
         question = pb.RangeRequest(table=self.name, key=key, count_only=True, linearizable=True)
@@ -389,18 +389,18 @@ class Table:
                 needs=[(MIN_REVISION, str(revision))],
                 timeout_s=self._settings.timeout_s * looking_share,
             )
-        except RevisionMissing:  # from a node that has all there is
+        except RevisionMissing:  # even an up-to-date node lacks the revision
             self._revisions.forget(self.name, revision)
         except RegattaError:
             raise error from None
 
     def _recency(self, linearizable: bool | None, max_age_s: float | None) -> tuple[bool, Metadata]:
-        """Return whether a read is linearizable, and the metadata that say how new it must be."""
+        """Return whether a read is linearizable, and metadata with its freshness requirements."""
         settings = self._settings
         if linearizable is None:
             linearizable = settings.linearizable and max_age_s is None
         if linearizable:
-            return True, ()  # it has all writes anyway
+            return True, ()  # it sees all writes anyway
         needs = []
         if settings.read_your_writes and self.revision:
             needs.append((MIN_REVISION, str(self.revision)))
@@ -409,7 +409,7 @@ class Table:
             needs.append((MAX_AGE, f"{max_age_s:f}"))
         return False, needs
 
-    # Writes. None is ever sent twice, but those that renew pairs.
+    # Writes. Only TTL renewals are ever sent twice.
 
     def put(
         self,
@@ -421,18 +421,18 @@ class Table:
         keep_ttl: bool = False,
         if_revision: int | None = None,
     ) -> Written:
-        """Store a pair; with *previous* the answer has the one before.
+        """Store a key. With *previous*, the result includes the previous Pair.
 
-        The pair is deleted after *ttl_s* seconds unless it is renewed; without it never, or with
-        *keep_ttl* when the one before would have been. Raises Aborted if the key's last write has
-        another revision than *if_revision*, which is 0 for a key that is not there.
+        With *ttl_s*, the key expires after that many seconds unless it is renewed. With *keep_ttl*,
+        it keeps its current expiry time. With neither, it never expires. Raises Aborted if the
+        key's mod_revision differs from *if_revision*; use 0 for a key that must not exist.
         """
         if if_revision is not None:
             write = Put(key, value, previous=previous, ttl_s=ttl_s, keep_ttl=keep_ttl)
             done = self.txn(when=Key(key).mod_revision == if_revision, then=write)
             if not done.succeeded:
                 raise Aborted(
-                    f"{to_bytes(key, 'key')!r:.100} has another revision: nothing was written"
+                    f"revision mismatch for {to_bytes(key, 'key')!r:.100}: nothing was written"
                 )
             return Written(done.revision, done.results[0].pair)
         request = pb.PutRequest(
@@ -449,7 +449,7 @@ class Table:
         return Written(answer.header.revision, previous_of(answer))
 
     def _put_with_ttl(self, request: pb.PutRequest) -> Written:
-        """Store a pair with a TTL, in a transaction if possible: a Put cannot have a guard."""
+        """Store a key with a TTL, in a transaction if possible: a Put cannot have a guard."""
         put = pb.RequestOp.Put(
             key=request.key,
             value=request.value,
@@ -465,15 +465,15 @@ class Table:
         return Written(answer.header.revision, previous_of(answer))
 
     def put_many(self, pairs: Pairs) -> int:
-        """Store pairs in one atomic step, and return its revision, or 0 if there are none.
+        """Store several keys atomically, and return the revision, or 0 if *pairs* is empty.
 
-        That is one call, with the limits of a transaction; update() takes any number.
+        This is a single request, subject to the limits of a transaction. update() has no limit.
         """
         writes = [(to_bytes(key, "key"), to_bytes(value, "value")) for key, value in each_of(pairs)]
         return (self._write_many(writes)).header.revision
 
     def put_if_absent(self, key: Text, value: Text, *, ttl_s: float | None = None) -> bool:
-        """Store a pair unless the key is there, and tell whether it was stored."""
+        """Store a key unless it exists, and return whether it was stored."""
         done = self.txn(when=Key(key).exists(), otherwise=Put(key, value, ttl_s=ttl_s))
         return not done.succeeded
 
@@ -488,7 +488,7 @@ class Table:
     def renew(
         self, key: Text, ttl_s: float, create_revision: int, *, timeout_s: float | None = None
     ) -> bool:
-        """Do the same, but only for the pair that a revision has created."""
+        """Like touch(), but only if the key was created at *create_revision*."""
         key = to_bytes(key, "key")
         return self._touch(key, b"", ttl_s, create_revision, timeout_s) > 0
 
@@ -543,9 +543,9 @@ class Table:
     def increment(self, key: Text, by: int = 1, *, ttl_s: float | None = None) -> int:
         """Add to a counter, and return its new value. A missing key counts as 0.
 
-        With *ttl_s*, a counter that is new or has no TTL expires after so many seconds, and one
-        whose TTL has run out starts over; any other keeps its deadline. Raises FailedPrecondition
-        if the value is not an integer, or if the sum needs more than 64 bits.
+        With *ttl_s*, a counter that is new or has no TTL expires after that many seconds, and an
+        expired one starts over; any other keeps its expiry time. Raises FailedPrecondition if the
+        value is not an integer, or if the sum needs more than 64 bits.
         """
         check_count("by", by)
         if by is not None and not -(1 << 63) <= by < 1 << 63:
@@ -559,13 +559,13 @@ class Table:
         return (self._write(path, request, pb.IncrementResponse, feature=feature)).value
 
     def setdefault(self, key: Text, value: Text) -> bytes:
-        """Store a pair unless the key is there, and return the value that it has then."""
+        """Store a key unless it exists, and return its resulting value."""
         done = self.txn(when=Key(key).exists(), then=Get(key), otherwise=Put(key, value))
         found = done.results[0].pair
         return to_bytes(value, "value") if found is None else found.value
 
     def update(self, pairs: Pairs) -> None:
-        """Store many pairs, in steps as a batch does."""
+        """Store any number of keys through a batch, which may use several transactions."""
         with self.batch() as batch:
             for key, value in each_of(pairs):
                 batch.put(key, value)
@@ -577,18 +577,21 @@ class Table:
     def pop(self, key: Text, default: Default) -> bytes | Default: ...
 
     def pop(self, key: Text, default: object = MISSING) -> object:
-        """Delete a key, and return its value, or *default*. Raises KeyNotFound without one."""
+        """Delete a key and return its value, or *default* if it is missing.
+
+        Raises KeyNotFound if the key is missing and there is no *default*.
+        """
         (deleted,) = (self.txn(then=Delete(key, previous=True))).results
         if deleted.pair is None and default is MISSING:
             raise not_found(key)
         return default if deleted.pair is None else deleted.pair.value
 
     def delete(self, key: Text) -> bool:
-        """Delete a key, and tell whether it was there."""
+        """Delete a key, and return whether it existed."""
         return self._delete(to_bytes(key, "key"), b"", self._settings.timeout_s) > 0
 
     def delete_many(self, keys: Iterable[Text]) -> int:
-        """Delete keys in one atomic step, and return how many were there."""
+        """Delete keys atomically, and return how many existed."""
         answer = self._write_many([(key, None) for key in to_keys(keys)])
         return sum(one.response_delete_range.deleted for one in answer.responses)
 
@@ -623,9 +626,9 @@ class Table:
         then: Operation | Iterable[Operation] = (),
         otherwise: Operation | Iterable[Operation] = (),
     ) -> TxnResult:
-        """Do what *then* says if all conditions are true, else what *otherwise* says.
+        """Run the operations in *then* if all conditions are true, else those in *otherwise*.
 
-        All of it is one step: others see the table before it, or after it.
+        The transaction is atomic: readers see the table either before or after it.
         """
         request = pb.TxnRequest(
             table=self.name,
@@ -647,7 +650,7 @@ class Table:
         if features.compares_revisions(request):
             feature = features.guarded(feature or features.REVISIONS)
         elif put and feature:
-            # The caller may read the keys that it compares.
+            # Prefer a compared key for the guard: the caller has permission to read it.
             key = request.compare[0].key if request.compare else put.key
             if (answer := self._write_guarded(request, key, feature)) is not None:
                 return answer
@@ -715,27 +718,27 @@ class Table:
         return found
 
     def _without_mirrors(self) -> Table:
-        """Return the table with writes that don't wait for mirrors, which may outlast a TTL."""
+        """Return a handle whose writes do not wait for mirrors, which could outlast a TTL."""
         settings = self._settings._replace(read_your_writes=False, linearizable=True)
         return Table(self._nodes, settings, self.name, self._revisions)
 
     def _with_timeout(self, timeout_s: float) -> Table:
-        """Return the table with a shorter time limit for transactions, which the caller retries."""
+        """Return a handle with a shorter timeout for transactions, which the caller retries."""
         table = Table(self._nodes, self._settings, self.name, self._revisions)
         table._write_timeout_s = min(timeout_s, self._settings.timeout_s)
         return table
 
     def _wait_for_mirrors(self, key: bytes, revision: int) -> None:
-        """Make up for that wait, once the key is being renewed."""
+        """Do the wait that _without_mirrors() skipped, once the key is being renewed."""
         if self._settings.read_your_writes:
             for mirror in self._revisions.mirrors(self.name):
                 mirror.wait_for_write([(key, b"")], revision)
 
     def batch(self, *, max_pending: int = 256) -> Batch:
-        """Return what takes many writes and sends up to *max_pending* of them at once."""
+        """Return a batch that collects writes and sends up to *max_pending* of them at once."""
         return Batch(self, max_pending)
 
-    # The operators that a dict has.
+    # The operators of a dict.
     __iter__ = keys
     __contains__ = exists
     __len__ = count
@@ -744,15 +747,15 @@ class Table:
     __reversed__ = None
 
     def __bool__(self) -> bool:
-        """A table is something, also when it is empty: asking for that would take a call."""
+        """Return true even for an empty table: checking for keys would take a request."""
         return True
 
 
 def feature_of(needs: Metadata) -> Feature | None:
-    """Return what a node must support to serve a read with this metadata."""
+    """Return the feature that a node must support to serve a read with this metadata."""
     return features.MAX_AGE_READS if needs and needs[-1][0] == MAX_AGE else None
 
 
 def not_found(key: Text) -> KeyNotFound:
-    """Return what to raise for a key that a table doesn't have."""
+    """Return the error for a missing key."""
     return KeyNotFound(f"key not found: {to_bytes(key, 'key')!r:.100}")

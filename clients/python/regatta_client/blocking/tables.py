@@ -1,5 +1,5 @@
-# Made from aio/tables.py by `make python-client`: change that.
-"""Tables are made, listed and deleted here."""
+# Generated from aio/tables.py by `make python-client`. Do not edit.
+"""Creates, lists and deletes tables."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ class Tables:
         self._nodes = nodes
 
     def create(self, name: str) -> str:
-        """Make an empty table, and return its id. Raises InvalidArgument if it is there."""
+        """Create an empty table, and return its ID. Raises InvalidArgument if it exists."""
         answer = self._nodes.call(
             "/regatta.v1.Tables/Create", pb.CreateTableRequest(name=name), pb.CreateTableResponse
         )
         return answer.id
 
     def delete(self, name: str) -> None:
-        """Delete a table with all its pairs. Raises InvalidArgument if it is not there."""
+        """Delete a table with all its keys. Raises InvalidArgument if it does not exist."""
         self._nodes.call(
             "/regatta.v1.Tables/Delete", pb.DeleteTableRequest(name=name), pb.DeleteTableResponse
         )
@@ -37,7 +37,7 @@ class Tables:
         return answer.revision
 
     def list(self) -> list[TableInfo]:
-        """Return all tables that the caller may see, in the order of their names."""
+        """Return all tables that the caller may see, sorted by name."""
         answer = self._nodes.call(
             "/regatta.v1.Tables/List", pb.ListTablesRequest(), pb.ListTablesResponse, is_read=True
         )
