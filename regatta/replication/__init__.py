@@ -1,1 +1,5 @@
-"""Follower clusters: sends tables and their changes to them, and takes those of a leader."""
+"""Replication between clusters.
+
+The leader cluster's side starts in `sending`. The follower cluster's side starts in `follower_node`,
+and `followed_table` applies each batch. `go_regatta` speaks the protocol of Go Regatta.
+"""

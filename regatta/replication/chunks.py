@@ -1,6 +1,6 @@
-"""Sends a whole table to a follower, in pieces that each have a snapshot of their own.
+"""Sends a full copy of a table to a follower cluster, in chunks with one read snapshot each.
 
-A piece begins with the log entries since the one before, so that any node can continue the copy.
+Each chunk starts with the log entries since the previous one, so any node can resume the copy.
 """
 
 import asyncio
@@ -21,11 +21,11 @@ from regatta.tables.history import pairs_from
 from regatta.tables.history.entry_batches import BatchCursor, check_not_parted, checksum_of
 from regatta.tables.watch.watching import WAS_REPLACED
 
-log_wait_s = 0.001  # for an entry that is applied, until the event loop knows of it
+log_wait_s = 0.001  # until the event loop learns of an applied entry
 
 
 class TableSender:
-    """Sends one copy. Its methods belong to the event loop's thread."""
+    """Sends one full copy. Use it only on the event loop's thread."""
 
     def __init__(self, engine: Engine, offers: Offers, request: CopyRequest) -> None:
         self._engine, self._offers = engine, offers
@@ -35,20 +35,20 @@ class TableSender:
         self._cursor: BatchCursor | None = None
 
     async def pieces(self) -> AsyncGenerator[CopyResponse]:
-        """Yield the pieces. Raises OutOfRange if the copy has to begin anew, and Unavailable."""
+        """Yield the chunks. Raises Unavailable, or OutOfRange if the copy must start again."""
         position = self._position
         if (await self._offers.path())[0] != self._origin:
-            raise FailedPrecondition("origin: its tables are of another cluster")
-        with suppress(Unavailable):  # then it is another table, as far as this node can tell
+            raise FailedPrecondition("origin: its tables belong to another cluster")
+        with suppress(Unavailable):  # `_cursor_of` then treats the table as replaced
             await self._engine.wait_for_revision(position.table, position.revision)
-        piece, throttle = CopyResponse(), self._offers.throttle
-        while not piece.is_last:
-            piece = CopyResponse()  # an empty one is a sign of life
+        chunk, throttle = CopyResponse(), self._offers.throttle
+        while not chunk.is_last:
+            chunk = CopyResponse()  # an empty chunk is a keepalive
             if await throttle.wait_for_copy(limits.leader_silence_s_max / 3):
                 # Not closed here: after a cancellation a thread may still read it.
-                piece = await self._next(self._engine.snapshot())
-                throttle.count(len(piece.entries) + len(piece.pairs), is_copy=True)
-            yield piece
+                chunk = await self._next(self._engine.snapshot())
+                throttle.count(len(chunk.entries) + len(chunk.pairs), is_copy=True)
+            yield chunk
 
     async def _next(self, snapshot: ReadSnapshot) -> CopyResponse:
         offer = self._offers.require(snapshot, self._position.table)
@@ -59,20 +59,20 @@ class TableSender:
             entries += b"".join(one.entries for one in cursor.read(snapshot, table.applied_index))
             await asyncio.sleep(log_wait_s if cursor.index == index else 0)
         position = TablePosition(incarnation=table.incarnation, revision=cursor.revision)
-        piece = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
+        chunk = CopyResponse(position=position, entries=bytes(entries), last_key=self._last_key)
         if not self._knows_added_ttls:
-            piece.entries = await asyncio.to_thread(without_added_ttls, piece.entries)
+            chunk.entries = await asyncio.to_thread(without_added_ttls, chunk.entries)
         if cursor.index >= table.applied_index:
-            await asyncio.to_thread(add_pairs, piece, snapshot, table)
-            self._last_key, known = piece.last_key, self._known
+            await asyncio.to_thread(add_pairs, chunk, snapshot, table)
+            self._last_key, known = chunk.last_key, self._known
             if known.incarnation == table.incarnation and 0 < known.revision <= offer.revision:
-                await asyncio.to_thread(leave_out, piece, known.revision)
-        if piece.is_last:
-            piece.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
-        return piece
+                await asyncio.to_thread(leave_out, chunk, known.revision)
+        if chunk.is_last:
+            chunk.position.checksum = checksum_of(snapshot, offer.replica, table, cursor.revision)
+        return chunk
 
     def _cursor_of(self, snapshot: ReadSnapshot, offer: Offer) -> BatchCursor:
-        """Return how far the follower has the changes of its pairs."""
+        """Return the log position up to which the follower's keys are current."""
         position = self._position
         if not position.revision:
             position.revision, position.incarnation = offer.revision, offer.table.incarnation
@@ -84,12 +84,12 @@ class TableSender:
         return self._cursor
 
 
-def add_pairs(piece: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> None:
-    """Add the pairs behind the last key to a piece; for a thread."""
+def add_pairs(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> None:
+    """Add the records after the last key to a chunk. Runs in a thread."""
     average = max(table.byte_count // max(table.key_count, 1), 1)
     limit = max(limits.follower_piece_bytes // average, 1)
-    query = RangeRequest(key=piece.last_key + b"\0", range_end=b"\0", limit=limit)
-    piece.pairs, has_more = pairs_from(snapshot, table, query, PAIRS_FIELD)
-    piece.is_last, piece.key_count = not has_more, table.key_count
+    query = RangeRequest(key=chunk.last_key + b"\0", range_end=b"\0", limit=limit)
+    chunk.pairs, has_more = pairs_from(snapshot, table, query, PAIRS_FIELD)
+    chunk.is_last, chunk.key_count = not has_more, table.key_count
     if has_more:
-        piece.last_key = Command.FromString(piece.pairs).batch[-1].key
+        chunk.last_key = Command.FromString(chunk.pairs).batch[-1].key

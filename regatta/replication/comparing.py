@@ -1,7 +1,8 @@
-"""Compares a follower's table with the leader's, a range at a time, while both change.
+"""Compares a followed table with the leader cluster's, range by range, while both change.
 
-The leader tells a digest of each pair. A pair that was written before that and is here after it
-must be among them. One that is missing here must be gone when the leader is asked again.
+The leader sends a digest of each record. A local record that was written before the leader's
+revision must be among them. A record that is missing locally must be gone from the leader's next
+response.
 """
 
 import asyncio
@@ -21,13 +22,13 @@ from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import RevisionMap
 from regatta.tables.watch.watching import WAS_REPLACED
 
-HEAD = struct.Struct("<QQI")  # of a pair: its revisions, and the size of its key
+HEAD = struct.Struct("<QQI")  # a record's two revisions, and the size of its key
 NO_END = b"\0"
 Ask = Callable[[DigestsRequest], Awaitable[DigestsResponse]]
 
 
 def digest_of(pair: KeyValue) -> int:
-    """Return a number for a pair with its revisions. Its deadline may change without them."""
+    """Return the digest of a record, without its expiry time: a renewal keeps the revisions."""
     head = HEAD.pack(pair.create_revision, pair.mod_revision, len(pair.key))
     return int.from_bytes(hashlib.blake2b(head + pair.key + pair.value, digest_size=8).digest())
 
@@ -36,7 +37,7 @@ def digest_of(pair: KeyValue) -> int:
 
 
 async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> DigestsResponse:
-    """Return the digests of the next pairs, once this node has a revision. Raises RegattaError."""
+    """Return the next digests once this node has the requested revision. Raises RegattaError."""
     position = request.position
     await engine.wait_for_revision(position.table, position.revision)
     snapshot = engine.snapshot()  # not closed here: a thread may outlast a cancellation
@@ -49,7 +50,7 @@ async def digests(engine: Engine, offers: Offers, request: DigestsRequest) -> Di
 
 
 def digests_after(snapshot: ReadSnapshot, table: TableState, last_key: bytes) -> DigestsResponse:
-    """Return the digests of some pairs behind a key; for a thread."""
+    """Return the digests of the next records after *last_key*. Runs in a thread."""
     response, size = DigestsResponse(), 0
     pairs = pairs_between(snapshot, table, last_key + b"\0", NO_END)
     for count, pair in enumerate(pairs, 1):
@@ -65,7 +66,7 @@ def digests_after(snapshot: ReadSnapshot, table: TableState, last_key: bytes) ->
 
 
 async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> str:
-    """Return how a table differs from the leader's, empty if it doesn't. Raises RegattaError."""
+    """Return how a table differs from the leader's, or an empty string. Raises RegattaError."""
     request = DigestsRequest(position=TablePosition(table=name, incarnation=incarnation))
     while True:
         theirs = await ask(request)
@@ -80,9 +81,9 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
         )
         del snapshot
         if extra:
-            return f"the leader has another pair for the key {table_name(extra[:100])}, or none"
+            return f"the key {table_name(extra[:100])} is different or missing at the leader"
         if missing and missing.intersection((await ask(request)).digests):
-            return "the leader has pairs that are missing here"
+            return "the leader has keys that are missing here"
         if not theirs.last_key:
             return ""
         request.last_key = theirs.last_key
@@ -92,7 +93,7 @@ async def compare(engine: Engine, ask: Ask, name: bytes, incarnation: bytes) -> 
 def differences(
     snapshot: ReadSnapshot, table: TableState, after: bytes, theirs: DigestsResponse
 ) -> tuple[bytes, set[int]]:
-    """Return a key that the leader should have told of, and its digests that *table* lacks."""
+    """Return a local key that the leader did not report, and the digests that *table* lacks."""
     missing = set(theirs.digests)
     range_end = theirs.last_key + b"\0" if theirs.last_key else NO_END
     for pair in pairs_between(snapshot, table, after + b"\0", range_end):

@@ -1,7 +1,7 @@
-"""Rewrites log entries for followers that lack the commands which add a TTL.
+"""Rewrites log entries for follower clusters that do not know the commands that add a TTL.
 
-Such a follower would skip them, or stop. It gets an older command with the same effect if there is
-one, and has to copy the table again if there is none.
+Such a follower would skip these commands, or stop. It receives an older command with the same
+effect if there is one, and otherwise has to copy the table again.
 """
 
 import struct
@@ -13,15 +13,15 @@ TYPE_FIELDS = [
     Command(type=kind).SerializeToString() for kind in (Command.INCREMENT_WITH_TTL, Command.ADD_TTL)
 ]
 MARK_OTHERWISE, MARK_PART = b"\x02", b"\x03"  # see ext/regatta/storage/_outcomes.pxd
-INCREMENT_OUTCOME = struct.Struct(">3xQ")  # mark, size and deadline; the new value follows
+INCREMENT_OUTCOME = struct.Struct(">3xQ")  # mark, size and expiry time; the new value follows
 
 
 class CannotAddTtl(OutOfRange):
-    """A follower needs a new copy, since it cannot give a key its first TTL."""
+    """A follower needs a full copy, because it cannot give a key its first TTL."""
 
 
 def without_added_ttls(entries: bytes) -> bytes:
-    """Return a batch of entries in older commands. Raises CannotAddTtl."""
+    """Return a batch of entries that uses only older commands. Raises CannotAddTtl."""
     if not any(field in entries for field in TYPE_FIELDS):
         return entries
     batch = Command.FromString(entries)
@@ -39,7 +39,7 @@ def without_added_ttls(entries: bytes) -> bytes:
 
 
 def rewrite_increment(entry: Command) -> None:
-    """Turn an increment into the put of its result, or into nothing if it was refused."""
+    """Turn an increment into a put of its result, or into a no-op if it was rejected."""
     if entry.marks.startswith(MARK_PART):
         (entry.kv.deadline_ms,) = INCREMENT_OUTCOME.unpack_from(entry.marks)
         entry.type, entry.kv.value = Command.PUT, entry.marks[INCREMENT_OUTCOME.size :]

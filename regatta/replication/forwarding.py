@@ -1,4 +1,4 @@
-"""Passes writes on to the leader's cluster, and waits until they have come back."""
+"""Forwards writes to the leader cluster, and waits until they are replicated to this node."""
 
 import asyncio
 from collections.abc import Sequence
@@ -18,21 +18,21 @@ if TYPE_CHECKING:  # only followers load gRPC's client
     from regatta.replication.follower_node import Follower
 
 HeaderOnly = ResetResponse  # reads the header of any response
-table_poll_s = 0.005  # for a table that the write has created
+table_poll_s = 0.005  # while waiting for a table that the write created
 RENEWAL = "/regatta.v1.KV/Touch"  # the only write that may be applied twice
 attempts_max = 3
-retry_pause_s = 0.05  # in which the follower notices that its own call has failed, too
-time_share = 0.9  # of the caller's time; the rest is for telling it what has happened
+retry_pause_s = 0.05  # lets the follower notice that its own stream has failed, too
+time_share = 0.9  # of the client's timeout; the rest is left for reporting the outcome
 
 
 class UpstreamWriter:
-    """Writes for the clients of a follower. Its methods belong to the event loop's thread."""
+    """Forwards the writes of a follower's clients. Use it only on the event loop's thread."""
 
     def __init__(self, engine: Engine, follower: "Follower") -> None:
         self._engine, self._follower = engine, follower
 
     async def check(self, name: bytes) -> None:
-        """Return once a write to a table can be passed on. Raises RegattaError if it can't."""
+        """Wait until a write to a table can be forwarded. Raises RegattaError if it cannot."""
         follower = self._follower
         try:
             async with asyncio.timeout(limits.leader_wait_s):
@@ -42,7 +42,7 @@ class UpstreamWriter:
         except TimeoutError:
             problem = follower.problem or f"{follower.link.address}: {SILENT}"
             raise Unavailable(
-                f"the leader's cluster is not followed, and nothing was written: {problem}"
+                f"not following the leader cluster, so nothing was written: {problem}"
             ) from None
         if reason := stop_reason(self._origin(name)):
             raise FailedPrecondition(f"nothing was written: the table {reason}")
@@ -59,7 +59,7 @@ class UpstreamWriter:
         left_s: float,
         metadata: Sequence[tuple[str, str]],
     ) -> bytes:
-        """Return the leader's response to a write, once this node has applied it, too."""
+        """Return the leader's response to a write once this node has applied the write."""
         end_s = asyncio.get_running_loop().time() + time_share * left_s
         before = self._origin(name).revision
         if self._follower.follows_original:
@@ -80,8 +80,8 @@ class UpstreamWriter:
                 await self._wait(name, revision)
         except TimeoutError:
             raise DeadlineExceeded(
-                f"the write has taken effect at the leader as revision {revision}, and has not "
-                "come back in time: see `regatta replication status`"
+                f"the write has taken effect at the leader as revision {revision}, but was not "
+                "replicated here in time: see `regatta replication status`"
             ) from None
         return response
 
@@ -93,9 +93,9 @@ class UpstreamWriter:
         end_s: float,
         metadata: Sequence[tuple[str, str]],
     ) -> bytes:
-        """Return the leader's response. Only renewals and writes that were not sent are retried.
+        """Return the leader's response. Retry only renewals, and writes that were not sent.
 
-        A retry waits until the follower has accepted another node, which may be of another cluster.
+        A retry waits until the follower has verified that the next node is of the same cluster.
         """
         link, loop = self._follower.link, asyncio.get_running_loop()
         attempts = attempts_max if link.has_choice else 1

@@ -1,4 +1,4 @@
-"""Leaves the values that a follower has already out of a copy, and puts them back there.
+"""Omits from a full copy the values that the follower already has, and restores them there.
 
 Both ends run in threads.
 """
@@ -16,21 +16,21 @@ from regatta.tables.history import pairs_from
 PAIRS_FIELD = Command.DESCRIPTOR.fields_by_name["batch"].number
 
 
-def leave_out(piece: CopyResponse, revision: int) -> None:
-    """Remove the values that were written up to a revision from the pairs of a piece."""
-    pairs, checksum = Command.FromString(piece.pairs), 0
+def leave_out(chunk: CopyResponse, revision: int) -> None:
+    """Remove the values written up to *revision* from the records of a chunk."""
+    pairs, checksum = Command.FromString(chunk.pairs), 0
     for pair in pairs.batch:
         if pair.mod_revision <= revision:
             checksum = zlib.crc32(pair.value, checksum)
             pair.value = b""
-    piece.pairs, piece.known_revision = pairs.SerializeToString(), revision
-    piece.known_checksum = checksum
+    chunk.pairs, chunk.known_revision = pairs.SerializeToString(), revision
+    chunk.known_checksum = checksum
 
 
-def put_back(piece: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> bool:
-    """Add the values that were left out of a piece; return false if *table* has other ones."""
-    pairs, checksum = Command.FromString(piece.pairs), 0
-    lacking = {one.key: one for one in pairs.batch if one.mod_revision <= piece.known_revision}
+def put_back(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> bool:
+    """Restore the values omitted from a chunk; return False if *table* has different ones."""
+    pairs, checksum = Command.FromString(chunk.pairs), 0
+    lacking = {one.key: one for one in pairs.batch if one.mod_revision <= chunk.known_revision}
     if not lacking:
         return True
     for own in pairs_between(snapshot, table, min(lacking), max(lacking) + b"\0"):
@@ -39,14 +39,14 @@ def put_back(piece: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> 
             pair.value = value = own.value
             checksum = zlib.crc32(value, checksum)
             del lacking[own.key]
-    piece.pairs = pairs.SerializeToString()
-    return not lacking and checksum == piece.known_checksum
+    chunk.pairs = pairs.SerializeToString()
+    return not lacking and checksum == chunk.known_checksum
 
 
 def pairs_between(
     snapshot: ReadSnapshot, table: TableState, key: bytes, range_end: bytes
 ) -> Iterator[KeyValue]:
-    """Yield the pairs of a range."""
+    """Yield the records of a range."""
     query = RangeRequest(key=key, range_end=range_end, limit=limits.slice_pairs_max)
     has_more = True
     while has_more:

@@ -1,35 +1,34 @@
-"""Tells how far a table is behind its leader's, as a time."""
+"""Measures how far a followed table is behind the leader cluster, in seconds."""
 
 from collections import deque
 
-marks_max = 64  # revisions with their times; more make the lag seem a little longer
+marks_max = 64  # revisions with their times; beyond this, the lag is slightly overestimated
 
 
 class Lag:
-    """What a table lacks of the revisions that the leader has told of. It has no clock."""
+    """The revisions that the leader reported and a table still lacks. It reads no clock."""
 
     def __init__(self) -> None:
-        self.leader_revision = 0  # 0 while the leader offers none
-        # Each revision that is missing, with the last time at which the leader had no more than
-        # the one before.
+        self.leader_revision = 0  # 0 while the leader does not offer the table
+        # Each missing revision, with the last time at which the leader did not have it yet.
         self._missing: deque[tuple[int, float]] = deque()
         self._stopped_s: float | None = None
 
     @property
     def as_of_s(self) -> float | None:
-        """When the leader had no more than the table has; None if it lacks nothing."""
+        """The last time at which the table was up to date; None if it lacks nothing."""
         missing = self._missing.copy()  # for other threads
         return missing[0][1] if missing else self._stopped_s
 
     def hear(self, revision: int, before_s: float) -> None:
-        """Note a revision of the leader, which it had not yet at *before_s*."""
+        """Record a revision that the leader reached after *before_s*."""
         self.leader_revision = revision
         if len(self._missing) >= marks_max:
             before_s = self._missing.pop()[1]
         self._missing.append((revision, before_s if self._stopped_s is None else self._stopped_s))
 
     def have(self, revision: int, now_s: float, *, is_stopped: bool) -> None:
-        """Note the table's revision. One that *is stopped* may lack all from then on."""
+        """Record the table's revision. The lag of a stopped table grows from then on."""
         if not is_stopped:
             self._stopped_s = None
         elif self._stopped_s is None:

@@ -1,6 +1,6 @@
-"""The connection of a follower to one node of its leader's cluster at a time.
+"""A follower's connection to the leader cluster, to one node at a time.
 
-If that node falls silent while another one responds, all calls end, so that the follower moves on.
+If that node falls silent while another responds, all RPCs end, and the follower changes nodes.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ from regatta_client.aio.channels import open_channel
 from regatta_client.credentials import CERTIFICATE, KEY
 from regatta_client.settings import Settings
 
-os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print what is logged as well
+os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # gRPC would print the errors that we log
 
 import grpc
 
@@ -43,7 +43,7 @@ reason_characters_max = 500
 
 
 class NotSent(Unavailable):
-    """A call has not reached the node, so that even a write may be sent again."""
+    """A request did not reach the node, so even a write can be retried."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,10 +60,10 @@ class ConnectionOptions:
 
 
 class LeaderConnection:
-    """Calls the leader's cluster. Its methods belong to the event loop's thread."""
+    """Sends RPCs to the leader cluster. Use it only on the event loop's thread."""
 
     def __init__(self, settings: ConnectionOptions) -> None:
-        """Raise StartError for files that can't be used; the first call connects."""
+        """Raise StartError for unusable certificate files. The first RPC connects."""
         self._settings = settings
         self._addresses = [parse_address(address) for address in settings.addresses]
         self._metadata = [("authorization", f"Bearer {settings.token}")] if settings.token else []
@@ -72,28 +72,28 @@ class LeaderConnection:
         self._opening = asyncio.Lock()
         self._heard_s = 0.0  # when the node last responded
         self._monitor: asyncio.Task[None] | None = None
-        self._is_silent = False  # it gets no more calls
+        self._is_silent = False  # the node gets no further RPCs
         self.responsive = asyncio.Event()  # not set while the node is suspected of being silent
         self.responsive.set()
         self._read_files()
 
     @property
     def address(self) -> str:
-        """The node that is called now."""
+        """The address of the current node."""
         return self._addresses[0].url
 
     @property
     def has_choice(self) -> bool:
-        """Whether there are other nodes to call."""
+        """Whether other nodes are configured."""
         return len(self._addresses) > 1
 
     async def move_on(self) -> None:
-        """End all calls; the next one goes to the next node, with the files as they are then."""
+        """End all RPCs. The next RPC goes to the next node, and reloads the certificates."""
         self._addresses.append(self._addresses.pop(0))
         await self.close()
 
     async def close(self) -> None:
-        """End all calls."""
+        """End all RPCs."""
         monitor, self._monitor, self._is_silent = self._monitor, None, False
         if monitor is not None:
             monitor.cancel()
@@ -110,22 +110,22 @@ class LeaderConnection:
         return self.stream(f"{SERVICE}/Follow", request, FollowResponse)
 
     def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
-        """Yield the pieces of a table. Raises RegattaError."""
+        """Yield the chunks of a table. Raises RegattaError."""
         return self.stream(f"{SERVICE}/Copy", request, CopyResponse)
 
     async def digests(self, request: DigestsRequest) -> DigestsResponse:
-        """Return the digests of the next pairs of a table. Raises RegattaError."""
+        """Return the digests of the next records of a table. Raises RegattaError."""
         encoded, timeout_s = request.SerializeToString(), limits.leader_silence_s_max
         return DigestsResponse.FromString(await self.call(f"{SERVICE}/Digests", encoded, timeout_s))
 
     async def report(self, request: ReportRequest) -> None:
-        """Tell how this node and its followers are doing. Raises RegattaError."""
+        """Report the status of this node and of its followers. Raises RegattaError."""
         await self.call(f"{SERVICE}/Report", request.SerializeToString(), limits.follower_report_s)
 
     async def stream(
         self, path: str, request: Message, answer: type[Answer], timeout_s: float | None = None
     ) -> AsyncGenerator[Answer]:
-        """Yield the responses to a call; an endless one may not be silent. Raises RegattaError."""
+        """Yield a stream's responses; without a timeout, silence ends it. Raises RegattaError."""
         silence_s = timeout_s or limits.leader_silence_s_max
         begin: Any = (await self._open()).unary_stream(path, None, answer.FromString)
         call = begin(request.SerializeToString(), timeout=timeout_s, metadata=self._metadata)
@@ -138,7 +138,7 @@ class LeaderConnection:
                 self._note_response()
                 yield response
         except TimeoutError:
-            raise Unavailable(f"nothing has come for {silence_s:g} s") from None
+            raise Unavailable(f"no response for {silence_s:g} s") from None
         except (grpc.RpcError, asyncio.CancelledError) as failure:
             error = self._error_of(failure)
             raise (Unavailable(SILENT) if self._is_silent else error) from None
@@ -148,7 +148,7 @@ class LeaderConnection:
     async def call(
         self, path: str, request: bytes, timeout_s: float, metadata: Sequence[tuple[str, str]] = ()
     ) -> bytes:
-        """Return the encoded response to a call of any method. Raises RegattaError."""
+        """Return the encoded response of a unary RPC. Raises RegattaError."""
         begin: Any = (await self._open()).unary_unary(path)
         try:
             response: bytes = await begin(
@@ -160,7 +160,7 @@ class LeaderConnection:
         return response
 
     def _error_of(self, failure: Any, *, is_write: bool = False) -> RegattaError:
-        """Return the error of a call. Raises CancelledError if its caller was cancelled."""
+        """Return the error of an RPC. Raises CancelledError if the calling task was cancelled."""
         if isinstance(failure, asyncio.CancelledError):
             task = asyncio.current_task()
             if task is None or task.cancelling():
@@ -181,10 +181,10 @@ class LeaderConnection:
             self.responsive.set()
 
     async def _watch_for_silence(self) -> None:
-        """End all calls once the node is silent, and another one responds.
+        """End all RPCs once the node is silent and another node responds.
 
-        A node sends something twice a second. But silence alone proves little, since a large
-        response on a slow network causes it, too. So the nodes are probed on new connections.
+        A node sends a heartbeat twice a second. Silence alone proves little, because a large
+        response on a slow network also causes it, so the nodes are probed on new connections.
         """
         while True:
             quiet_s = clock.monotonic() - self._heard_s
@@ -201,7 +201,7 @@ class LeaderConnection:
         await asyncio.shield(self._close_channel())  # move_on() cancels this task
 
     async def _first_to_respond(self) -> Address | None:
-        """Probe all nodes, the present one with a head start; return None if none responds."""
+        """Probe all nodes, the current one first; return None if none responds."""
         probes = [
             asyncio.create_task(self._probe(address, limits.leader_quiet_s if index else 0.0))
             for index, address in enumerate(self._addresses)
@@ -236,7 +236,7 @@ class LeaderConnection:
             while self._channel is None:
                 address = self._addresses[0]
                 channel = await self._connect(address)
-                if address is not self._addresses[0]:  # the follower has moved on meanwhile
+                if address is not self._addresses[0]:  # the follower has changed nodes meanwhile
                     await channel.close()
                     continue
                 self._channel, self._heard_s = channel, clock.monotonic()
@@ -245,7 +245,7 @@ class LeaderConnection:
             return self._channel
 
     async def _connect(self, address: Address) -> grpc.aio.Channel:
-        """Return a new channel, with the files as they are now. Raises NotSent."""
+        """Return a new channel with freshly loaded certificates. Raises NotSent."""
         try:
             settings = await asyncio.to_thread(self._read_files)
         except StartError as error:
@@ -268,8 +268,10 @@ class LeaderConnection:
             cert = credentials.read(given.cert_filename, "replication.cert-filename", CERTIFICATE)
             key = credentials.read(given.key_filename, "replication.key-filename", KEY)
         except OSError as error:
-            problem = f"can't read {error.filename}: {error.strerror}"
-            raise StartError(problem, "Check the files of --replication.*.") from None
+            problem = f"cannot read {error.filename}: {error.strerror}"
+            raise StartError(
+                problem, "Check the file names in the --replication.* flags."
+            ) from None
         except ValueError as error:
-            raise StartError(str(error), "`regatta cert client` makes such files.") from None
+            raise StartError(str(error), "Create these files with `regatta cert client`.") from None
         return Settings(tuple(self._addresses), ca, cert, key)

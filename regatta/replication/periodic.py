@@ -1,4 +1,4 @@
-"""What a follower's node does now and then: it reports to its leader, and compares its tables."""
+"""Periodic tasks of a follower's node: status reports to the leader, and table comparisons."""
 
 import asyncio
 import logging
@@ -19,19 +19,19 @@ log = logging.getLogger("regatta.following")
 
 
 class Checks:
-    """The tasks that do it, on the event loop."""
+    """Runs both tasks on the event loop."""
 
     def __init__(
         self, engine: Engine, follower: Follower, reports: FollowerReports, interval_s: float
     ) -> None:
-        """*reports* are those of the nodes below. No table is compared if *interval_s* is 0."""
+        """*reports* come from downstream nodes. An *interval_s* of 0 disables comparisons."""
         self._engine, self._follower, self._reports = engine, follower, reports
         self._tasks = [asyncio.create_task(self._report())]
         if interval_s:
             self._tasks.append(asyncio.create_task(self._compare_all(interval_s)))
 
     async def close(self) -> None:
-        """End the tasks."""
+        """Cancel the tasks."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -52,12 +52,12 @@ class Checks:
             await asyncio.sleep(limits.follower_report_s)
 
     async def _compare_all(self, interval_s: float) -> None:
-        """Compare the tables that this node pulls, unless their leader is the original Regatta."""
+        """Compare the tables that this node streams, unless the leader is Go Regatta."""
         while True:
             await asyncio.sleep(interval_s * random.uniform(0.5, 1.0))
             for table in list(self._follower.tables.values()):
                 if table.position is not None and not self._follower.follows_original:
-                    with suppress(RegattaError):  # the next round tries again
+                    with suppress(RegattaError):  # retried in the next round
                         await self._compare(table, table.position.incarnation)
                     await asyncio.sleep(limits.follower_compare_pause_s)
 

@@ -1,4 +1,4 @@
-"""Has a follower take the writes in the place of its leader, and that one step down."""
+"""Promotes a follower cluster to accept writes, and makes the replaced leader step down."""
 
 import asyncio
 import logging
@@ -21,7 +21,7 @@ from regatta.tables.history.epochs import block_of, epoch_of, log_base, next_id,
 log = logging.getLogger("regatta.following")
 
 LEADER_IS_THERE = (
-    "the leader's cluster has answered within the last 10 s, and may go on taking writes: stop it, "
+    "the leader cluster has responded within the last 10 s, and may still accept writes: stop it, "
     "or stop its writers and promote with force"
 )
 IS_INCOMPLETE = "has no complete copy here: delete it, and promote again"
@@ -32,20 +32,20 @@ LOG_IS_LOW = (
 
 
 async def promote(engine: Engine, *, has_leader: bool) -> dict[bytes, int]:
-    """Have the cluster take the writes to all tables; return the last revision of the leader's.
+    """Make this cluster accept writes; return each table's last revision from the leader.
 
-    It is refused if the cluster *has_leader*. After an error, another call does the rest. Raises
-    RegattaError.
+    Raises FailedPrecondition if *has_leader* is set. After any other RegattaError, a second call
+    completes the promotion.
     """
     await engine.tables.refresh()
     own, names = await engine.cluster_id(), followed_names(engine)
     if not names and not epoch_of(own):
-        raise FailedPrecondition("this cluster has no table of another one: call a follower")
+        raise FailedPrecondition("this cluster has no followed table: connect to a follower")
     replaced = max([await check(engine, name) for name in names], key=epoch_of, default=b"")
     if has_leader:
         raise FailedPrecondition(LEADER_IS_THERE)
     if replaced and not replaces(own, replaced):
-        await engine.tables.change_cluster_id(own, next_id(replaced))  # no node follows any more
+        await engine.tables.change_cluster_id(own, next_id(replaced))  # all nodes stop following
     if names and engine.peers.all_have(REVISION_FLOORS):  # for tables that only the leader had
         with engine.snapshot() as snapshot:
             floors = [floor_of(engine, table) for table in snapshot.groups() if table.meta.upstream]
@@ -58,16 +58,16 @@ async def promote(engine: Engine, *, has_leader: bool) -> dict[bytes, int]:
 
 
 def followed_names(engine: Engine) -> list[bytes]:
-    """Return the names of the tables that take no writes here."""
+    """Return the names of the followed tables."""
     return sorted(filter(engine.tables.is_followed, engine.tables.followed.copy()))
 
 
 async def check(engine: Engine, name: bytes) -> bytes:
-    """Return the cluster of a table's origin. Raises FailedPrecondition if it isn't ready."""
+    """Return the ID of a table's origin. Raises FailedPrecondition if it cannot be promoted."""
     await engine.catch_up(name)
     with engine.snapshot() as snapshot:
         table = snapshot.find(name)
-    if table is None or (upstream := table.meta.upstream) is None:  # since a moment ago
+    if table is None or (upstream := table.meta.upstream) is None:  # just deleted or promoted
         return b""
     is_low = not upstream.was_own and block_of(table.first_index) <= block_of(upstream.revision)
     if not upstream.revision or (is_low and not engine.has_table_meta):
@@ -77,10 +77,10 @@ async def check(engine: Engine, name: bytes) -> bytes:
 
 
 async def promote_table(engine: Engine, name: bytes) -> int:
-    """Have a table take writes; return the last revision that it has of the leader."""
+    """Make a table accept writes; return the last revision that it received from the leader."""
     revision = 0
     while engine.tables.is_followed(name):
-        with suppress(Aborted):  # entries of the leader were still on their way
+        with suppress(Aborted):  # entries from the leader were still in flight
             revision = await end_following(engine, name)
     return revision
 
@@ -109,16 +109,16 @@ def floor_of(engine: Engine, table: TableState) -> int:
     """Return the revision above which a followed table continues once it is promoted."""
     assert table.meta.upstream is not None
     block = max(log_base(table.meta.upstream.revision, 1), log_base(table.first_index, 0))
-    # The time keeps apart the revisions of followers that are promoted one after the other.
+    # Adding the time separates the revisions of followers that are promoted in succession.
     return block + engine.time_ms()
 
 
 async def step_down(
     engine: Engine, successor: bytes, parted: Mapping[bytes, int], local: Collection[bytes]
 ) -> None:
-    """Have all tables but the *local* ones refuse writes: *successor* takes these now.
+    """Make all tables except the *local* ones reject writes, because *successor* accepts them now.
 
-    *parted* has for each table the last revision that the successor has of it, if that is known.
+    *parted* maps each table to the last revision that the successor shares with it, if known.
     """
     tables = engine.tables
     for name, replica in list(tables.intact.items()):
@@ -127,6 +127,7 @@ async def step_down(
             with suppress(Aborted):  # another node was faster
                 await engine.change(replica, upstream_command(Command.SET_UPSTREAM, upstream))
                 log.error(
-                    "table %s takes no more writes: another cluster was promoted", table_name(name)
+                    "table %s no longer accepts writes: another cluster was promoted",
+                    table_name(name),
                 )
             tables.note_origin(name)

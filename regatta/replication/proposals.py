@@ -1,4 +1,4 @@
-"""Proposes what the leader sends, without waiting for each entry, up to a limit of bytes."""
+"""Proposes the leader cluster's entries in a pipeline, up to a limit on pending bytes."""
 
 import asyncio
 from collections.abc import Callable
@@ -12,18 +12,18 @@ from regatta.tables.history._entry_batches import is_complete, unknown_type
 
 
 class Proposals:
-    """Commands on their way through the logs. Each only has an effect after the one before."""
+    """The pending commands. Each takes effect only if the previous one did."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._bytes = 0  # of those that aren't applied
+        self._bytes = 0  # of the commands that are not applied yet
         self._ended = asyncio.Event()
 
     def add(
         self, replica: Replica, head: Command, rest: bytes, on_error: Callable[[RegattaError], None]
     ) -> None:
-        """Propose a command with the fields of *head*, and the encoded ones in *rest*."""
-        command = rest + self._engine.encode(head)  # of a field in both, the last one counts
+        """Propose a command made of the fields of *head* and the encoded fields in *rest*."""
+        command = rest + self._engine.encode(head)  # if both have a field, the last one wins
         try:
             applied = self._engine.propose(replica, command, adds_data=True)
         except RegattaError as error:
@@ -41,7 +41,7 @@ class Proposals:
             on_error(error)
 
     async def wait(self, bytes_max: int = limits.follower_pending_bytes_max) -> None:
-        """Return once at most so many bytes are on their way."""
+        """Wait until at most *bytes_max* bytes are pending."""
         while self._bytes > bytes_max:
             self._ended.clear()
             await self._ended.wait()
@@ -50,7 +50,7 @@ class Proposals:
 def check_entries(entries: bytes) -> None:
     """Raise FailedPrecondition unless this version can apply a batch of upstream entries."""
     if not is_complete(entries):  # its last field would change the command that follows it
-        raise FailedPrecondition("the leader has sent a malformed batch: check its log")
+        raise FailedPrecondition("the leader sent a malformed batch: check its log")
     if (kind := unknown_type(entries)) is not None:
         raise FailedPrecondition(
             f"the leader has logged a command of type {kind}, which this version of Regatta does "

@@ -1,4 +1,4 @@
-"""What the nodes below this one have told of themselves, for a line each in its status."""
+"""Collects the status reports of downstream nodes, for `regatta replication status`."""
 
 import zlib
 from collections import Counter
@@ -14,12 +14,12 @@ client_characters_max = 100
 
 
 def label_of(cluster: bytes) -> str:
-    """Return a short name for the id of a cluster."""
+    """Return a short label for a cluster ID."""
     return f"{zlib.crc32(cluster):08x}"
 
 
 def fair_shares(wanted: Counter[str], total: int) -> dict[str, int]:
-    """Divide *total* evenly among subjects; what one doesn't want goes to the others."""
+    """Divide *total* evenly among subjects, and redistribute unused shares."""
     shares = {}
     for done, (subject, count) in enumerate(reversed(wanted.most_common())):
         shares[subject] = min(count, total // (len(wanted) - done))
@@ -28,17 +28,17 @@ def fair_shares(wanted: Counter[str], total: int) -> dict[str, int]:
 
 
 class FollowerReports:
-    """The last report of each node that follows this one, for the event loop's thread.
+    """The last report of each node that follows this one. Use it only on the event loop's thread.
 
     A subject can neither replace the reports of another subject nor crowd them out.
     """
 
     def __init__(self) -> None:
-        # By cluster, node and subject, oldest first: when it came, from where, and the report.
+        # By cluster, node and subject, oldest first: arrival time, client address, and the report.
         self._newest: dict[tuple[str, int, str], tuple[float, str, bytes]] = {}
 
     def add(self, client: str, report: ReportRequest, subject: str = "") -> None:
-        """Keep a report in the place of the node's last one."""
+        """Store a report, replacing the node's previous one."""
         key = report.own.cluster[:8], report.node, subject
         self._newest.pop(key, None)
         self._newest[key] = clock.monotonic(), client, report.SerializeToString()
@@ -47,7 +47,7 @@ class FollowerReports:
             del self._newest[next(one for one in self._newest if one[2] == busiest)]
 
     def lines(self) -> list[Line]:
-        """Return a line for each node, followed by the lines of those below it."""
+        """Return a line for each node, followed by the lines of its downstream nodes."""
         reports, wanted = list(self._current()), Counter[str]()
         for subject, report in reports:
             wanted[subject] += len(report.below)
@@ -68,7 +68,7 @@ class FollowerReports:
             age_s, report = clock.monotonic() - came_s, ReportRequest.FromString(encoded)
             if age_s > limits.follower_report_kept_s:
                 continue
-            if age_s > 3 * limits.follower_report_s:  # it is gone, or has another leader
+            if age_s > 3 * limits.follower_report_s:  # the node is down, or follows another node
                 report.own.silent_ms = int(age_s * 1000)
                 del report.below[:]
             report.own.client, report.own.depth = client, 0

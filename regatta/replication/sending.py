@@ -1,6 +1,6 @@
-"""Answers a follower's call: lists the tables, and sends the entries of those that it has.
+"""Serves a follower's stream: lists the tables, and sends the entries that the follower requests.
 
-Of each table the node remembers only a position, so that a slow follower takes no memory.
+The node keeps only a position for each table, so a slow follower uses no extra memory.
 """
 
 import asyncio
@@ -20,24 +20,24 @@ from regatta.tables.history.entry_batches import BatchCursor, Parted, check_not_
 
 Listener = Callable[..., None]
 NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
-busy_revisions = 4  # in one response: from so many on, the next one waits for more
+busy_revisions = 4  # after a response with this many, pause so that the next batch is larger
 
 
 class Diverged(Exception):
-    """A follower has changes that this node lacks; the text says how that shows."""
+    """A follower has changes that this node lacks. The message gives the evidence."""
 
 
 class Subscription:
-    """A table whose entries a follower wants."""
+    """A table whose entries a follower has requested."""
 
     def __init__(self, position: TablePosition) -> None:
-        self.position = position  # at the beginning of the call
-        self.cursor: BatchCursor | None = None  # once this node has that, too
-        self.confirming: asyncio.Task[bool] | None = None  # whether no node has more than this one
+        self.position = position  # at the start of the stream
+        self.cursor: BatchCursor | None = None  # set once this node has reached the position
+        self.confirming: asyncio.Task[bool] | None = None  # checks that this node is up to date
 
 
 class ChangeStream:
-    """The call of one follower. Its methods belong to the event loop's thread."""
+    """The stream of one follower. Use it only on the event loop's thread."""
 
     def __init__(
         self,
@@ -46,22 +46,22 @@ class ChangeStream:
         request: FollowRequest,
         may_read: Callable[[bytes], bool],
     ) -> None:
-        """*may_read* returns whether the follower has the right to a table."""
+        """*may_read* returns whether the follower has permission to read a table."""
         self._engine, self._offers, self._may_read = engine, offers, may_read
         self._cluster, self._origin = request.cluster, request.origin
         self._knows_added_ttls = request.knows_added_ttls
         self.wanted = {one.table: Subscription(one) for one in request.positions}
         self._begun_s = clock.monotonic()
         self._listed: dict[bytes, tuple[Replica, Listener]] = {}
-        self._changed: set[bytes] = set()  # since the last beat
-        self._unready: set[bytes] = set()  # told without a revision: the follower waits for them
-        self._due: dict[bytes, None] = {}  # wanted, and there may be something to send
-        self._beat_s = 0.0  # when the next one is due
-        self._table_count = -1  # of this node when they were listed; -1 to list them again
+        self._changed: set[bytes] = set()  # since the last heartbeat
+        self._unready: set[bytes] = set()  # listed without a revision: the follower waits for them
+        self._due: dict[bytes, None] = {}  # requested tables that may have entries to send
+        self._beat_s = 0.0  # when the next heartbeat is due
+        self._table_count = -1  # at the last listing; -1 forces a new listing
         self._wake = asyncio.Event()
 
     async def responses(self) -> AsyncGenerator[FollowResponse]:
-        """Yield the responses, until the follower has to ask anew."""
+        """Yield responses until the follower must reconnect."""
         response = FollowResponse(path=await self._offers.path(self._cluster, self._origin))
         version, catalogue = self._offers.version, self._engine.tables.catalogue
         catalogue.listeners.append(self._note_catalogue)
@@ -78,7 +78,7 @@ class ChangeStream:
                 self._forget(name)
 
     async def _next(self) -> FollowResponse:
-        """Return the next response, once there is something to tell."""
+        """Wait until there is something to send, and return it."""
         response, throttle = FollowResponse(), self._offers.throttle
         while True:
             self._wake.clear()
@@ -112,7 +112,7 @@ class ChangeStream:
             self._wake.set()
 
     async def _add_beat(self, response: FollowResponse) -> None:
-        """Add the tables that have changed, and the time as of which that is all."""
+        """Add a heartbeat: the changed tables, and the time at which that list was complete."""
         as_of_s, self._beat_s = self._offers.as_of_s, clock.monotonic() + limits.follower_beat_s
         if self._table_count != len(self._engine.tables):
             await self._list(response)
@@ -129,7 +129,7 @@ class ChangeStream:
         response.as_of_ms = int((as_of_s - self._begun_s) * 1000)
 
     async def _list(self, response: FollowResponse) -> None:
-        """Listen to the tables that are new, and add those that were deleted."""
+        """Subscribe to new tables, and add the deleted ones to the response."""
         tables = self._engine.tables.intact | self._engine.tables.damaged
         self._table_count = len(tables)
         for name in [
@@ -163,7 +163,7 @@ class ChangeStream:
     # Entries.
 
     def _add_entries(self, response: FollowResponse) -> int:
-        """Add what the tables have that are due, by turns, as far as it fits; return its size."""
+        """Add entries of the due tables in turn, as many as fit; return their size."""
         if not self._due:
             return 0
         size = 0
@@ -202,7 +202,7 @@ class ChangeStream:
         return sum(len(batch.entries) for batch in batches)
 
     def _begin(self, snapshot: ReadSnapshot, offer: Offer, wanted: Subscription) -> bool:
-        """Compare a follower's position with the table; return false while this node is behind."""
+        """Check a follower's position against the table; return False while this node lags."""
         position = wanted.position
         is_same = offer.table.incarnation == position.incarnation
         if offer.revision < position.revision + (not is_same):
@@ -217,12 +217,12 @@ class ChangeStream:
         check_not_parted(snapshot, offer.replica, offer.table, position.revision)
         checksum = checksum_of(snapshot, offer.replica, offer.table, position.revision)
         if checksum and position.checksum not in (0, checksum):
-            raise Diverged(f"the leader has another write as revision {position.revision}")
+            raise Diverged(f"the leader has a different write at revision {position.revision}")
         wanted.cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
         return True
 
     def _is_confirmed(self, wanted: Subscription) -> bool:
-        """Return whether this node is known to have all that the origin has; else find out."""
+        """Return whether this node is known to be up to date; if not, start a check."""
         name = wanted.position.table
         if wanted.confirming is None and self._offers.is_origin(name):
             wanted.confirming = asyncio.create_task(self._confirm(name))

@@ -1,6 +1,6 @@
-"""Following the Regatta written in Go, and being followed by it: the package replication.v1."""
+"""Replication from and to Go Regatta, through the gRPC package replication.v1."""
 
-PATH = [b"original Regatta"]  # its clusters have no ids; this stands for any of them
-# A header of our own followers. Behind a proxy, a node that lacks their protocol makes them fall
-# back to the original's. Our nodes refuse that, or they would be taken for the original.
+PATH = [b"original Regatta"]  # stored as the ID of every Go Regatta cluster, which has no ID
+# A header that our followers send. Behind a proxy, a node without our protocol makes them fall back
+# to Go Regatta's. Our nodes reject such requests, so that they are not mistaken for Go Regatta.
 OWN_FOLLOWER = "regatta-follower"

@@ -1,6 +1,6 @@
-"""Turns log entries of the original Regatta into puts and deletes.
+"""Converts log entries of Go Regatta to puts and deletes.
 
-Its entries don't tell how a transaction ended: that is decided here, on the follower's own copy.
+These entries do not record which branch a transaction took, so the follower evaluates it again.
 """
 
 import asyncio
@@ -16,18 +16,18 @@ from regatta.replication.go_regatta.txn_keys import SkippedKeys, is_storable, st
 from regatta.tables.engine import Engine
 from regatta.tables.history.revisions import readable
 
-UNDECIDABLE = "a transaction of the leader depends on a key that can't be stored here"
-TOO_LARGE = "a transaction of the leader compares more pairs than a transaction may here"
+UNDECIDABLE = "a transaction of the leader depends on a key that cannot be stored here"
+TOO_LARGE = "a transaction of the leader compares more keys than the limit here allows"
 
 
 class Converter:
-    """Converts the entries of one response. Its methods belong to the event loop's thread."""
+    """Converts the entries of one response. Use it only on the event loop's thread."""
 
     def __init__(self, engine: Engine, position: TablePosition, skipped: SkippedKeys) -> None:
-        """*position* is how far the table's entries are converted, and moves on with them."""
+        """*position* is the last converted entry; the converter advances it."""
         self._engine, self._position, self._skipped = engine, position, skipped
         self._entries, self._size, self._previous = Command(), 0, position.revision  # of a batch
-        # The keys that change by entries which may not be applied yet; None for any.
+        # The keys changed by entries that may not be applied yet; None means any key.
         self._pending: set[bytes] | None = None
 
     async def batches(
@@ -59,7 +59,7 @@ class Converter:
         return pending is None or compare.key in pending or bool(compare.range_end and pending)
 
     def _holds(self, compares: Iterable[Compare]) -> bool:
-        """Return whether the comparisons held at the leader. Raises OutOfRange if it is unknown."""
+        """Return whether the comparisons held at the leader. Raises OutOfRange if unknown."""
         certain, doubtful = Txn(), list[Compare | None]()
         for compare in compares:
             local = local_comparison(compare)
@@ -73,7 +73,7 @@ class Converter:
             return False
         is_decided = True
         for local in doubtful:
-            # A stored pair proves that the range is not empty, and one that fails is decisive.
+            # A stored key proves that the range is not empty, and a key that fails is decisive.
             if local is None or not self._evaluate(Txn(compare=[existence_of(local)])):
                 is_decided = False
             elif local.HasField("value"):
@@ -124,9 +124,9 @@ class Converter:
 
 
 def local_comparison(compare: Compare) -> Compare | None:
-    """Return what a comparison of the original asks of the storable keys; None if it selects none.
+    """Restrict a comparison of Go Regatta to storable keys; return None if it selects none.
 
-    The original only tests for existence unless it knows both the target and the operator.
+    Go Regatta tests only for existence unless it knows both the target and the operator.
     """
     bounds = storable_range(compare.key, compare.range_end)
     if bounds is None:
@@ -144,7 +144,7 @@ def existence_of(compare: Compare) -> Compare:
 
 
 def effects_of(command: Command, *, holds: bool) -> Iterator[Command]:
-    """Yield the puts and deletes of a command, whose conditions hold or not. Raises OutOfRange."""
+    """Yield the puts and deletes of a command; *holds* selects the branch. Raises OutOfRange."""
     if command.type == Command.PUT:
         yield put(command.kv)
     elif command.type == Command.DELETE:
@@ -158,7 +158,7 @@ def effects_of(command: Command, *, holds: bool) -> Iterator[Command]:
     elif command.type == Command.TXN:
         yield from writes_of(command.txn.success if holds else command.txn.failure)
     elif command.type != Command.DUMMY:
-        raise OutOfRange(f"the leader's log has a command of type {command.type}")
+        raise OutOfRange(f"the leader's log has a command of unknown type {command.type}")
 
 
 def writes_of(operations: Iterable[RequestOp]) -> Iterator[Command]:
@@ -171,7 +171,7 @@ def writes_of(operations: Iterable[RequestOp]) -> Iterator[Command]:
 
 
 def put(pair: KeyValue | RequestOp.Put) -> Command:
-    """Return the command that stores a pair."""
+    """Return the command that stores a key and its value."""
     return Command(type=Command.PUT, kv=KeyValue(key=pair.key, value=pair.value))
 
 

@@ -1,6 +1,6 @@
-"""Turns a snapshot of the original Regatta into the pieces of a copy.
+"""Converts a snapshot of Go Regatta to the chunks of a full copy.
 
-Its pairs have no revisions, and get 1. Its index comes last, so that no copy can be continued.
+Its keys have no revisions and get revision 1. Its index comes last, so a copy cannot be resumed.
 """
 
 import asyncio
@@ -30,18 +30,18 @@ class SnapshotReader:
     """Reads the records of a snapshot. Its methods may take some milliseconds."""
 
     def __init__(self, skipped: SkippedKeys) -> None:
-        """*skipped* receives the keys that can't be stored."""
+        """*skipped* receives the keys that cannot be stored."""
         self.index: int | None = None  # known at the end; 0 if the table was never written
         self.key_count = 0
         self._skipped, self._last_key = skipped, b""
         self._stream, self._records = Unpacker(), bytearray()
 
     def add(self, data: bytes) -> None:
-        """Take the next bytes of the stream."""
+        """Add the next bytes of the stream."""
         self._stream.add(data)
 
     def take(self) -> bytes | None:
-        """Return the next pairs, as for a piece; None if more data is needed. Raises DataLoss."""
+        """Return the next encoded records, or None if more data is needed. Raises DataLoss."""
         try:
             found = self._stream.take()
             if found is None:
@@ -67,7 +67,7 @@ class SnapshotReader:
     def _add(self, pairs: Command, command: Command) -> None:
         key = command.kv.key
         if self.index is not None or command.type not in (Command.PUT, Command.DUMMY):
-            raise ValueError("it has more than pairs and their index")
+            raise ValueError("it has an unexpected record")
         if command.type == Command.DUMMY:
             self.index = command.leader_index
         elif key < self._last_key:
@@ -92,12 +92,12 @@ async def may_have_empty_key(link: LeaderConnection, name: bytes) -> bool:
 async def load(
     link: LeaderConnection, request: CopyRequest, skipped: SkippedKeys
 ) -> AsyncGenerator[CopyResponse]:
-    """Yield the pieces of a table, and add the keys that can't be stored to *skipped*.
+    """Yield the chunks of a table, and add the keys that cannot be stored to *skipped*.
 
-    Raises RegattaError, and OutOfRange if a copy has begun.
+    Raises RegattaError, and OutOfRange if the request resumes a copy.
     """
     if request.position.incarnation:
-        raise OutOfRange("the leader can't continue the copy, which begins anew")
+        raise OutOfRange("the leader cannot resume the copy, so it starts again")
     name, position = request.position.table, TablePosition(incarnation=os.urandom(16), revision=1)
     reader, timeout_s = SnapshotReader(skipped), limits.original_snapshot_s_max
     had_empty_key = await may_have_empty_key(link, name)

@@ -1,4 +1,4 @@
-"""Asks the original Regatta for the changes of its tables, and tells them as our leaders do."""
+"""Polls Go Regatta for the changes of its tables, and converts them to FollowResponses."""
 
 import asyncio
 import logging
@@ -30,59 +30,59 @@ log = logging.getLogger("regatta.following")
 
 LIST = "/replication.v1.Metadata/Get"
 NO_SERVICE = (
-    "it can't be followed: it has an older version, or is the Regatta written in Go, which is "
+    "it cannot be followed: it runs an older version, or it is Go Regatta, which must be "
     "followed on the port of its --replication.address"
 )
 
 
 @dataclass(slots=True)
 class PolledTable:
-    """What is known of a table of the leader."""
+    """The polling state of one table of the leader."""
 
-    as_of_s: float  # when it was asked for last
+    as_of_s: float  # time of the last poll
     skipped: SkippedKeys
-    revision: int = EMPTY_REVISION  # the leader has at least that; 0 if it can't read the table
-    problem: str = ""  # why the last poll has failed
-    is_stuck: bool = False  # the leader has the next entry, and has not sent it
+    revision: int = EMPTY_REVISION  # lower bound of the leader's; 0 if it cannot read the table
+    problem: str = ""  # why the last poll failed
+    is_stuck: bool = False  # the leader has the next entry, but did not send it
     due_s: float = 0.0
     pause_s: float = limits.original_poll_s
 
 
 class Poller:
-    """Polls one table after the other. Its methods belong to the event loop's thread."""
+    """Polls the tables in turn. Use it only on the event loop's thread."""
 
     def __init__(self, engine: Engine, link: LeaderConnection) -> None:
         self._engine, self._link = engine, link
-        self._tables: dict[bytes, PolledTable] = {}  # kept from one call to the next
-        self._positions: dict[bytes, TablePosition] = {}  # of those whose entries are wanted
+        self._tables: dict[bytes, PolledTable] = {}  # kept across streams
+        self._positions: dict[bytes, TablePosition] = {}  # of the tables that this node streams
         self._listed_s = 0.0
         self._wake = asyncio.Event()
 
     def hurry(self, name: bytes) -> None:
-        """Ask for a table at once, as it has changed."""
+        """Poll a table immediately, because it has changed."""
         if table := self._tables.get(name):
             table.due_s, table.pause_s = 0.0, limits.original_poll_s
             self._wake.set()
 
     def problem_of(self, name: bytes) -> str:
-        """Return why the leader's log of a table can't be read, or "" if it can."""
+        """Return why the leader's log of a table cannot be read, or an empty string."""
         table = self._tables.get(name)
         return table.problem if table else ""
 
     async def copy(self, request: CopyRequest) -> AsyncGenerator[CopyResponse]:
-        """Yield the pieces of a table. Raises RegattaError."""
+        """Yield the chunks of a table. Raises RegattaError."""
         name = request.position.table
         skipped = SkippedKeys(name)
-        async with aclosing(load(self._link, request, skipped)) as pieces:
-            async for piece in pieces:
-                if piece.is_last and (table := self._tables.get(name)):
+        async with aclosing(load(self._link, request, skipped)) as chunks:
+            async for chunk in chunks:
+                if chunk.is_last and (table := self._tables.get(name)):
                     table.skipped = skipped
-                yield piece
+                yield chunk
 
     async def follow(
         self, request: FollowRequest, begun_s: float
     ) -> AsyncGenerator[FollowResponse]:
-        """Yield what a leader of ours would answer. Raises RegattaError."""
+        """Yield the responses that Leader.Follow would send. Raises RegattaError."""
         self._positions = {one.table: one for one in request.positions}
         await self._list()
         yield self._beat(FollowResponse(path=PATH), begun_s)
@@ -101,7 +101,7 @@ class Poller:
                 beat_s = clock.monotonic() + limits.follower_beat_s
 
     async def _list(self) -> set[bytes]:
-        """Ask for the names of the tables; return those that are gone."""
+        """Refresh the list of tables; return the names that are no longer listed."""
         asked_s = clock.monotonic()
         try:
             found = await self._link.call(LIST, b"", limits.leader_silence_s_max)
@@ -125,7 +125,7 @@ class Poller:
         return response
 
     async def _poll_due(self, end_s: float) -> list[tuple[bytes, ReplicateResponse]]:
-        """Poll the tables that have waited longest; else wait for one, or until *end_s*."""
+        """Poll the most overdue tables. If none is due, wait for one, or until *end_s*."""
         self._wake.clear()
         soonest = sorted((one.due_s, name) for name, one in self._tables.items())
         now_s = clock.monotonic()
@@ -138,7 +138,7 @@ class Poller:
         return [(name, one) for name, one in zip(names, found, strict=True) if one is not None]
 
     async def _poll(self, name: bytes) -> ReplicateResponse | None:
-        """Note a table's revision; return the response if its entries are wanted."""
+        """Record a table's revision; return the response if this node streams the table."""
         table, position, asked_s = self._tables[name], self._positions.get(name), clock.monotonic()
         revision = position.revision if position else self._stored_revision(name)
         table.pause_s = min(2 * table.pause_s, limits.original_poll_s_max)
@@ -147,15 +147,15 @@ class Poller:
         try:
             found = await self._read(name, revision, position, is_behind=is_behind)
         except RegattaError as error:
-            await self._link.call(LIST, b"", limits.leader_silence_s_max)  # raises if it is away
-            problem = f"the leader's log can't be read, and is retried: {error}"
+            await self._link.call(LIST, b"", limits.leader_silence_s_max)  # raises if it is down
+            problem = f"cannot read the leader's log, retrying: {error}"
             if problem != table.problem:
-                log.warning("table %s waits: %s", table_name(name), problem)
+                log.warning("table %s: %s", table_name(name), problem)
             table.as_of_s, table.revision, table.problem = asked_s, 0, problem
             return None
         table.as_of_s, table.problem = asked_s, ""
         table.revision = found.leader_index or revision or EMPTY_REVISION
-        # An entry that was written during the call may be missing once, but not an earlier one.
+        # An entry written during the request may be missing once, but an earlier entry may not.
         has_entries = bool(found.commands_response.commands)
         table.is_stuck = is_behind and table.revision > revision and not has_entries
         if position and found.leader_index > revision:
@@ -166,7 +166,7 @@ class Poller:
     async def _read(
         self, name: bytes, revision: int, position: TablePosition | None, *, is_behind: bool
     ) -> ReplicateResponse:
-        """Return the entries after a revision; from that one on if they are wanted and checked."""
+        """Return the entries after *revision*, and that entry too if its checksum is verified."""
         if not revision:
             return ReplicateResponse()
         is_checked = position is not None and position.checksum != 0
@@ -179,7 +179,7 @@ class Poller:
         checked = await read_from(self._link, name, revision)
         if end_of(position, checked) or len(checked.commands_response.commands) > 1:
             return checked
-        # The checked entry has filled the response.
+        # The verified entry filled the whole response.
         return await self._read_after(name, revision) if new is None else new
 
     async def _read_after(self, name: bytes, revision: int) -> ReplicateResponse:
@@ -195,7 +195,7 @@ class Poller:
     async def _convert(
         self, name: bytes, found: ReplicateResponse
     ) -> AsyncGenerator[FollowResponse]:
-        """Yield the entries of a response, or that no more follow."""
+        """Yield the entries of a response, and the end of the table's stream if it has ended."""
         position, table = self._positions[name], self._tables[name]
         end = end_of(position, found)
         if table.is_stuck and not end:
@@ -217,7 +217,7 @@ class Poller:
 
 
 def end_of(position: TablePosition, found: ReplicateResponse) -> FollowResponse.End | None:
-    """Return why a response can't continue a table, None if it can."""
+    """Return why a table cannot continue with a response, or None if it can."""
     name, revision, entries = position.table, position.revision, found.commands_response.commands
     if found.error_response.error == LEADER_BEHIND:
         reason = f"the leader has not reached revision {revision}"
@@ -228,7 +228,7 @@ def end_of(position: TablePosition, found: ReplicateResponse) -> FollowResponse.
         and entries[0].leader_index == revision
         and checksum_of(entries[0]) != position.checksum
     ):
-        reason = f"the leader has another write as revision {revision}"
+        reason = f"the leader has a different write at revision {revision}"
     else:
         return None
     return FollowResponse.End(table=name, has_diverged=True, reason=reason)

@@ -1,4 +1,4 @@
-"""Reads the log of a table from the original Regatta."""
+"""Reads the log of a table from Go Regatta."""
 
 import zlib
 from contextlib import aclosing
@@ -9,18 +9,18 @@ from regatta.pb.replication_pb2 import ReplicateCommand, ReplicateRequest, Repli
 from regatta.replication.leader_connection import LeaderConnection
 
 REPLICATE = "/replication.v1.Log/Replicate"
-# A table that was never written has the index 0 there, and a table without a copy has the revision
-# 0 here. The first entry of a log only adds a member, so its index can stand for an empty table.
+# In Go Regatta, an unwritten table has index 0; here, revision 0 means that no copy exists yet.
+# The first entry of a log only adds a member, so its index can stand for an empty table.
 EMPTY_REVISION = 1
 
 
 async def read_from(link: LeaderConnection, name: bytes, index: int) -> ReplicateResponse:
-    """Return the first response with the entries from an index on. Raises RegattaError.
+    """Return the first response with the entries from *index* on. Raises RegattaError.
 
     It has no entries if the leader has none, or if they are too large to be sent or received.
     """
     request = ReplicateRequest(table=name, leader_index=index)
-    # It refuses a call without a deadline.
+    # Go Regatta rejects a request without a deadline.
     responses = link.stream(REPLICATE, request, ReplicateResponse, limits.leader_silence_s_max)
     async with aclosing(responses):
         try:
@@ -28,17 +28,17 @@ async def read_from(link: LeaderConnection, name: bytes, index: int) -> Replicat
         except ResourceExhausted:  # the entries exceed the size limit of a message
             return ReplicateResponse(leader_index=index)
         if first is None:
-            raise Unavailable("the leader can't read its log")
+            raise Unavailable("the leader cannot read its log")
         entries = first.commands_response.commands
         if entries and entries[-1].leader_index - entries[0].leader_index != len(entries) - 1:
-            raise DataLoss("the leader has left out entries")
+            raise DataLoss("the leader skipped log entries")
         if entries and entries[0].leader_index != index:
-            raise DataLoss("the leader has sent other entries than were asked for")
+            raise DataLoss("the leader sent log entries other than the requested ones")
         if index + len(entries) > first.leader_index:
-            await anext(responses, None)  # a call that is cancelled shows in the leader's log
+            await anext(responses, None)  # the leader would log a cancelled request
         return first
 
 
 def checksum_of(entry: ReplicateCommand) -> int:
-    """Return a number other than 0, which tells an entry from another one of its index."""
+    """Return a nonzero checksum that distinguishes entries with the same index."""
     return zlib.crc32(entry.command.SerializeToString()) or 1

@@ -1,6 +1,6 @@
-"""Sends tables to followers that are the original Regatta.
+"""Sends tables to followers that run Go Regatta.
 
-They get what an entry did, as puts and deletes: they know nothing of deadlines, counters or
+They receive the effects of each entry as puts and deletes: they do not support TTLs, counters or
 conditions on revisions, and a command of an unknown type would stop them.
 """
 
@@ -35,7 +35,7 @@ ALL_KEYS = b"\0", b"\0"
 
 
 class TableServer:
-    """Answers one call for a table. Its methods belong to the event loop's thread."""
+    """Serves one request for a table. Use it only on the event loop's thread."""
 
     def __init__(self, engine: Engine, offers: Offers, name: bytes) -> None:
         self._engine, self._offers, self._name = engine, offers, name
@@ -48,48 +48,48 @@ class TableServer:
             raise NotFound(TABLE_NOT_FOUND)
 
     def _find(self, snapshot: ReadSnapshot) -> Offer:
-        """Return the table, which is the same as at the first time."""
+        """Return the table. Raises Aborted if it was replaced since the first call."""
         offer = self._offers.require(snapshot, self._name)
         if self._incarnation not in (b"", offer.table.incarnation):
-            raise Aborted("the table was restored or reset meanwhile")
+            raise Aborted("the table was restored or reset during the request")
         self._incarnation = offer.table.incarnation
         return offer
 
     async def snapshot(self) -> AsyncGenerator[SnapshotChunk]:
-        """Yield the pairs, each piece as it is then, and the revision at which the first was read.
+        """Yield the records, each chunk from a new read snapshot, and the first chunk's revision.
 
-        The changes since then give the same pairs whichever of them a piece has already.
+        Replaying the changes since that revision is idempotent, so the follower converges.
         """
         await self._catch_up()
-        piece, revision = CopyResponse(), 0
+        chunk, revision = CopyResponse(), 0
         yield chunk_of(snappy_frames.stream_identifier)
-        while not piece.is_last:
-            piece = CopyResponse(last_key=piece.last_key)
-            found = await self._fill(piece)
+        while not chunk.is_last:
+            chunk = CopyResponse(last_key=chunk.last_key)
+            found = await self._fill(chunk)
             revision = revision or found
-            for data in await asyncio.to_thread(pack_pairs, self._name, piece.pairs):
+            for data in await asyncio.to_thread(pack_pairs, self._name, chunk.pairs):
                 await self._offers.throttle.wait_for_copy()
                 self._offers.throttle.count(len(data), is_copy=True)
                 yield chunk_of(data)
         for data in pack([Command(table=self._name, type=Command.DUMMY, leader_index=revision)]):
             yield chunk_of(data)
 
-    async def _fill(self, piece: CopyResponse) -> int:
-        """Add the next pairs to a piece; return their revision."""
+    async def _fill(self, chunk: CopyResponse) -> int:
+        """Add the next records to a chunk; return their revision."""
         snapshot = self._engine.snapshot()  # not closed here: a thread may outlast a cancellation
         offer = self._find(snapshot)
-        await asyncio.to_thread(add_pairs, piece, snapshot, offer.table)
+        await asyncio.to_thread(add_pairs, chunk, snapshot, offer.table)
         return offer.revision
 
     async def entries(self, after: int) -> AsyncGenerator[ReplicateResponse]:
-        """Yield the entries that the table has after a revision, or why that can't be done."""
+        """Yield the table's entries after a revision, or an error response."""
         await self._catch_up()
         try:
             last = self._begin(after)
             while self._revision < last:
                 before, changes = self._revision, self._read()
                 if block_of(self._revision) != block_of(before):
-                    raise OutOfRange  # a promotion has skipped revisions, and it takes no gaps
+                    raise OutOfRange  # a promotion skipped revisions; Go Regatta allows no gaps
                 converted = responses_of(changes, range(before + 1, self._revision + 1), last)
                 for response in await asyncio.to_thread(list, converted):
                     await asyncio.sleep(self._offers.throttle.changes_s - clock.monotonic())
@@ -105,12 +105,12 @@ class TableServer:
             yield ReplicateResponse(leader_index=self._revision)
 
     def _begin(self, after: int) -> int:
-        """Go to a revision, and return the table's last one. Raises OutOfRange."""
+        """Seek to a revision, and return the table's last revision. Raises OutOfRange."""
         with self._engine.snapshot() as snapshot:
             offer = self._find(snapshot)
             self._index = RevisionMap(offer.table).index_of(snapshot, offer.replica, after)
         if self._index < offer.table.first_index and after:
-            raise OutOfRange  # it has the last entry of a deleted table
+            raise OutOfRange  # the follower is at the last entry of a deleted table
         self._revision = after
         return offer.revision
 
@@ -153,7 +153,7 @@ def responses_of(changes: list[bytes], revisions: range, last: int) -> Iterator[
 
 
 def command_of(change: Change) -> Command:
-    """Return the command that makes a change."""
+    """Return the command that applies a change."""
     if change.HasField("put"):
         return Command(type=Command.PUT, kv=KeyValue(key=change.put.key, value=change.put.value))
     deleted = KeyValue(key=change.deleted)
@@ -161,13 +161,13 @@ def command_of(change: Change) -> Command:
 
 
 def pack_pairs(name: bytes, pairs: bytes) -> list[bytes]:
-    """Return the chunks for a piece. Each pair is there twice: the original drops one in 3 MiB."""
+    """Return the frames for records. Each is sent twice: Go Regatta drops one in every 3 MiB."""
     found = (KeyValue(key=one.key, value=one.value) for one in Command.FromString(pairs).batch)
     return pack((Command(table=name, kv=pair) for pair in found), times=2)
 
 
 def pack(commands: Iterable[Command], times: int = 1) -> list[bytes]:
-    """Return commands as records in Snappy's frames."""
+    """Return commands as length-prefixed records in Snappy frames."""
     encoded = (command.SerializeToString() for command in commands)
     records = b"".join((len(one).to_bytes(8, "little") + one) * times for one in encoded)
     return snappy_frames.pack(records, limits.backup_chunk_bytes) if records else []

@@ -1,4 +1,4 @@
-"""Handles the keys that the original Regatta accepts in transactions and that can't be stored here.
+"""Handles the keys that Go Regatta accepts in transactions, but that cannot be stored here.
 
 These are the empty key and keys above the size limit.
 """
@@ -41,8 +41,8 @@ def next_storable(key: bytes) -> bytes | None:
 class SkippedKeys:
     """The unstorable keys that a table of the leader may have.
 
-    They are kept in memory, so they are fully known only from a copy until a restart. Deleted keys
-    stay in the set: a key too many only costs a copy.
+    The set is kept in memory, so it is complete only from a full copy until a restart. Deleted keys
+    stay in it: an extra key only causes an unnecessary copy.
     """
 
     def __init__(self, name: bytes) -> None:
@@ -59,8 +59,8 @@ class SkippedKeys:
             self._has_overflowed = True
 
     def skip(self, key: bytes) -> None:
-        """Record a pair of the leader that is not stored, and log a warning."""
-        text = "table %s: a write to a key of %d bytes is left out, as keys have 1 to %d bytes"
+        """Record a key of the leader that is not stored, and log a warning."""
+        text = "table %s: skipped a write to a key of %d bytes; keys must have 1 to %d bytes"
         log.warning(text, table_name(self._name), len(key), limits.key_bytes_max)
         self.add(key)
 

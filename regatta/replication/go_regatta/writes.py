@@ -1,4 +1,4 @@
-"""Refuses writes of which the original Regatta would ignore a part."""
+"""Rejects writes that Go Regatta would partly ignore."""
 
 from collections.abc import Iterator
 
@@ -8,11 +8,11 @@ from google.protobuf.message_factory import GetMessageClass
 from regatta.base.errors import FailedPrecondition, InvalidArgument
 from regatta.pb.regatta_pb2 import DESCRIPTOR
 
-FIRST_OWN = 100  # our own fields, and values of enums, have numbers from here on
+FIRST_OWN = 100  # fields and enum values that Go Regatta lacks are numbered from here
 
 
 def check_known(path: str, request: bytes) -> None:
-    """Raise FailedPrecondition if a request to regatta.v1.KV has something that only we know."""
+    """Raise FailedPrecondition if a regatta.v1.KV request has a field that Go Regatta lacks."""
     method = DESCRIPTOR.services_by_name["KV"].methods_by_name[path.rpartition("/")[2]]
     try:
         message = GetMessageClass(method.input_type).FromString(request)
@@ -20,13 +20,13 @@ def check_known(path: str, request: bytes) -> None:
         raise InvalidArgument(f"cannot decode {method.input_type.full_name}") from None
     if name := next(own_fields(message), ""):
         raise FailedPrecondition(
-            f"{name}: the leader is the Regatta written in Go, which would ignore that; "
+            f"{name}: the leader runs Go Regatta, which would ignore this field; "
             "nothing was written"
         )
 
 
 def own_fields(message: Message) -> Iterator[str]:
-    """Yield the paths of the fields that the original doesn't know."""
+    """Yield the paths of the fields that Go Regatta does not know."""
     for field, value in message.ListFields():
         if field.number >= FIRST_OWN or (field.enum_type and value >= FIRST_OWN):
             yield field.name
