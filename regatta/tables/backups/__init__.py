@@ -1,1 +1,1 @@
-"""Backups of tables, and tables restored from them."""
+"""Backs up and restores tables."""

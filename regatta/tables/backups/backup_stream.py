@@ -1,4 +1,4 @@
-"""Turns the stream of a backup into commands for the table's log."""
+"""Converts a backup stream into commands for the table's log."""
 
 from typing import NamedTuple
 
@@ -13,12 +13,12 @@ from regatta.tables.backups.restored_revisions import lead_in
 from regatta.tables.backups.snappy_frames import Unpacker
 
 NO_ADDED_TTLS = (
-    "the backup adds a TTL to a key, which some members cannot do: upgrade all nodes, then retry"
+    "the backup adds a TTL to a key, which some members do not support: upgrade all nodes and retry"
 )
 
 
 class Support(NamedTuple):
-    """What all members of the cluster can apply."""
+    """The features that all members of the cluster support."""
 
     ttls: bool = True
     added_ttls: bool = True
@@ -29,7 +29,7 @@ EVERYTHING = Support()
 
 
 class RestoreStep(NamedTuple):
-    """A command that takes a restore from one position in the records, in bytes, to the next."""
+    """A command that advances a restore from one byte position in the records to the next."""
 
     previous: int
     next: int
@@ -37,7 +37,7 @@ class RestoreStep(NamedTuple):
 
 
 class RecordReader:
-    """Reads the records of a backup. Its methods may take some milliseconds."""
+    """Reads the records of a backup. Its methods may block for a few milliseconds."""
 
     def __init__(
         self,
@@ -47,32 +47,33 @@ class RecordReader:
         support: Support = EVERYTHING,
         taken_ms: int = 0,
     ) -> None:
-        """The stream begins at *begin*, and the records before *position* are restored.
+        """Read a stream that starts at *begin*, skipping the restored records before *position*.
 
-        Records that the cluster has no *support* for are refused. Expiry times are left unchanged.
+        Records that the cluster has no *support* for are rejected. Expiry times are left unchanged.
         *taken_ms* is the time of the backup, if it is known.
         """
         self._support, self._taken_ms = support, taken_ms
-        self._lead = 0  # of the backup's revision over the clock
-        self.position = position  # after the commands that `take` has returned
+        self._lead = 0  # how far the backup's revision was ahead of the clock
+        self.position = position  # position after the commands that `take` has returned
         self._id = restore_id
         self._stream = Unpacker()
         self._skipped = position - begin  # bytes left to skip
         self._records, self._at = b"", 0
-        self._seen = position  # after the last record, which may need no command
+        self._seen = position  # position after the last record, which may not need a command
 
     def revision_floor(self) -> int:
-        """Return the revision that the restored table needs, as of now; 0 if none can be set."""
+        """Return the current revision floor for the restored table, or 0 if it is unsupported."""
         return restored_floor(self._taken_ms, self._lead) if self._support.revision_floors else 0
 
     def add(self, data: bytes) -> None:
-        """Take the next bytes of the stream."""
+        """Add the next bytes of the stream."""
         self._stream.add(data)
 
     def take(self) -> list[RestoreStep]:
-        """Return the next commands, none if they need more data.
+        """Return the next commands, or an empty list if more data is needed.
 
-        Raises InvalidArgument, or FailedPrecondition for a deadline that is refused.
+        Raises InvalidArgument if the backup is damaged, and FailedPrecondition if it has TTLs that
+        the cluster does not support.
         """
         parts: list[RestoreStep] = []
         try:
@@ -87,9 +88,9 @@ class RecordReader:
         return parts
 
     def check_end(self) -> None:
-        """Raise InvalidArgument if the stream has ended within a record."""
+        """Raise InvalidArgument if the stream ended in the middle of a record."""
         if self._skipped or self._at < len(self._records) or not self._stream.is_empty:
-            raise InvalidArgument("the backup is damaged: its end is missing")
+            raise InvalidArgument("the backup is damaged: it is truncated")
 
     def _next(self) -> RestoreStep | None:
         kind, fields = int(Command.DUMMY), b""

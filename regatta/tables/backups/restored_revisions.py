@@ -1,7 +1,8 @@
-"""Keeps the revisions of a restored table above all that the backup's cluster has issued.
+"""Keeps the revisions of a restored table above all revisions issued by the backup's cluster.
 
-The floor follows from the clock (`regatta.storage.revision_floors`), so it needs nothing of a backup.
-Only the backup of a table that is ahead of the clock begins with a record that states its revision.
+The floor is derived from the clock (`regatta.storage.revision_floors`), so it normally needs
+nothing from the backup. Only if a table's revision is ahead of the clock does its backup begin with
+a record that states the revision.
 """
 
 import asyncio
@@ -15,7 +16,7 @@ from regatta.storage import TableState
 from regatta.storage.revision_floors import clock_revision
 from regatta.tables.engine import Engine
 
-versions_wait_s = 10.0  # for the members of a new cluster to record their versions
+versions_wait_s = 10.0  # time allowed for the members of a new cluster to record their versions
 poll_s = 0.05
 
 
@@ -38,19 +39,20 @@ def lead_in(record: bytes) -> int:
 
 
 async def raise_new_tables(engine: Engine, floor: int) -> None:
-    """Make the revisions of tables that are created from now on begin above *floor*.
+    """Make the revisions of all tables created from now on start above *floor*.
 
-    All members must support that. Raises Unavailable if the catalogue has no leader for long.
+    All members must support revision floors. Raises Unavailable if the catalogue has no leader
+    within `restore_timeout_s`.
     """
     command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
     with suppress(TimeoutError):
         async with asyncio.timeout(limits.restore_timeout_s):
             while True:
-                with suppress(Unavailable):  # applying it twice does no harm
+                with suppress(Unavailable):  # the command is idempotent
                     await engine.change(engine.tables.catalogue, command)
                     return
                 await asyncio.sleep(poll_s)
-    raise Unavailable("the catalogue has no leader: retry once most nodes are up")
+    raise Unavailable("the catalogue has no leader: retry once a majority of nodes is up")
 
 
 async def supports_floors(engine: Engine) -> bool:

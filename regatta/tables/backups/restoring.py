@@ -1,11 +1,11 @@
 """Restores a table from a backup through the table's log, so that every replica restores it.
 
-The restored pairs are stored beside the table, which stays readable and writable. The last entry
-replaces the table with them, on all nodes at the same index. Each command names the position that
-it follows, so it may be proposed twice, by several nodes, and after an interruption.
+The restored keys are staged next to the table, which stays readable and writable. The last entry
+swaps them in, at the same index on all nodes. Each command names the position that it follows, so
+it can safely be proposed twice, by several nodes, or after an interruption.
 
 Keys are staged with the expiry times of the backup; `shifting` moves these just before the swap.
-The swap also raises the table's revision, see `revisions`.
+The swap also raises the table's revision; see `restored_revisions`.
 """
 
 import asyncio
@@ -42,9 +42,9 @@ retry_s = 0.1
 async def restore(
     engine: Engine, info: RestoreInfo, chunks: AsyncIterator[RestoreMessage], client: str
 ) -> RestoreResponse:
-    """Replace a table with the backup in *chunks*; the log names *client*.
+    """Replace a table with the backup in *chunks*. *client* is used for logging.
 
-    Creates the table if there is none. Raises InvalidArgument if the chunks are no backup.
+    Creates the table if it does not exist. Raises InvalidArgument for an invalid backup.
     """
     check(info)
     if (info.asks or info.gives_up) and not engine.tables.has(info.table):
@@ -55,13 +55,13 @@ async def restore(
         await table_restore.cancel()
         return RestoreResponse()
     stored = (await table_restore.state()).position
-    # Only the call that was shifting expiry times knew which keys it had moved, and how far.
+    # An interrupted shift cannot resume: only its RPC knew which keys it moved, and how far.
     starts_over = is_shift_position(stored)
     position = 0 if starts_over else stored
     if info.asks:
         return RestoreResponse(position=position)
     if info.position > position:
-        raise FailedPrecondition(f"position: the restore has come to {position}: go on there")
+        raise FailedPrecondition(f"position: the restore is at {position}: resume from there")
     has_floors = await supports_floors(engine)
     support = Support(supports_ttl(engine), engine.peers.all_have(ADDED_TTLS), has_floors)
     records = RecordReader(table_restore.id, info.position, position, support, info.taken_ms)
@@ -78,8 +78,8 @@ async def restore(
     log.info("restored table %s for %s", table_name(info.table), client_name(client))
     if not has_floors:
         log.warning(
-            "the revisions of table %s may be lower than before its backup, since some members are "
-            "older or have never run: upgrade or start them, and restore it again",
+            "the revisions of table %s may be lower than before its backup, since some members run "
+            "an older version or have never started: upgrade or start them, and restore it again",
             table_name(info.table),
         )
     return answer
@@ -89,7 +89,7 @@ def with_stored_id(info: RestoreInfo) -> RestoreInfo:
     """Return *info* with the id under which the restore is stored.
 
     Older versions store the client's id, and stage expiry times that are already shifted. A
-    different id keeps either version from continuing a restore that the other has begun.
+    different id keeps either version from resuming a restore that the other has started.
     """
     stored = RestoreInfo()
     stored.CopyFrom(info)
@@ -116,7 +116,7 @@ def check(info: RestoreInfo) -> None:
 
 
 class TableRestore:
-    """One restore of a table, as this node proposes it."""
+    """Proposes the commands of one table restore."""
 
     def __init__(self, engine: Engine, group: Replica, info: RestoreInfo) -> None:
         self.id = info.id or secrets.token_bytes(id_bytes)
@@ -149,7 +149,7 @@ class TableRestore:
         await self._propose_until_applied(parts, self._find_unapplied_shift)
 
     async def _find_unapplied_shift(self, parts: list[RestoreStep]) -> list[RestoreStep]:
-        # Unlike records, the parts of another call are no substitute: its shift is different.
+        # Unlike records, steps from another RPC are not interchangeable: its shift is different.
         positions = [parts[0].previous, *(part.next for part in parts)]
         position = (await self.state()).position
         if position not in positions:
@@ -157,17 +157,17 @@ class TableRestore:
         return parts[positions.index(position) :]
 
     async def finish(self, position: int, floor: int) -> RestoreResponse:
-        """Replace the table with the restored keys, if their number is right.
+        """Check the key count, and replace the table with the restored keys.
 
-        Its revisions continue above *floor*, and so do those of tables that are created later: the
-        backup's cluster may have had tables that the backup lacks.
+        The table's revisions continue above *floor*. So do those of tables created later, because
+        the backup's cluster may have had tables that are not in the backup.
         """
         key_count, expected = (await self.state()).key_count, self._info.key_count
         if self._info.HasField("key_count") and key_count != expected:
             await self.cancel()
             raise InvalidArgument(
-                f"the backup should have {expected} pairs, and has {key_count}: "
-                "the table stays as it was"
+                f"the backup should have {expected} keys, but has {key_count}: "
+                "the table was not changed"
             )
         if floor:
             await raise_new_tables(self._engine, floor)
@@ -204,7 +204,7 @@ class TableRestore:
         return RestoreResponse(position=position, index=revision, key_count=key_count)
 
     async def cancel(self) -> None:
-        """Cancel any unfinished restore of the table, and delete its pairs."""
+        """Cancel any unfinished restore of the table, and delete its staged keys."""
         await self._engine.change(self._group, Command(type=Command.CANCEL_RESTORE))
 
     async def _propose_until_applied(
@@ -212,13 +212,13 @@ class TableRestore:
         parts: list[RestoreStep],
         find_left: Callable[[list[RestoreStep]], Awaitable[list[RestoreStep]]],
     ) -> None:
-        """Propose *parts* again until *find_left* returns none that is yet to be applied.
+        """Propose *parts*, and retry those that *find_left* reports as not applied yet.
 
         Raises the last error after `restore_timeout_s` without progress.
         """
         progress_s = clock.monotonic()
         while (error := await self._propose(parts)) is not None:
-            if isinstance(error, ResourceExhausted):  # the restored part takes space on the disk
+            if isinstance(error, ResourceExhausted):  # free the disk space of the staged keys
                 await self.cancel()
             if not isinstance(error, Unavailable | Aborted):
                 raise error

@@ -1,9 +1,9 @@
 """Shifts the expiry times of a staged table, so that its keys keep the TTL they had at the backup.
 
 The shift depends on when the table is swapped in, which is unknown until all records are staged.
-A pass over the expiry index then moves every key by the same amount. The pass itself takes time,
-so it aims at a swap that lies an allowance ahead. If it overruns the allowance, another pass
-follows. If it ends early, the swap waits.
+A pass over the expiry index then moves every key by the same amount. The pass itself takes time, so
+it targets a swap time in the future: now plus an allowance. If the pass overruns the allowance,
+another pass follows. If it finishes early, the swap waits.
 """
 
 import secrets
@@ -18,14 +18,14 @@ from regatta.storage._read_snapshot import RestoreState
 from regatta.tables.backups.backup_stream import RestoreStep
 from regatta.tables.engine import Engine, ReadSnapshot, Replica
 
-SUPERSEDED = "another restore of the table has begun, or this one was ended"
+SUPERSEDED = "this restore was cancelled, or superseded by another restore of the table"
 
-first_position = 1 << 62  # of the parts that shift: above any byte offset in a backup
-batch_keys_max = 250  # in one entry; each may be on a page of its own
-batch_ms = 4  # allowed for each entry of the first pass
+first_position = 1 << 62  # lowest position of a shift step: above any byte offset in a backup
+batch_keys_max = 250  # keys per log entry; each may be on a different page
+batch_ms = 4  # time allowed for each entry of the first pass
 swap_ms_min = 250  # reserved for committing the swap
-slack_ms = 250  # by which the swap may be proposed earlier than necessary
-# A waiting restore advances its position this often, so that nobody cancels it as idle.
+slack_ms = 250  # how much earlier than necessary the swap may be proposed
+# A waiting restore advances its position this often, so that it is not cancelled as idle.
 heartbeat_ms = 5000
 
 IndexEntry = tuple[int, bytes]  # expiry time and key
@@ -37,7 +37,7 @@ def is_shift_position(position: int) -> bool:
 
 
 class ExpiryShift:
-    """The last phase of one restore call."""
+    """Shifts expiry times in the last phase of one Restore RPC."""
 
     def __init__(
         self,
@@ -47,20 +47,20 @@ class ExpiryShift:
         taken_ms: int,
         apply: Callable[[list[RestoreStep]], Awaitable[None]],
     ) -> None:
-        """Prepare to shift the complete restore *staged*; *apply* commits parts of it."""
+        """Prepare to shift the fully *staged* restore; *apply* commits the steps."""
         self._engine, self._group, self._apply = engine, group, apply
         self._id, self._position = staged.id, staged.position
         self._is_needed = bool(taken_ms and staged.key_count)
-        # Each call has its own positions, so that it cannot mistake another's parts for its own.
+        # Each RPC uses its own positions, so that it cannot mistake another's steps for its own.
         self._next_position = first_position + secrets.randbits(61)
         self._exact_ms = taken_ms  # a swap at this time leaves every key exactly its TTL
         self._swap_ms = swap_ms_min
-        self._began_ms = self._allowance_ms = 0  # of the last pass
+        self._began_ms = self._allowance_ms = 0  # start and allowance of the last pass
 
     async def run(self) -> int:
         """Return the position of the restore as soon as it is time to propose the swap.
 
-        Call it again before retrying the swap. Raises FailedPrecondition if another call has taken
+        Call it again before retrying the swap. Raises FailedPrecondition if another RPC has taken
         over or cancelled the restore.
         """
         if not self._is_needed or not await self._read(0, None, 1):
@@ -71,7 +71,7 @@ class ExpiryShift:
                 await self._run_pass()
             elif spare_ms > slack_ms and is_shift_position(self._position):
                 await self._wait(spare_ms - slack_ms)
-            else:  # which includes a backup from the future: expiry times never move back
+            else:  # includes a backup with a future timestamp: expiry times never move back
                 return self._position
 
     async def _run_pass(self) -> None:
@@ -84,8 +84,9 @@ class ExpiryShift:
 
     async def _next_allowance_ms(self) -> int:
         if self._allowance_ms:
-            # The last pass needed more than its allowance, so this grows by at least half, and the
-            # passes end. The upper bound keeps a single long stall from causing as long a wait.
+            # The last pass overran its allowance, so the allowance grows by at least half, which
+            # guarantees termination. The cap keeps one long stall from causing an equally long
+            # wait.
             needed_ms = self._engine.time_ms() - self._began_ms + self._swap_ms
             return min(needed_ms * 3 // 2, 4 * self._allowance_ms)
         batch_count = sum([len(batches) async for batches in self._walk(0)])
@@ -107,11 +108,11 @@ class ExpiryShift:
         began_ms = self._engine.time_ms()
         await self._apply(parts)
         self._position = previous
-        # Where commits are slow, that of the swap will be slow, too.
+        # If commits are slow, committing the swap will be slow, too.
         self._swap_ms = max(swap_ms_min, 2 * (self._engine.time_ms() - began_ms))
 
     async def _walk(self, shift_ms: int) -> AsyncIterator[list[bytes]]:
-        """Yield batches for all keys, latest expiry time first: a moved key is not met again."""
+        """Yield batches for all keys, latest expiry time first, so that no key is moved twice."""
         before = None
         while found := await self._read(shift_ms, before, limits.restore_commands_max):
             yield [batch for batch, _ in found]
@@ -120,7 +121,7 @@ class ExpiryShift:
     async def _read(
         self, shift_ms: int, before: IndexEntry | None, count_max: int
     ) -> list[tuple[bytes, IndexEntry]]:
-        """Return up to *count_max* batches, each with the entry at which it ends."""
+        """Return up to *count_max* batches, each with its last expiry index entry."""
 
         def read(snapshot: ReadSnapshot) -> list[tuple[bytes, IndexEntry]]:
             state = snapshot.restoring(self._group.id)

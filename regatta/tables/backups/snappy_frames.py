@@ -6,15 +6,15 @@ from regatta.base import limits
 from regatta.base.wire._snappy import unframe
 
 stream_identifier = b"\xff\x06\x00\x00sNaPpY"
-frame_bytes_max = 80 * limits.KIB  # of a frame with 64 KiB of incompressible data
-content_bytes_max = 64 * limits.KIB  # uncompressed, of one frame
-batch_bytes_max = limits.MIB  # uncompressed, of the frames that `take` returns at once
-NO_FRAMES = "it is not in Snappy's framed format, or was changed"
-COMPRESSED, UNCOMPRESSED = 0, 1  # kinds of frames with data, after a checksum of 4 bytes
+frame_bytes_max = 80 * limits.KIB  # fits a frame with 64 KiB of incompressible data
+content_bytes_max = 64 * limits.KIB  # uncompressed size of one frame
+batch_bytes_max = limits.MIB  # uncompressed size of the frames that `take` returns at once
+NO_FRAMES = "it is not in the Snappy framing format, or was modified"
+COMPRESSED, UNCOMPRESSED = 0, 1  # types of data frames; the data follows a 4-byte checksum
 
 
 def pack(data: bytes, piece_bytes: int) -> list[bytes]:
-    """Return *data* as frames in pieces of at most *piece_bytes*, without the identifier."""
+    """Return *data* as frames, in chunks of at most *piece_bytes*, without the identifier."""
     packed = memoryview(cramjam.snappy.compress(data))[len(stream_identifier) :]
     return [bytes(packed[at : at + piece_bytes]) for at in range(0, len(packed), piece_bytes)]
 
@@ -35,7 +35,7 @@ class Unpacker:
         self._packed, self._at = self._packed[self._at :] + data, 0
 
     def take(self) -> bytes | None:
-        """Return the data of the next complete frames, None if there is none.
+        """Return the data of the next complete frames, or None if no frame is complete.
 
         Raises ValueError if they are damaged.
         """
@@ -50,9 +50,9 @@ class Unpacker:
 
 
 def end_of_frames(data: bytes, at: int) -> int:
-    """Return the end of the complete frames from *at* on; *at* if there is none.
+    """Return the end of the complete frames that start at *at*, or *at* if there are none.
 
-    They hold up to `batch_bytes_max` of data, so that many small frames take few calls.
+    The frames hold up to `batch_bytes_max` of data, so that small frames are decompressed together.
     """
     left_bytes = batch_bytes_max
     while len(data) >= at + 4:

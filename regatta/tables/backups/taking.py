@@ -1,8 +1,8 @@
 """Takes a backup of a table as of one log index.
 
-A backup has the pieces in which nodes copy tables. Each piece is newer than the one before, and
-begins with the changes since then: applied in order, they give the table as of the last piece. So
-no snapshot is kept, and writes don't wait.
+A backup consists of the same chunks as a snapshot transfer between nodes. Each chunk is newer than
+the previous one, and begins with the changes since then. Applied in order, the chunks give the
+table as of the last chunk. No read snapshot has to be kept open, and writes do not wait.
 """
 
 import asyncio
@@ -26,13 +26,13 @@ every_key = b"\xff" * limits.key_bytes_max  # no key is greater
 
 
 async def take(engine: Engine, request: BackupRequest) -> AsyncGenerator[SnapshotChunk]:
-    """Yield a table in chunks; the last one has the revision that the backup is as of.
+    """Yield a backup of a table in chunks; the last chunk has the revision of the backup.
 
-    For a followed table that is an index of this cluster's log instead.
+    For a followed table, that revision is an index of this cluster's log.
 
-    Raises NotFound if the table doesn't exist or is deleted meanwhile, FailedPrecondition if the
-    log no longer has the changes since the earlier backup, and Aborted if the backup has to start
-    again.
+    Raises NotFound if the table does not exist or is deleted during the backup, FailedPrecondition
+    if the log no longer has the changes since the earlier backup, and Aborted if the backup must be
+    restarted.
     """
     piece_request, table = await begin(engine, request)
     record = revision_record(table)
@@ -58,9 +58,9 @@ def chunk_of(data: bytes) -> SnapshotChunk:
 
 
 async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> bytes:
-    """Turn a table's incarnation into that of its backups, or back.
+    """Convert a table's incarnation to the incarnation of its backups, or back.
 
-    A follower has the incarnation of its leader's table, but other indexes in its log.
+    A followed table has the same incarnation as in the leader cluster, but different log indexes.
     """
     if not engine.tables.is_followed(table):
         return incarnation
@@ -68,7 +68,7 @@ async def own_incarnation(engine: Engine, table: bytes, incarnation: bytes) -> b
 
 
 def time_of(engine: Engine) -> int:
-    """Return the cluster's time in milliseconds, 0 if this node doesn't know it."""
+    """Return the cluster time in milliseconds, or 0 if this node does not know it."""
     try:
         return engine.time_ms()
     except (FailedPrecondition, Unavailable):
@@ -76,9 +76,9 @@ def time_of(engine: Engine) -> int:
 
 
 async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list[bytes], int, bool]:
-    """Return the next chunks, the table's number of pairs, and whether the backup is complete."""
-    # Not closed here: after a cancellation a thread may still read it. The last reference closes
-    # it.
+    """Return the next chunks, the table's key count, and whether the backup is complete."""
+    # Not closed here: after a cancellation a thread may still be reading the snapshot. It closes
+    # when the last reference is dropped.
     snapshot = engine.snapshot()
     answer = await next_piece(engine, piece_request, snapshot)
     packed, key_count = await asyncio.to_thread(pack, piece_request, answer)
@@ -96,15 +96,15 @@ async def next_pieces(engine: Engine, piece_request: PieceRequest) -> tuple[list
 
 
 async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, TableState]:
-    """Return the request for the first piece, and the table's state.
+    """Return the request for the first chunk, and the table's state.
 
-    The backup will have all writes acknowledged by now.
+    The backup will include all writes acknowledged so far.
     """
     try:
         async with asyncio.timeout(limits.backup_timeout_s):
             await engine.catch_up(request.table)
     except TimeoutError:
-        raise Unavailable("nobody can say what was acknowledged: the table has no leader") from None
+        raise Unavailable("cannot start the backup: the table has no leader") from None
     with engine.snapshot() as snapshot:
         table = readable(snapshot.find(request.table))
     piece_request = PieceRequest(group=table.group, table=request.table, for_backup=True)
@@ -119,8 +119,8 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
             or (await sender.make(piece_request, engine.snapshot())).is_too_old
         ):
             raise FailedPrecondition(
-                "since_index: it is not known any more what has changed since "
-                f"{request.since_index}: take a whole backup"
+                f"since_index: the changes since {request.since_index} are no longer available: "
+                "take a full backup"
             )
     return piece_request, table
 
@@ -128,20 +128,20 @@ async def begin(engine: Engine, request: BackupRequest) -> tuple[PieceRequest, T
 async def next_piece(
     engine: Engine, piece_request: PieceRequest, snapshot: ReadSnapshot
 ) -> PieceAnswer:
-    """Return the piece that *piece_request* asks for, from a snapshot."""
+    """Read the chunk that *piece_request* asks for from *snapshot*."""
     deadline_s = clock.monotonic() + limits.backup_timeout_s
     while True:
         answer = await engine.peers.sender.make(piece_request, snapshot)
         if not (answer.problem or answer.is_too_old):
             return answer
-        # A deleted table loses its log, too: that may be the reason.
+        # Check whether the cause is that the table, and with it its log, was deleted.
         with engine.snapshot() as newest:
             table = newest.find(piece_request.table)
         if table is None or table.group != piece_request.group:
-            raise NotFound("the table was deleted while it was backed up")
+            raise NotFound("the table was deleted during the backup")
         if answer.is_too_old:
             raise Aborted(
-                "the table was reset or restored, or more was written than the log keeps "
+                "the table was reset or restored, or more was written than the log retains "
                 "(--raft.log-kept-bytes): take the backup again"
             )
         if clock.monotonic() > deadline_s:
@@ -150,9 +150,9 @@ async def next_piece(
 
 
 def pack(piece_request: PieceRequest, answer: PieceAnswer) -> tuple[list[bytes], int]:
-    """Return a piece as chunks, and the table's number of pairs.
+    """Convert a transfer chunk to backup chunks, and return them with the table's key count.
 
-    *piece_request* asks for the following piece after that.
+    Advances *piece_request* to the next transfer chunk.
     """
     piece = answer.piece
     _, piece_request.index, _, _, key_count, _, piece_request.incarnation, _, _ = HEAD.unpack_from(

@@ -1,1 +1,1 @@
-"""Compares the replicas of each table, and finds the one that differs."""
+"""Compares the replicas of each table, and identifies any that differ."""

@@ -1,8 +1,8 @@
-"""Compares the replicas of each table, a part of the table at a time.
+"""Compares the replicas of each table, one part (key range) at a time.
 
-The leader of a table proposes an entry that asks for a comparison. Each node computes the digest of
-a part of its replica as of that entry, and proposes an entry with the digest. So every node knows
-all digests. Versions without comparisons ignore these entries.
+The leader of a table proposes an entry that requests a comparison. Each node computes the digest of
+the part as of that entry, and proposes an entry with the digest, so every node learns all digests.
+Versions that do not support comparisons ignore these entries.
 """
 
 import asyncio
@@ -42,22 +42,20 @@ class Comparer:
         self._encode = encode
         self._loop: asyncio.AbstractEventLoop | None = None  # set between `begin` and `close`
         self._progress: dict[int, ComparisonProgress] = {}  # by group
-        self._parts: dict[
-            tuple[int, int], ComparedRange
-        ] = {}  # by group and index, the oldest first
+        self._parts: dict[tuple[int, int], ComparedRange] = {}  # by group and index, oldest first
         self._wake = -1  # an eventfd, signalled by the data thread
         self._tasks: set[asyncio.Task[None]] = set()
-        self._snapshots: set[ReadSnapshot] = set()  # being read, or queued for it
+        self._snapshots: set[ReadSnapshot] = set()  # being read, or queued for reading
         self._reader = ThreadPoolExecutor(1, "regatta-compare")
         self.compared_count = 0  # parts that this node has read
         self.missed_count = 0  # parts that it could not read
         self.differences: dict[int, str] = {}  # how this node's replica differs, by group
 
     def begin(self, interval_s: float) -> None:
-        """Take part in comparisons from now on.
+        """Start participating in comparisons.
 
-        This node starts a comparison of each table that it leads once in *interval_s*; with 0 it
-        starts none.
+        This node also starts a comparison of each table that it leads every *interval_s*, unless
+        *interval_s* is 0.
         """
         self._loop = asyncio.get_running_loop()
         self._wake = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
@@ -88,7 +86,7 @@ class Comparer:
         task.add_done_callback(self._tasks.discard)
 
     async def _request_digests(self, replica: Replica, behind: bytes) -> None:
-        """Propose that all nodes compute the digest of the part after a key."""
+        """Ask all nodes, through the log, for the digest of the part after the key *behind*."""
         size = limits.compared_part_bytes
         await self._propose(replica, Command.Comparison(behind=behind, size=size))
 
@@ -99,7 +97,7 @@ class Comparer:
             async with asyncio.timeout(limits.write_timeout_s):
                 await self._driver.propose(replica, command, work_us=0)
 
-    # Entries of the logs.
+    # Log entries.
 
     def _on_entries(self) -> None:
         """Handle the comparison entries that were applied."""
@@ -175,20 +173,20 @@ class Comparer:
                 self._evaluate(replica, part)
 
     def _evaluate(self, replica: Replica, part: ComparedRange) -> None:
-        """Compare the digests of a part that have arrived by now."""
+        """Compare the digests of a part that have arrived so far."""
         progress = self._progress.get(replica.id)
         if progress is None or self._loop is None:
             return
         if progress.suspects.evaluate(part, nodes_in(replica.core.conf_state)):
             logger.error(
-                "table %s is not the same on all nodes as of entry %d: %s",
+                "replicas of table %s differ as of log entry %d: %s",
                 *(table_name(self._name_of(replica.id)), part.index, advice(part)),
             )
         if self._node not in progress.suspects.ends:
             self.differences.pop(replica.id, None)
         elif self._node in part.outliers():
             self.differences[replica.id] = (
-                f"it differs from that of {nodes(part.unlike(self._node))}"
+                f"the replica differs from that of {nodes(part.unlike(self._node))}"
             )
 
     def remove_table(self, group: int) -> None:
@@ -200,7 +198,7 @@ class Comparer:
 def read_part(
     snapshot: ReadSnapshot, group: int, part: ComparedRange, size: int
 ) -> PartDigest | None:
-    """Return the digest of a part, None if the snapshot is as of another entry.
+    """Return the digest of a part, or None if the snapshot is not at the part's log index.
 
     Runs in a thread.
     """
@@ -221,12 +219,12 @@ def advice(part: ComparedRange) -> str:
     outliers = part.outliers()
     if right := part.found.keys() - outliers:
         return (
-            f"{nodes(outliers)} has other data than {nodes(right)}: "
+            f"the data of {nodes(outliers)} differs from that of {nodes(right)}: "
             f"replace it with `regatta members replace {min(outliers)}`"
         )
     return (
-        f"{nodes(outliers)} have different data, and most nodes have to agree to tell whose is "
-        "right: start those that are missing, or look yourself, and replace the other"
+        f"{nodes(outliers)} have different data, and no majority agrees: start any nodes that are "
+        "down, or inspect the data yourself and replace the node that is wrong"
     )
 
 

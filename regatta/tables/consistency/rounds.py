@@ -1,4 +1,4 @@
-"""Decides which tables a node compares, and when: those that it leads, one part at a time."""
+"""Schedules the comparisons of the tables that this node leads, one part at a time."""
 
 import asyncio
 from collections import deque
@@ -14,23 +14,23 @@ from regatta.tables.consistency.suspects import ComparedRange, PartDigest, Suspe
 
 
 class ComparisonProgress:
-    """The progress of a table's comparison, by the entries in its log."""
+    """The progress of a table's comparison, derived from the entries in its log."""
 
     def __init__(self) -> None:
         self.suspects = Suspects()
         self.next_key = b""  # where the next part begins
-        self.has_more = False  # this round has a further part
-        self._index = 0  # of the newest part
+        self.has_more = False  # this round has another part
+        self._index = 0  # log index of the newest part
         self._begun_s = 0.0
         self._is_answered = False
 
     def begin(self, part: ComparedRange) -> None:
-        """Note a new part, which is compared again unless a node sends a digest."""
+        """Record a new part. It is compared again unless a node sends a digest."""
         self._index, self._begun_s = part.index, clock.monotonic()
         self.next_key, self.has_more, self._is_answered = part.behind, True, False
 
     def advance(self, part: ComparedRange, finding: PartDigest) -> None:
-        """Move to the next part, as the first node reports it that has further keys."""
+        """Advance to the next part, as reported by the first node that has more keys."""
         if (
             part.index == self._index
             and finding.digest
@@ -39,11 +39,11 @@ class ComparisonProgress:
             self.next_key, self.has_more, self._is_answered = finding.end, bool(finding.end), True
 
     def can_advance(self) -> bool:
-        """Return whether a digest of the newest part has arrived, or the wait for it is over."""
+        """Return whether a digest of the newest part has arrived, or the wait has timed out."""
         return self._is_answered or clock.monotonic() > self._begun_s + limits.compare_wait_s
 
     def is_due(self, interval_s: float) -> bool:
-        """Return whether the next round is due. It is earlier if a replica differed."""
+        """Return whether the next round is due. It is due sooner if a replica differed."""
         if self.suspects.ends:
             interval_s = min(interval_s, limits.compare_again_s)
         return clock.monotonic() > self._begun_s + interval_s
@@ -62,8 +62,8 @@ class Rounds:
         """*ask* starts the comparison of the part after a key."""
         self._driver, self._progress, self._ask = driver, progress, ask
         self._interval_s = interval_s
-        self._unseen: deque[Replica] = deque()  # to be checked for a due round
-        self._begun: dict[Replica, None] = {}  # with an unfinished round
+        self._unseen: deque[Replica] = deque()  # tables not yet checked for a due round
+        self._begun: dict[Replica, None] = {}  # tables with an unfinished round
 
     async def run(self) -> None:
         """Start the comparison of one part every `compare_pause_s`.
@@ -80,7 +80,7 @@ class Rounds:
             await asyncio.sleep(limits.compare_pause_s)
 
     def _next_due(self) -> Replica | None:
-        """Return a table whose round is due, if there is one among the next."""
+        """Check the next few tables, and return one whose round is due, or None."""
         if not self._unseen:
             self._unseen.extend(self._driver.handler.replicas)
         for _ in range(min(len(self._unseen), limits.slice_groups_max)):
@@ -99,12 +99,12 @@ class Rounds:
         return None
 
     def _next_begun(self) -> Replica | None:
-        """Return a table whose round can go on, if there is one among the next."""
+        """Check the next few unfinished rounds, and return a table that can continue, or None."""
         for replica in list(islice(self._begun, limits.slice_groups_max)):
             del self._begun[replica]
             progress = self._progress.get(replica.id)
             if progress is not None and progress.has_more and replica.leads:
-                self._begun[replica] = None  # now the last one
+                self._begun[replica] = None  # moves it to the end
                 if progress.can_advance():
                     return replica
         return None

@@ -1,4 +1,4 @@
-"""Determines whose replica of a table differs, by the digests of its parts."""
+"""Determines which replicas of a table differ, from the digests of its parts."""
 
 from collections import Counter
 from collections.abc import Container
@@ -13,13 +13,13 @@ every_key = b"\xff" * (limits.key_bytes_max + 1)  # greater than any key
 class PartDigest(NamedTuple):
     """A node's digest of a part of a table."""
 
-    digest: int  # 0 if it is damaged
+    digest: int  # 0 if the part is damaged
     end: bytes  # the last key, empty at the end of the table
 
 
 @dataclass(slots=True)
 class ComparedRange:
-    """A part of a table as of one entry of its log, and the digests of the nodes."""
+    """A part of a table as of one log entry, and each node's digest of it."""
 
     index: int
     behind: bytes  # the part begins after this key
@@ -28,7 +28,7 @@ class ComparedRange:
 
     @property
     def end(self) -> bytes:
-        """The last key that any node has in it."""
+        """The last key that any node has in this part."""
         return max(one.end or every_key for one in self.found.values())
 
     def outliers(self) -> set[int]:
@@ -47,15 +47,15 @@ class Suspects:
     """The nodes whose replica of a table differs."""
 
     def __init__(self) -> None:
-        self.ends: dict[int, bytes] = {}  # of the last part in which each node's copy differed
-        self._index = 0  # of the newest part
+        self.ends: dict[int, bytes] = {}  # by node: end of the last part in which it differed
+        self._index = 0  # log index of the newest part
         self._reported: set[frozenset[int]] = set()  # the sets of nodes that were reported
 
     def evaluate(self, part: ComparedRange, members: Container[int]) -> bool:
         """Compare the digests of *part*; return whether they show a new difference.
 
         Nodes without a digest keep their state while they are *members*. A replica is trusted again
-        when it matches where it last differed: this round has compared the parts before that.
+        once the part where it last differed matches, since the round has covered all earlier parts.
         """
         part.is_evaluated = True
         self.ends = {node: end for node, end in self.ends.items() if node in members}

@@ -1,4 +1,4 @@
-"""The storage engine of a node: tables by name, reads, writes, and its part in a cluster."""
+"""The storage engine of a node: tables by name, reads, writes, and cluster participation."""
 
 from regatta.cluster.replica.replica import Applied, Replica
 from regatta.storage import META_GROUP, Position, RangeScan, ReadSnapshot, ReadTxn

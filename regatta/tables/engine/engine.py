@@ -43,7 +43,7 @@ from regatta.tables.watch.watching import TableWatch
 
 
 class Engine:
-    """The storage engine of a node. Its methods belong to the event loop's thread.
+    """The storage engine of a node. Call its methods on the event loop's thread.
 
     `tables` has the tables by name, `peers` handles other nodes, and `status` is for operators.
     """
@@ -60,19 +60,19 @@ class Engine:
         cluster: ClusterConfig | None = None,
         on_removed: Callable[[str], None] | None = None,
     ) -> None:
-        """Open the tables and apply their logs; blocks until that is done.
+        """Open the tables and apply their logs, blocking until done.
 
-        *on_failure* is called with one line when storage has failed for good and the node must
-        stop. *table_limit* bounds the tables that clients may create, and *log_bounds* the kept
-        logs. Without a *cluster* the node is alone; *on_removed* is called when it is no member any
-        more, and must stop. Raises StartError when the log is damaged.
+        *on_failure* is called with a one-line reason when storage has failed permanently and the
+        node must stop. *table_limit* limits table creation by clients, and *log_bounds* limits log
+        retention. Without a *cluster* the node runs standalone. *on_removed* is called when the
+        node is removed from the cluster and must stop. Raises StartError if the log is damaged.
         """
         self.node = node
         self.txn_operations_max = txn_operations_max
         self.data = stores.data
         self._driver = Driver(stores, node, on_failure, log_bounds, cluster)
         self._driver.storage.start()
-        self.leaders = self._driver.leaders  # of each group, as known to this node
+        self.leaders = self._driver.leaders  # the leader of each group, as known to this node
         self.tables = Tables(stores, self._driver, table_limit or TableLimit(), self.encode)
         self.peers = Peers(
             *(self._driver, stores.data, self.tables, node),
@@ -103,7 +103,7 @@ class Engine:
         await self._driver.hand_over()
 
     async def close(self) -> bool:
-        """Finish the writes in flight and end the storage threads; False if one is stuck."""
+        """Finish in-flight writes and stop the storage threads; return False if one is stuck."""
         await self.expirer.close()
         await self.peers.close()
         await asyncio.to_thread(self.scrubber.close)
@@ -126,8 +126,8 @@ class Engine:
     ) -> None:
         """Wait until this node has applied *revision* of *table*.
 
-        Raises Unavailable if that takes too long, or longer than the caller's deadline, which is on
-        the event loop's clock.
+        Raises Unavailable after `revision_wait_s_max`, or shortly before the caller's *deadline_s*,
+        which is on the event loop's clock.
         """
         if table not in self.tables.intact:
             await self.catch_up(table)  # this node's catalogue may lag
@@ -141,22 +141,22 @@ class Engine:
         except TimeoutError:
             found = await wait_for_origin(self.data, replica, table, 0)
             raise Unavailable(
-                f"this node has revision {found} of the table, and {revision} is asked for"
+                f"this node has revision {found} of the table, but {revision} was requested"
             ) from None
 
     def snapshot(self) -> ReadSnapshot:
-        """Return a snapshot of the data, with every write acknowledged so far.
+        """Return a read snapshot of the data, with every write acknowledged so far.
 
-        Use it before awaiting anything; for longer reads there is `reading`.
+        Finish with it before awaiting anything; use `reading` for longer reads.
         """
         return ReadSnapshot(self.data)
 
     def reading(self, client: Hashable) -> Reading:
-        """Return a context for a long read, which counts towards the share of *client*."""
+        """Return a context manager for a long read, which counts towards the quota of *client*."""
         return self.snapshots.reading(client)
 
     def revision_of(self, table: bytes) -> tuple[int, bytes]:
-        """Return the revision and the incarnation of a table here; 0 without a complete copy."""
+        """Return a table's local revision and incarnation; 0 without a complete replica."""
         replica = self.tables.intact.get(table)
         with self.snapshot() as snapshot:
             state = snapshot.find(table) if replica else None
@@ -165,7 +165,7 @@ class Engine:
         return RevisionMap(state).newest, state.incarnation
 
     async def watch(self, request: WatchRequest) -> TableWatch:
-        """Return a watch of this node's copy of a table; *request* is checked. Raises NotFound."""
+        """Return a watch on the local replica for a validated *request*. Raises NotFound."""
         replica = self.tables.intact.get(request.table)
         if replica is None:
             raise NotFound(TABLE_NOT_FOUND)
@@ -174,7 +174,7 @@ class Engine:
         return TableWatch(replica, self.data, self._driver.storage.log, request)
 
     def positions(self, table: bytes) -> list[Position]:
-        """Return the positions of topics in a table, none if it doesn't exist; for any thread.
+        """Return a table's Kafka positions, or none if the table does not exist. Thread-safe.
 
         Raises DataLoss if a record is damaged.
         """
@@ -187,7 +187,7 @@ class Engine:
         return await (self._hash.of(table) if table else self._hash.get())
 
     def read_handler(self, access: Access | None = None) -> ReadHandler:
-        """Return a native handler of reads that checks *access*; for one thread."""
+        """Return a native read handler that enforces *access*, for use by a single thread."""
         reader, confirm = BatchReader(self.data), self._driver.read_soon
         return ReadHandler(
             reader, self.node, self.leaders, None, confirm, access, self.txn_operations_max
@@ -198,10 +198,10 @@ class Engine:
     def handler(
         self, read_only: frozenset[bytes] = frozenset(), access: Access | None = None
     ) -> NodeHandler:
-        """Return the native handler of calls, for all sessions of the event loop's thread.
+        """Return the native request handler for all sessions on the event loop's thread.
 
-        *read_only* names the tables that only Kafka may write to. *access* has the rights of
-        clients; with None, every client may do everything.
+        *read_only* names the tables that only Kafka may write to. *access* holds the permissions of
+        clients; if it is None, every client may do everything.
         """
         return NodeHandler(
             self.read_handler(access),
@@ -223,24 +223,24 @@ class Engine:
         )
 
     def time_ms(self) -> int:
-        """Return the cluster's time, by which pairs expire.
+        """Return the cluster time, which determines when keys expire.
 
-        Raises FailedPrecondition if a node's version doesn't know deadlines, and Unavailable if
-        this node doesn't know the time yet.
+        Raises FailedPrecondition if a member does not support TTLs, and Unavailable if this node
+        does not know the time yet.
         """
         clock = self._driver.clock
         if not clock.is_open:
             if not self.peers.all_have(DEADLINES):
                 raise FailedPrecondition(NO_DEADLINES)
             if not clock.is_set:
-                raise Unavailable("this node does not know the cluster's time yet")
+                raise Unavailable("this node does not know the cluster time yet")
             clock.is_open = True
         return clock.time_ms
 
     async def cluster_id(self) -> bytes:
-        """Return the random id by which other clusters know this one; the first call makes it.
+        """Return the random id that identifies this cluster to others, creating it on first use.
 
-        Raises FailedPrecondition if a node's version knows no followers, and the errors of a write.
+        Raises FailedPrecondition if a member does not support follower clusters, and write errors.
         """
         if not self.tables.cluster_id:
             if not self.peers.all_have(FOLLOWING):
@@ -250,7 +250,7 @@ class Engine:
 
     @property
     def has_table_meta(self) -> bool:
-        """Whether all members know the commands that change a table's metadata."""
+        """Whether all members support the commands that change a table's metadata."""
         return self.peers.all_have(TABLE_META)
 
     def encode(self, command: Command) -> bytes:
@@ -258,16 +258,17 @@ class Engine:
         return (command if self.has_table_meta else downgrade(command)).SerializeToString()
 
     def change(self, group: Replica, command: Command) -> asyncio.Future[Applied]:
-        """Propose a command that adds no data. Raises what `encode` and `propose` raise."""
+        """Propose a command that adds no data. Raises the errors of `encode` and `propose`."""
         return self.propose(group, self.encode(command), adds_data=False)
 
     def propose(
         self, group: Replica, command: bytes, *, adds_data: bool
     ) -> asyncio.Future[Applied]:
-        """Propose an encoded Command; the future has the result of applying it.
+        """Propose an encoded Command, and return a future for the result of applying it.
 
-        Raises Unavailable when too many writes are pending, and ResourceExhausted when the disk is
-        nearly full, a little earlier for a command that *adds_data*. Then nothing was proposed.
+        Raises Unavailable if too many writes are pending, and ResourceExhausted if the disk is
+        nearly full (a little earlier if the command *adds_data*). In both cases nothing is
+        proposed.
         """
         work_us = command_work_us(command)
         applied = self._driver.propose(group, command, work_us, adds_data=adds_data)
@@ -278,29 +279,29 @@ class Engine:
     async def propose_batch(
         self, table: bytes, command: bytes, *, has_deadlines: bool = False
     ) -> asyncio.Future[Applied]:
-        """Propose an encoded Command with records of a topic, after all that was proposed before.
+        """Propose an encoded Command with Kafka records, ordered after all earlier proposals.
 
-        The table is created if there is none. The future has the result of applying the command.
-        Raises what `propose` raises; the future raises Aborted if one of the sources is not at the
-        stored position, so that its records are not applied.
+        Creates the table if it does not exist. Returns a future for the result of applying the
+        command, and raises the errors of `propose`. The future raises Aborted if a source is not at
+        the stored position; the records of that source are not applied.
         """
         if has_deadlines:
-            self.time_ms()  # do all nodes know them?
+            self.time_ms()  # raises unless all nodes support TTLs
         group = await self.tables.for_write(table, is_topic=True)
         return self.propose(group, command, adds_data=True)
 
     async def empty_table(self, name: bytes, client: str = "") -> None:
-        """Delete all pairs of a table, and give it a new incarnation; the log names *client*."""
+        """Delete all keys of a table and give it a new incarnation. *client* is logged."""
         group = await self.tables.for_write(name, adds_data=False, empties=True, client=client)
         await self.propose(group, reset_command(), adds_data=False)
 
     async def empty_all_tables(self, client: str = "") -> None:
-        """Delete all pairs of all tables that take writes here; the node's log names *client*."""
+        """Delete all keys of all tables except followed ones. *client* is logged."""
         encoded = reset_command()
         tables = self.tables.intact | self.tables.damaged
         groups = [group for name, group in tables.items() if not self.tables.is_followed(name)]
         self.tables.emptied_log.info(
-            "%s resets the node, tables to empty: %d", client_name(client), len(groups)
+            "%s requested a reset, tables to empty: %d", client_name(client), len(groups)
         )
         async with self._emptying:  # one reset at a time, since each proposes many writes
             for begin in range(0, len(groups), limits.reset_tables_together_max):
@@ -317,7 +318,7 @@ def reset_command() -> bytes:
 
 
 def patience_s(deadline_s: float | None) -> float:
-    """Return how long a call may wait for newer data and still be answered in time.
+    """Return how long a request may wait for newer data and still meet its deadline.
 
     *deadline_s* is on the event loop's clock.
     """

@@ -1,4 +1,4 @@
-"""The tables of a node: opens and closes them as the catalogue says, creates and deletes them."""
+"""The tables of a node: creates and deletes them, and opens and closes them by the catalogue."""
 
 import asyncio
 import gc
@@ -41,40 +41,40 @@ from regatta.tables.kv.table_limit import TableLimit
 log = logging.getLogger("regatta.engine")
 
 NOT_IN_A_NAME = re.compile(rb"[\x00-\x1f/\x7f]")
-damaged_named_max = 20  # damaged tables that are logged at once: a line takes 0.1 ms
-reopen_s = 0.02  # until another try to open a new table
+damaged_named_max = 20  # damaged tables logged at once; each line takes 0.1 ms
+reopen_s = 0.02  # delay before retrying to open a new table
 incarnation_bytes = 16
-cluster_id_key = b"\x02id"  # in the catalogue's log, in the place of a table's name
-Deletion = struct.Struct(">QQ")  # of a table, in the catalogue's log: its group and last revision
+cluster_id_key = b"\x02id"  # used in the catalogue's log instead of a table name
+Deletion = struct.Struct(">QQ")  # a deleted table in the catalogue's log: group and last revision
 
 
 class Tables:
-    """All tables by name. Its methods belong to the event loop's thread, unless they say else."""
+    """All tables by name. Call its methods on the event loop's thread unless noted otherwise."""
 
     def __init__(
         self, stores: Stores, driver: Driver, table_limit: TableLimit, encode: Encode
     ) -> None:
-        """Open the stored tables and apply their logs; blocks until that is done.
+        """Open the stored tables and apply their logs, blocking until done.
 
-        *table_limit* bounds the tables that clients may create. Raises StartError when the log or
-        the catalogue is damaged.
+        *table_limit* limits table creation by clients. Raises StartError if the log or the
+        catalogue is damaged.
         """
         self._stores, self._driver, self._table_limit = stores, driver, table_limit
         self._encode = encode
         self.intact: dict[bytes, Replica] = {}
-        self.damaged: dict[bytes, Replica] = {}  # those with damaged pages
-        self.followed: set[bytes] = set()  # those that follow a table of another cluster
-        self.is_follower = False  # writes to tables that don't exist go to another cluster
-        self.cluster_id = b""  # by which other clusters know this one; empty until it is needed
-        self._names: dict[int, bytes] = {}  # of both, by group
-        self._unopened: dict[bytes, None] = {}  # created in the catalogue, and not opened yet
+        self.damaged: dict[bytes, Replica] = {}  # tables with damaged pages
+        self.followed: set[bytes] = set()  # tables replicated from a leader cluster
+        self.is_follower = False  # if set, writes to unknown tables go to the leader cluster
+        self.cluster_id = b""  # identifies this cluster to others; empty until it is needed
+        self._names: dict[int, bytes] = {}  # names of intact and damaged tables, by group
+        self._unopened: dict[bytes, None] = {}  # created in the catalogue, but not opened yet
         self._reopening: asyncio.TimerHandle | None = None
         self._creating: dict[bytes, asyncio.Future[Replica]] = {}
         self._creations = asyncio.Semaphore(limits.tables_made_together_max)
         self.emptied_log = PacedLog(log, limits.emptied_lines_max, limits.emptied_lines_s)
         self._loop: asyncio.AbstractEventLoop | None = None
-        # Called in a cluster: with a table that was opened, with a group that was closed, for new
-        # members, and with a damaged table.
+        # Callbacks that are set in a cluster: a table was opened, a group was closed, the
+        # membership changed, a table is damaged.
         self.on_opened: Callable[[Replica], None] | None = None
         self.on_closed: Callable[[int], None] | None = None
         self.on_members: Callable[[], None] | None = None
@@ -84,7 +84,7 @@ class Tables:
         except DataLoss as error:
             raise StartError(
                 f"the catalogue in {stores.data.path} is damaged: {error}",
-                "Restore both directories from a copy of the same moment.",
+                "Restore both directories from copies taken at the same time.",
             ) from None
 
     def attach(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -92,18 +92,18 @@ class Tables:
         self._loop = loop
 
     def close(self) -> None:
-        """Open no more tables."""
+        """Stop opening tables."""
         if self._reopening is not None:
             self._reopening.cancel()
 
-    # Look-up.
+    # Lookup.
 
     def __contains__(self, name: bytes) -> bool:
-        """Tell whether there is a table of that name."""
+        """Return whether a table with this name exists."""
         return name in self.intact or name in self.damaged
 
     def __len__(self) -> int:
-        """Return how many tables there are; for any thread."""
+        """Return the number of tables. Thread-safe."""
         return len(self.intact) + len(self.damaged)
 
     def has(self, name: bytes) -> bool:
@@ -111,13 +111,13 @@ class Tables:
         return name in self or name in self._creating
 
     def is_followed(self, name: bytes) -> bool:
-        """Return whether a table follows that of another cluster; that can end."""
+        """Return whether a table is currently replicated from a leader cluster."""
         if name in self.followed:
             self.note_origin(name)
         return name in self.followed
 
     def groups(self) -> dict[bytes, int]:
-        """Return the group of every table by its name, in no order."""
+        """Return the group of every table by name, in no particular order."""
         return {name: group for group, name in self._names.items()}
 
     def name_of(self, group: int) -> bytes:
@@ -125,9 +125,9 @@ class Tables:
         return self._names.get(group, b"")
 
     async def refresh(self, wait_s: float | None = None) -> None:
-        """Wait until this node has opened all tables that any node has created by now.
+        """Wait until this node has opened all tables that any node has created so far.
 
-        If no leader answers for *wait_s*, it returns with the tables that are known.
+        If no leader responds within *wait_s*, continue with the tables that are already known.
         """
         try:
             async with asyncio.timeout(wait_s):
@@ -148,7 +148,7 @@ class Tables:
         self._note_cluster_id(stored.get(META_GROUP, empty).incarnation)
         catalogue = self._open(stored.pop(META_GROUP, empty))
         catalogue.listeners.append(self._follow)
-        # All at once, so that they share their syncs.
+        # Open all tables before recovery, so that they share disk syncs.
         for table in stored.values():
             self._add(table)
         self._driver.remove_logs(deleted)
@@ -168,7 +168,7 @@ class Tables:
         replica = self.intact[table.name] = self._open(table)
         self._names[table.group] = table.name
         self.note_origin(table.name)
-        if not replica.has_members:  # only its copy from another node will tell
+        if not replica.has_members:  # whether it is followed is unknown until its snapshot arrives
             replica.listeners.append(partial(self._note_copy, table.name))
         return replica
 
@@ -180,7 +180,7 @@ class Tables:
         self.cluster_id = stored if any(stored) else b""
 
     def note_origin(self, name: bytes) -> None:
-        """Look whether a table has begun or ended to follow that of another cluster."""
+        """Update `followed` from the stored metadata of a table."""
         with suppress(DataLoss, ResourceExhausted), ReadSnapshot(self._stores.data) as snapshot:
             table = snapshot.find(name)
             if table is not None and table.meta.upstream is not None:
@@ -189,7 +189,7 @@ class Tables:
                 self.followed.discard(name)
 
     def _follow(self, entries: list[Entry], results: list[Result]) -> None:
-        """Open and close tables by the applied entries of the catalogue."""
+        """Open and close tables according to applied catalogue entries."""
         are_members_new = not entries
         for entry, (code, _, _) in zip(entries, results, strict=True):
             if entry.data and not entry.kind and not code:
@@ -209,7 +209,7 @@ class Tables:
             self.on_members()
 
     def _match_catalogue(self) -> None:
-        """Open and close tables after a copy has replaced the catalogue."""
+        """Open and close tables after a snapshot has replaced the catalogue."""
         with ReadSnapshot(self._stores.data) as snapshot:
             groups = snapshot.groups()
         stored = {table.name: table.group for table in groups if table.name}
@@ -234,8 +234,8 @@ class Tables:
         except RegattaError as error:
             if self._loop is None:
                 raise
-            # All reader slots may be taken for a moment. If the catalogue is damaged, each call for
-            # a table reports that.
+            # All reader slots may be in use for a moment. If the catalogue is damaged, each request
+            # for a table reports the damage.
             if isinstance(error, ResourceExhausted):
                 self._reopening = self._loop.call_later(reopen_s, self._open_created)
 
@@ -249,14 +249,14 @@ class Tables:
                     if self.on_opened is not None:
                         self.on_opened(replica)
             if len(self.intact) % limits.tables_frozen_together < len(new):
-                # Tables live long: without this, garbage collection would scan all of them again.
+                # Tables are long-lived: keep the garbage collector from rescanning all of them.
                 gc.freeze()
         self._unopened.clear()
 
     # Creation and deletion.
 
     def is_created_by_put(self, name: bytes) -> bool:
-        """Return whether a put would create a table of that name if there is none."""
+        """Return whether a put would create a missing table with this name."""
         return self._table_limit.by_writes and is_table_name(name)
 
     async def for_write(
@@ -269,17 +269,17 @@ class Tables:
         empties: bool = False,
         client: str = "",
     ) -> Replica:
-        """Return the replica of a table, which is created if there is none of that name.
+        """Return the replica of a table, creating the table if it does not exist.
 
-        The log names the *client* that creates or empties a table. Raises NotFound for a missing
-        table if the write adds no data, or if only *is_explicit* calls may create tables. Raises
-        ResourceExhausted when clients may create no more; tables of topics don't count. Raises
+        *client* is logged if it creates or empties a table. Raises NotFound for a missing table if
+        the write adds no data, or if only *is_explicit* requests may create tables. Raises
+        ResourceExhausted if clients may not create more tables; Kafka tables are exempt. Raises
         DataLoss for a damaged table, unless the write *empties* it, which repairs it.
         """
         if not self.has(name):
             await self.refresh()
         if empties and name in self:
-            self.emptied_log.info("%s empties table %s", client_name(client), table_name(name))
+            self.emptied_log.info("%s is emptying table %s", client_name(client), table_name(name))
         if name in self.damaged and not empties:
             self._check_repaired(name)
         if group := self.intact.get(name) or self.damaged.get(name):
@@ -296,11 +296,11 @@ class Tables:
             creation = asyncio.ensure_future(self._create(command, creator))
             self._creating[name] = creation
             creation.add_done_callback(lambda _: self._creating.pop(name))
-        # Shielded, since other calls may wait for the same table.
+        # Shielded, since other requests may be waiting for the same table.
         return await asyncio.shield(creation)
 
     async def for_restore(self, name: bytes, client: str) -> Replica:
-        """Return the replica of a table whose pairs will be replaced, even if it is damaged."""
+        """Return the replica of a table that is to be restored, even if it is damaged."""
         damaged = self.damaged.get(name)
         return damaged or await self.for_write(name, is_explicit=True, client=client)
 
@@ -320,16 +320,16 @@ class Tables:
         return ResourceExhausted(refusal) if refusal and is_table_name(name) else None
 
     async def create_followed(self, name: bytes, base: int) -> Replica:
-        """Create a table that is to be copied from another cluster; until then it can't be read.
+        """Create a followed table. It cannot be read until its initial copy is complete.
 
         Its log begins after the index *base*.
         """
-        command = table_creation(name, bytes(incarnation_bytes))  # its copy brings the incarnation
+        command = table_creation(name, bytes(incarnation_bytes))  # the copy sets the incarnation
         command.meta.role, command.revision_floor = TableMeta.FOLLOWED, base
-        return await self._create(command, "the leader's cluster")
+        return await self._create(command, "the leader cluster")
 
     async def make_cluster_id(self) -> None:
-        """Give the cluster an id, unless another node does."""
+        """Assign the cluster an id, unless another node does so first."""
         while not self.cluster_id:
             try:
                 await self.change_cluster_id(bytes(incarnation_bytes), first_id())
@@ -337,7 +337,7 @@ class Tables:
                 await self.refresh()
 
     async def change_cluster_id(self, old: bytes, new: bytes) -> None:
-        """Give the cluster a new id. Raises Aborted unless it has the old one."""
+        """Change the cluster id to *new*. Raises Aborted unless the current id is *old*."""
         change = KeyValue(key=cluster_id_key, value=old + new)
         await self._propose(self.catalogue, Command(type=Command.PUT, kv=change))
         await self.refresh()
@@ -354,11 +354,11 @@ class Tables:
         return replica
 
     async def delete(self, name: bytes, client: str = "") -> None:
-        """Delete a table and its pairs; the log names *client*.
+        """Delete a table and its keys. *client* is logged.
 
-        An entry closes the table's log, so that all nodes agree on its last index. Then an entry of
-        the catalogue deletes the table. Raises NotFound if there is none, and the errors of a
-        write: then the table may still exist and refuse writes, until it is deleted again.
+        One entry closes the table's log, so that all nodes agree on its last index. A catalogue
+        entry then deletes the table. Raises NotFound if the table does not exist, and write errors.
+        After a write error the table may still exist and reject writes until the delete is retried.
         """
         if name not in self:
             await self.refresh()
@@ -369,15 +369,15 @@ class Tables:
         deleted = KeyValue(key=name, value=Deletion.pack(replica.id, closed.revision))
         await self._propose(self.catalogue, Command(type=Command.DELETE, kv=deleted))
         log.info(
-            "deleted table %s, which was group %d, for %s",
+            "deleted table %s (group %d) for %s",
             *(table_name(name), replica.id, client_name(client)),
         )
 
     async def raise_revision(self, name: bytes, floor: int, client: str = "") -> int:
         """Make a table's revisions continue above *floor*, and return its revision.
 
-        Raises NotFound, FailedPrecondition if the table is followed or a member lacks the command,
-        and the errors of a write.
+        Raises NotFound, FailedPrecondition if the table is followed or a member does not support
+        the command, and write errors.
         """
         replica = await self.for_write(name, adds_data=False)
         command = Command(type=Command.RAISE_REVISION, revision_floor=floor)
@@ -398,7 +398,7 @@ class Tables:
     # Damage.
 
     def on_damage_found(self, finding: ScrubFinding) -> None:
-        """Refuse writes to tables with damaged pages; for the scrubber's thread."""
+        """Start rejecting writes to tables with damaged pages. Runs on the scrubber's thread."""
         if finding.in_free_list:
             self._stores.crash_report.write(f"page {finding.page} {finding.what}")
         damage = self._stores.data.damage
@@ -406,7 +406,7 @@ class Tables:
             with ReadSnapshot(self._stores.data) as snapshot:
                 names = [one.name for one in snapshot.groups() if damage.covers(one.table_id)]
         except DataLoss:
-            names = list(self.intact)  # the catalogue is damaged: any table may be, too
+            names = list(self.intact)  # the catalogue is damaged, so any table may be affected
         if self._loop is not None:
             self._loop.call_soon_threadsafe(self._mark_damaged, names)
 
@@ -427,7 +427,7 @@ class Tables:
         with ReadSnapshot(self._stores.data) as snapshot:
             snapshot.find(name)
         self.intact[name] = self.damaged.pop(name)
-        log.info("table %s is whole again", table_name(name))
+        log.info("table %s is no longer damaged", table_name(name))
 
     def recheck(self, replica: Replica) -> None:
         """Accept writes to a damaged table again if the last write has repaired it."""
@@ -438,17 +438,17 @@ class Tables:
 
 
 def table_creation(name: bytes, incarnation: bytes) -> Command:
-    """Return the command of the catalogue's log that creates a table."""
+    """Return the catalogue command that creates a table."""
     return Command(type=Command.CREATE_TABLE, kv=KeyValue(key=name, value=incarnation))
 
 
 def is_table_name(name: bytes) -> bool:
-    """Return whether a table can be called *name*."""
+    """Return whether *name* is a valid table name."""
     return 1 <= len(name) <= limits.table_name_bytes_max and not NOT_IN_A_NAME.search(name)
 
 
 def check_table_name(name: bytes) -> None:
-    """Raise InvalidArgument if a table can't be called *name*."""
+    """Raise InvalidArgument if *name* is too long or has forbidden characters."""
     if len(name) > limits.table_name_bytes_max:
         raise InvalidArgument(
             f"table must be at most {limits.table_name_bytes_max} bytes, got {len(name)}"

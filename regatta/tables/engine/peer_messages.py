@@ -1,4 +1,4 @@
-"""Handles messages and requests of other nodes, and catches up with them."""
+"""Handles messages and requests from other nodes, and catches up with those nodes."""
 
 import asyncio
 import logging
@@ -29,7 +29,7 @@ copies_poll_s = 0.1
 
 
 class Peers:
-    """Handles the events of the transport between nodes; before `join` the node is alone."""
+    """Handles events of the peer transport. Until `join` is called, the node is standalone."""
 
     def __init__(
         self,
@@ -41,14 +41,14 @@ class Peers:
         on_failure: Callable[[str], None],
         on_removed: Callable[[str], None],
     ) -> None:
-        """*on_failure* stops the node, and *on_removed* stops it for good."""
-        self.reconciler: Reconciler | None = None  # of the members, in a cluster
+        """*on_failure* stops the node; *on_removed* stops it permanently."""
+        self.reconciler: Reconciler | None = None  # manages membership; None when standalone
         self.sender = Sender(driver, data, encode)
-        self.fetcher: Fetcher | None = None  # in a cluster
+        self.fetcher: Fetcher | None = None  # None when standalone
         self.comparer = Comparer(driver, node, tables.name_of, encode)
         self._driver, self._data, self._tables, self._node = driver, data, tables, node
         self._on_failure, self._on_removed = on_failure, on_removed
-        # The driver handles the messages of groups, and requests ask for pieces of tables.
+        # The driver handles Raft messages; the sender handles requests for snapshot chunks.
         self.on_message, self.on_lost_message, self.on_connected, self.on_down = (
             *(driver.on_message, driver.on_lost_message, driver.on_connected, driver.on_down),
         )
@@ -60,12 +60,14 @@ class Peers:
             with ReadSnapshot(self._data) as snapshot:
                 members = read_members(snapshot.members()).members
         except DataLoss as error:
-            raise StartError(str(error), "Restore both directories from one moment.") from None
+            raise StartError(
+                str(error), "Restore both directories from copies taken at the same time."
+            ) from None
         if self._node in members.removed:
             raise StartError(
                 f"node {self._node} was removed from the cluster",
-                "To have this machine back in it, start a node with new directories and an id that "
-                "no node ever had, and take it in with `regatta members add`.",
+                "To add this machine again, start a node with new directories and an id that has "
+                "never been used, then run `regatta members add`.",
             )
         if not members.members or cluster.is_alone:
             check_members(self._tables.catalogue.core.conf_state, self._node, cluster)
@@ -78,10 +80,10 @@ class Peers:
         own: Member,
         feature: int,
     ) -> None:
-        """Take part in the cluster from now on.
+        """Join the cluster.
 
-        *send* sends a message of a group, and *ask* a request to another node. For *connect*, *own*
-        and *feature* see Reconciler.
+        *send* sends a Raft message, and *ask* sends a request to another node. For *connect*, *own*
+        and *feature*, see Reconciler.
         """
         fetcher = self.fetcher = Fetcher(self._driver, self._data, ask, self._tables.name_of)
         self._driver.join(send, fetcher.start_copy, lambda: fetcher.copied_bytes)
@@ -96,7 +98,7 @@ class Peers:
         )
 
     async def close(self) -> None:
-        """Stop copying tables, and refuse requests."""
+        """Stop snapshot transfers, and reject further requests."""
         if self.reconciler is not None:
             await self.reconciler.close()
         await self.comparer.close()
@@ -104,10 +106,10 @@ class Peers:
         if self.fetcher is not None:
             await self.fetcher.close()
 
-    # Events of the transport.
+    # Transport events.
 
     def on_handshake(self, handshake: Handshake) -> None:
-        """Note the address and version that another node announces."""
+        """Record the address and version that another node announces."""
         if self.reconciler is not None:
             member = Member(
                 id=handshake.node_id,
@@ -121,7 +123,7 @@ class Peers:
             self.reconciler.announce(member)
 
     def on_excluded(self, reason: str, *, is_removed: bool) -> None:
-        """Stop this node, which the cluster has excluded: for good if it was removed."""
+        """Stop this node because the cluster excluded it; permanently if it was removed."""
         (self._on_removed if is_removed else self._on_failure)(reason)
 
     @property
@@ -130,35 +132,35 @@ class Peers:
         return self.reconciler is None or len(self.reconciler.members) < 2
 
     def all_have(self, feature: int) -> bool:
-        """Return whether all members support a feature; later members must, too."""
+        """Return whether all members support a feature; members that join later must, too."""
         return self.reconciler is None or self.reconciler.all_have(feature)
 
     # Catching up.
 
     async def wait_for_copies(self, report: Callable[[str], None]) -> None:
-        """Wait until all tables that this node lacks are copied from other nodes.
+        """Wait until this node has received a snapshot of every table that it is missing.
 
-        Until then reads would find no keys. *report* is called with what is missing.
+        Until then, reads would find no keys. *report* is called with the reason for waiting.
         """
         while not self._tables.catalogue.has_members:
             report(
-                f"node {self._node} is to be taken in: `regatta members add {self._node}` does it, "
-                "told to another node"
+                f"node {self._node} is not a member: run `regatta members add {self._node}` "
+                "against another node"
             )
             await asyncio.sleep(copies_poll_s)
         while missing := [one for one in self._tables.intact.values() if not one.has_members]:
-            report(f"tables that are being copied from other nodes: {len(missing)}")
+            report(f"tables being copied from other nodes: {len(missing)}")
             await asyncio.sleep(copies_poll_s)
 
     async def catch_up(self) -> bool:
-        """Wait until this node has all that was committed when the call began, up to a time limit.
+        """Wait, up to a time limit, until this node has applied everything committed so far.
 
-        A start goes back to checkpoints, so that clients could miss what they have read before.
-        Returns False if this node may still lack something.
+        A restart rolls tables back to their checkpoints, so without this wait clients could miss
+        data that they have already read. Returns False if this node may still be behind.
         """
         catalogue = self._tables.catalogue
         try:
-            if not catalogue.applied:  # clients would be told that there are no tables
+            if not catalogue.applied:  # otherwise clients would see no tables at all
                 await self._driver.catch_up(catalogue)
             async with asyncio.timeout(limits.catch_up_s_max):
                 await self._driver.catch_up(catalogue)
@@ -172,16 +174,16 @@ class Peers:
         return True
 
     async def copy_tables(self, client: str = "", only: bytes = b"") -> None:
-        """Replace this node's data of all tables, or of *only* one, with copies from other nodes.
+        """Replace this node's replicas of all tables, or of *only* one, from other nodes.
 
-        Each table stays readable and writable until its complete copy replaces it. The log names
-        *client*. Raises Unavailable if there is no other node. A cancelled call doesn't stop the
-        copies.
+        Each table stays readable and writable until a complete snapshot replaces it. *client* is
+        logged. Raises Unavailable if no other node is available. Cancelling the call does not stop
+        the transfers.
         """
         if self.fetcher is None or not self._driver.leaders.get(META_GROUP)[1]:
-            raise Unavailable("no other node is there to copy tables from")
+            raise Unavailable("no other node is available to copy tables from")
         what = table_name(only) if only else "all tables"
-        log.info("%s has %s copied anew from other nodes", client_name(client), what)
+        log.info("%s requested a new copy of %s from other nodes", client_name(client), what)
         tables = {**self._tables.intact, **self._tables.damaged}
         replicas = [one for name, one in tables.items() if name == only or not only]
         await asyncio.gather(*[asyncio.shield(self._copy(one)) for one in replicas])
@@ -193,12 +195,12 @@ class Peers:
         return task
 
     def _replace_damaged(self, replica: Replica) -> None:
-        """Replace a damaged table with a copy from another node, if there is one."""
+        """Replace a damaged table with a snapshot from another node, if there is one."""
         if not self.is_alone:
             self._copy(replica)
 
     def transfer(self, node: int, table: bytes = b"") -> int:
-        """Transfer one table, or all, to the leader *node*; return how many transfers began."""
+        """Transfer leadership of one table, or all, to *node*; return how many transfers began."""
         tables = self._tables.intact
         replicas = [tables[table]] if table in tables else tables.values()
         moving = [one for one in replicas if one.core.leader != node]

@@ -1,4 +1,4 @@
-"""The state of a node for operators: its tables, its lag, and failures of its storage."""
+"""Reports the state of a node to operators: its tables, its lag, and storage failures."""
 
 from collections import Counter
 from typing import NamedTuple
@@ -12,14 +12,14 @@ from regatta.storage.opening import Stores
 from regatta.tables.engine.local_tables import Tables
 from regatta.tables.engine.peer_messages import Peers
 
-lagging_named_max = 3  # tables that /readyz names
+lagging_named_max = 3  # maximum number of tables that /readyz names
 
 
 class TableFigures(NamedTuple):
     """The state of a table on this node."""
 
     name: bytes
-    log_bytes: int  # as estimated
+    log_bytes: int  # an estimate
     data_bytes: int
     key_count: int
     leader: int  # 0 if none is known
@@ -33,17 +33,17 @@ class EngineStatus:
     """Reads the state of the engine, from any thread."""
 
     def __init__(self, stores: Stores, driver: Driver, tables: Tables, peers: Peers) -> None:
-        """Read the state of these parts; none of them is changed."""
+        """Keep references to the engine's components, which are only read."""
         self._stores, self._driver, self._tables, self._peers = stores, driver, tables, peers
 
     @property
     def writers(self) -> dict[str, BatchWriter]:
-        """Return the storage threads by the name of their environment, log and data."""
+        """The storage threads, by the name of their environment (log or data)."""
         return self._driver.storage.writers
 
     @property
     def failure(self) -> str:
-        """Why storage has failed for good; empty while it has not."""
+        """Why storage has failed permanently; empty if it has not."""
         return self._driver.storage.failure
 
     @property
@@ -53,42 +53,42 @@ class EngineStatus:
 
     @property
     def pending(self) -> tuple[int, int]:
-        """Number and bytes of the writes that are not answered yet."""
+        """The number and total size of the writes that are waiting for a response."""
         backlog = self._driver.backlog
         return backlog.count, backlog.bytes
 
     @property
     def pieces(self) -> tuple[int, int, int]:
-        """How many pieces of tables were sent to other nodes, refused to them, and received."""
+        """The numbers of snapshot chunks sent, requested but not sent, and received."""
         sender, fetcher = self._peers.sender, self._peers.fetcher
         return sender.sent_count, sender.failed_count, fetcher.received_count if fetcher else 0
 
     @property
     def age_s(self) -> float:
-        """How old this node's data may be, of the table that lags most behind other nodes."""
+        """How stale this node's data may be, for the table that lags the most."""
         return self._driver.age_s
 
     @property
     def lag(self) -> str:
-        """Why clients should use another node, such as tables that lag here; else empty."""
+        """Why clients should use another node, such as lagging tables; empty if they need not."""
         reconciler, leaders = self._peers.reconciler, self._driver.leaders
         if reconciler is not None and reconciler.is_leaving:
             return f"node {reconciler.own.id} is leaving the cluster"
         if reconciler is not None and reconciler.write_problem:
-            return f"this node takes no writes, and others do: {reconciler.write_problem}"
+            return f"this node cannot accept writes, but others can: {reconciler.write_problem}"
         if not leaders.get(META_GROUP)[1]:
-            return "no leader is known of the catalogue: are most nodes up, and can they connect?"
+            return "the catalogue has no known leader: check that most nodes are up and connected"
         replicas = self._tables.intact.copy()
         if leaderless := [name for name, one in replicas.items() if not leaders.get(one.id)[1]]:
-            return f"without a leader: {some_of(leaderless)}"
+            return f"no leader for {some_of(leaderless)}"
         lag_max = limits.ready_lag_entries_max
         late = [
             name for name, one in replicas.items() if one.core.committed > one.applied + lag_max
         ]
         if late:
-            return f"behind other nodes: {some_of(late)}"
+            return f"lagging behind other nodes: {some_of(late)}"
         copied = self._peers.fetcher.count if self._peers.fetcher is not None else 0
-        return f"tables that are being copied from other nodes: {copied}" if copied else ""
+        return f"tables being copied from other nodes: {copied}" if copied else ""
 
     def replica(self, group: int) -> Replica | None:
         """Return this node's replica of a group, None if it has none."""

@@ -1,4 +1,4 @@
-"""Deletes pairs when their deadlines have passed, through the logs of their tables."""
+"""Deletes expired keys through the logs of their tables."""
 
 from regatta.tables.expiry.expirer import Expirer
 

@@ -1,4 +1,8 @@
-"""Decides which pairs expire when, by what a node knows. It has no clock and does no I/O."""
+"""Decides when keys expire, from one node's view of the cluster. Reads no clock, does no I/O.
+
+Clients cannot renew keys during an outage. The table's leader compensates for ("makes up for") an
+outage by extending expiry times before it deletes anything.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
@@ -6,63 +10,63 @@ from typing import NamedTuple
 from regatta.tables.expiry.clock_check import ClockCheck
 from regatta.tables.expiry.outages import Outage, Uptime, detection_ms
 
-beat_ms = 250  # between two beats
-standstill_ms = 1000  # without a beat: this process stood still, or the time has jumped
-# The clocks of two nodes differ by the time that a message takes: nothing expires before this has
-# passed, too.
+beat_ms = 250  # interval between beats
+standstill_ms = 1000  # a longer gap between beats means that the process paused or the time jumped
+# The clocks of two nodes differ by the latency of a message, so keys expire only this long after
+# their expiry time.
 tolerance_ms = 200
-# After a start, tables may yet get entries from before it. After an outage, another leader has made
-# up for it by then.
+# How long after a start tables may still receive entries from before it. Also how long after an
+# outage another leader is assumed to have compensated for it.
 settle_ms = 5000
 
 
 class ClusterView(NamedTuple):
-    """What a node knows of itself and the others."""
+    """A node's view of itself and the other nodes."""
 
     node: int
-    reachable: Collection[int]  # nodes, with this one
+    reachable: Collection[int]  # node ids, including this node
     node_count: int
-    ahead_ms: int  # the cluster's time, of this machine's clock
-    is_sure: bool  # of the cluster's time
+    ahead_ms: int  # how far the cluster time is ahead of the system clock
+    is_sure: bool  # the node can rely on its cluster time
     made_up_ms: Mapping[int, int]  # `led_made_up_ms` of the other nodes
 
     @property
     def has_majority(self) -> bool:
-        """Whether this node reaches most nodes."""
+        """Whether this node can reach a majority of the nodes."""
         return 2 * len(self.reachable) > self.node_count
 
 
 class Deadlines(NamedTuple):
-    """What a node knows of a table whose pairs have deadlines."""
+    """A node's view of a table that has keys with expiry times."""
 
-    first_ms: int  # the earliest one
+    first_ms: int  # the earliest expiry time
     leader: int  # 0 if none is known
 
 
 class ExpiryJob(NamedTuple):
-    """What the leader of a table is to do now."""
+    """Expiry work for the leader of a table."""
 
     group: int
-    outage: Outage | None  # to be made up for first
-    until_ms: int  # the last deadline that is due; 0 if nothing may expire
+    outage: Outage | None  # must be compensated for first
+    until_ms: int  # keys with expiry times up to this are due; 0 if nothing may expire
 
 
 class Table:
-    """What a node has seen of a table."""
+    """The expiry state that a node tracks for one table."""
 
     def __init__(self, alive_ms: int, now_ms: int) -> None:
         self.uptime = Uptime(alive_ms)
-        self.first_ms, self.clean_ms = 0, now_ms  # when nothing was due the last time
-        self.leads = False  # this node
-        self.is_busy = False  # with a job
-        self._leader = 0  # the last one that could be reached
+        self.first_ms, self.clean_ms = 0, now_ms  # clean_ms: the last time when no key was due
+        self.leads = False  # this node is the leader
+        self.is_busy = False  # a job is running
+        self._leader = 0  # the last leader that was reachable
 
     def note(self, found: Deadlines, cluster: ClusterView, now_ms: int, *, runs: bool) -> None:
-        """Note what was found; *runs* says that this process has run since the last time."""
+        """Record an observation; *runs* means that the process has not paused since the last."""
         self.first_ms, leader = found
         self.leads = leader == cluster.node
         is_alive = cluster.has_majority and leader in cluster.reachable
-        # Nobody can tell how long a change of leader took, if it was over between two looks.
+        # If the leader changed between two checks, it is unknown how long the change took.
         is_same = self._leader in (0, leader)
         self.uptime.note(now_ms, is_alive=is_alive, goes_on=runs and is_same)
         if is_alive:
@@ -73,9 +77,10 @@ class Table:
             self.clean_ms = now_ms
 
     def _leave_outage(self, now_ms: int, told_ms: int) -> None:
-        """Forget what the leader has made up for, or never had: this node alone may have been away.
+        """Drop the part of an outage that the leader has compensated for or did not experience.
 
-        A leader may tell a time at which it had lost its majority, and not noticed yet.
+        The outage may have affected only this node. *told_ms* is reduced by the detection time,
+        because the leader may have lost its majority by then without noticing.
         """
         outage, told_ms = self.uptime.outage, told_ms - detection_ms
         if outage is None:
@@ -87,20 +92,20 @@ class Table:
 
 
 def made_up_ms(tables: Iterable[Table]) -> int:
-    """Return up to when nothing is yet to be made up for in any of the tables; 0 without one."""
+    """Return the time up to which no table has an uncompensated outage; 0 without tables."""
     return min((table.uptime.made_up_ms for table in tables), default=0)
 
 
 class Decisions:
-    """The decisions of one node. All times are the cluster's, but for `ahead_ms`."""
+    """The expiry decisions of one node. All times except `ahead_ms` are in cluster time."""
 
     def __init__(self, alive_ms: int | None) -> None:
-        """*alive_ms* is when this node was alive before: 0 if unknown, None for a new node."""
+        """*alive_ms* is when this node was last alive: 0 if unknown, None for a new node."""
         self.tables: dict[int, Table] = {}  # by group
         self.check = ClockCheck()
         self._before_ms = alive_ms
         # When this node was last known to be alive, for the next start; 0 if that is unknown.
-        # What is yet to be made up for must not be forgotten.
+        # It does not advance past an uncompensated outage, so that a restart does not lose one.
         self.alive_ms = alive_ms or 0
         self.has_caught_up = False  # the tables have all entries from before the start
         self._beat_ms = 0
@@ -109,7 +114,7 @@ class Decisions:
         self._settled_ms: int | None = None  # when tables will have all entries from before a start
 
     def beat(self, now_ms: int) -> None:
-        """Note that this process runs; to be called every `beat_ms`."""
+        """Record that this process is running. Call it every `beat_ms`."""
         if not 0 <= now_ms - self._beat_ms <= standstill_ms:
             self._runs_since_ms = now_ms
         self._beat_ms = now_ms
@@ -117,7 +122,7 @@ class Decisions:
     def look(
         self, now_ms: int, cluster: ClusterView, found: Mapping[int, Deadlines]
     ) -> list[ExpiryJob]:
-        """Return what is to be done now in the tables that this node leads."""
+        """Return the jobs that are due in the tables that this node leads."""
         if self._settled_ms is None and cluster.has_majority:
             self._settled_ms = now_ms + (settle_ms if cluster.node_count > 1 else 0)
         runs = self._runs_since_ms <= self._looked_ms <= now_ms
@@ -127,7 +132,7 @@ class Decisions:
             table.note(found[group], cluster, now_ms, runs=runs)
         self._looked_ms = now_ms
         if self.has_caught_up:
-            self._before_ms = None  # further deadlines are new ones
+            self._before_ms = None  # any further expiry times were set after the start
         if self.tables:
             self.alive_ms = made_up_ms(self.tables.values())
         elif cluster.has_majority and self._before_ms is None:
@@ -140,7 +145,7 @@ class Decisions:
         return [job for group in led if (job := self._job(group, until_ms))]
 
     def _alive_ms_of_new(self, now_ms: int) -> int:
-        """Return when a table that wasn't there at the last look could be written to."""
+        """Return when a table that was not seen at the last check was last writable."""
         is_settled = self._settled_ms is not None and now_ms > self._settled_ms
         return now_ms if self._before_ms is None or is_settled else self._before_ms
 
@@ -154,12 +159,12 @@ class Decisions:
         return ExpiryJob(group, outage, until_ms)
 
     def holds(self, job: ExpiryJob) -> bool:
-        """Return whether pairs could be renewed since a job was given, as far as is known."""
+        """Return whether a job is still valid: no new outage was seen since it was issued."""
         table = self.tables.get(job.group)
         return table is not None and table.uptime.is_alive and table.uptime.outage == job.outage
 
     def end(self, job: ExpiryJob, *, is_done: bool) -> None:
-        """Note the end of a job, which is tried again unless it *is done*."""
+        """Record the end of a job. It is retried unless *is_done* is set."""
         table = self.tables.get(job.group)
         if table is None:
             return
@@ -171,10 +176,10 @@ class Decisions:
 
     @property
     def led_made_up_ms(self) -> int:
-        """Up to when nothing is yet to be made up for in the tables that this node leads, or 0."""
+        """The time up to which the tables led by this node have no uncompensated outage, or 0."""
         return made_up_ms(table for table in self.tables.values() if table.leads)
 
     def late_ms(self, now_ms: int) -> int:
-        """Return for how long pairs have been due in the tables that this node leads."""
+        """Return how long expiry is overdue in the tables that this node leads."""
         led = [table for table in self.tables.values() if table.leads]
         return max([0, *(now_ms - max(one.first_ms, one.clean_ms) for one in led)])

@@ -1,4 +1,4 @@
-"""Deletes what is due in one table, through its log."""
+"""Deletes the expired keys of one table through its log."""
 
 from collections.abc import Iterator
 from typing import Protocol
@@ -7,32 +7,32 @@ from regatta.pb.mvcc_pb2 import Command, KeyValue
 from regatta.tables.expiry.decisions import Decisions, ExpiryJob
 from regatta.tables.expiry.outages import Outage
 
-Due = list[tuple[int, bytes]]  # deadlines with their keys, in this order
+Due = list[tuple[int, bytes]]  # expiry times with their keys, sorted
 
 
 class LedTable(Protocol):
-    """A table, as the node that leads it sees it."""
+    """A table as seen by its leader."""
 
     @property
     def leads(self) -> bool:
-        """Whether this node still leads it, as far as it knows."""
+        """Whether this node is still the leader, as far as it knows."""
 
     async def confirm(self) -> None:
-        """Return once a majority follows the leader, and this node has all that it answered."""
+        """Wait until a majority confirms the leader, and all acknowledged writes are applied."""
 
     def due(self, until_ms: int) -> Due:
-        """Return the first deadlines up to a time, as many as one entry may delete."""
+        """Return the earliest keys that expire by *until_ms*, as many as one entry may delete."""
 
     def steps(self, outage: Outage) -> Iterator[Due]:
-        """Yield the deadlines that an outage moves, as they are now, some at a time."""
+        """Yield, in batches, the keys that an outage extends, with their current expiry times."""
 
     async def propose(self, command: Command) -> None:
-        """Return once a command is applied."""
+        """Propose a command, and wait until it is applied."""
 
 
 async def expire(log: LedTable, decisions: Decisions, job: ExpiryJob) -> bool:
-    """Do a job; return False if it has to be decided anew."""
-    # This may take long, and others may lead meanwhile, or nobody.
+    """Run a job; return False if the decision is outdated and must be made again."""
+    # Confirming may take a long time, during which the table may change or lose its leader.
     await log.confirm()
     if not (log.leads and decisions.holds(job)):
         return False
@@ -46,6 +46,6 @@ async def expire(log: LedTable, decisions: Decisions, job: ExpiryJob) -> bool:
 
 
 def renewal(due: Due, outage: Outage) -> Command:
-    """Return the command that gives pairs their deadlines after an outage."""
+    """Return the command that extends the expiry times of keys after an outage."""
     batch = [KeyValue(key=key, deadline_ms=outage.moved(time_ms)) for time_ms, key in due]
     return Command(type=Command.TOUCH_BATCH, batch=batch)

@@ -1,4 +1,4 @@
-"""Has pairs deleted whose deadlines have passed, in the tables that this node leads."""
+"""Deletes expired keys in the tables that this node leads."""
 
 import asyncio
 import logging
@@ -24,32 +24,32 @@ from regatta.tables.expiry.rate_limit import Pace
 
 log = logging.getLogger("regatta.expiry")
 
-share_max = 0.02  # of the event loop's time, for looking
+share_max = 0.02  # share of the event loop's time spent checking for expired keys
 step_max = limits.expiry_step_pairs_max, limits.expiry_step_bytes_max
 
 
 class TableLog:
-    """The log and the deadlines of a table."""
+    """Gives expiry access to a table's log and expiry index."""
 
     def __init__(
         self, driver: Driver, data: Environment, pace: Pace, replica: Replica, table_id: int
     ) -> None:
         self._driver, self._data, self._pace = driver, data, pace
         self._replica, self._table_id = replica, table_id
-        self.counts = Counter[int]()  # of pairs that expired or were renewed, by type of command
+        self.counts = Counter[int]()  # number of expired or renewed keys, by command type
 
     @property
     def leads(self) -> bool:
-        """Whether this node leads it."""
+        """Whether this node leads the table."""
         return self._replica.leads
 
     async def confirm(self) -> None:
-        """Wait for a majority that follows this node."""
+        """Wait until a majority confirms the leader."""
         async with asyncio.timeout(limits.write_timeout_s):
             await self._driver.wait_until_latest(self._replica)
 
     def due(self, until_ms: int) -> Due:
-        """Return the first deadlines up to a time."""
+        """Return the earliest keys that expire by *until_ms*."""
         most = self._pace.step_pairs(), limits.expiry_step_bytes_max
         with ReadSnapshot(self._data) as snapshot:
             due = due_keys(snapshot, self._table_id, until_ms, *most)
@@ -57,17 +57,17 @@ class TableLog:
         return due
 
     def steps(self, outage: Outage) -> Iterator[Due]:
-        """Yield the deadlines that an outage moves, as they were before the first was moved."""
+        """Yield the keys that an outage extends, with their expiry times before any extension."""
         with ReadSnapshot(self._data) as snapshot:
             if snapshot.table_meta(self._replica.id).role == TableRole.KAFKA:
-                return  # nobody renews the records of a topic
+                return  # keys from Kafka are never renewed
             after = outage.begin_ms, b""
             while due := due_keys(snapshot, self._table_id, outage.last_ms, *step_max, after=after):
                 yield due
                 after = due[-1]
 
     async def propose(self, command: Command) -> None:
-        """Return once a command is applied, and it is time for the next one."""
+        """Propose a command, wait until it is applied, then pause for the rate limit."""
         encoded = command.SerializeToString()
         async with asyncio.timeout(limits.write_timeout_s):
             applied = await self._driver.propose(
@@ -78,12 +78,12 @@ class TableLog:
 
 
 class Expirer:
-    """Looks for deadlines that have passed. Its methods belong to the event loop's thread."""
+    """Finds and deletes expired keys. Call its methods on the event loop's thread."""
 
     def __init__(
         self, driver: Driver, data: Environment, node: int, is_followed: Callable[[int], bool]
     ) -> None:
-        """*is_followed* returns whether the pairs of a group expire in another cluster."""
+        """*is_followed* returns whether a group's keys are expired by a leader cluster instead."""
         self._driver, self._data, self._node, self._is_followed = driver, data, node, is_followed
         self._time = driver.cluster_time
         self._file = AliveFile(data.path)
@@ -94,15 +94,15 @@ class Expirer:
             is_new = alive is None and not first_deadlines(snapshot)
         self.decisions = Decisions(None if is_new else alive.time_ms if alive else 0)
         self._pace = Pace(lambda: (clock.monotonic(), driver.storage.machine.queued, count_added()))
-        self._problem = ""  # why the last look failed
-        self._passes_over = False  # TTL keys of a followed or staged table, which may go live
-        self._added = -1  # deadlines that were added up to the last look
+        self._problem = ""  # why the last check failed
+        self._passes_over = False  # skipped TTL keys of a followed or staged table that may go live
+        self._added = -1  # number of expiry times added as of the last check
         self._wanted = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         self.expired_count = 0
 
     def start(self, loop: asyncio.AbstractEventLoop) -> None:
-        """Look for deadlines from now on."""
+        """Start checking for expired keys."""
         self._begin(loop, self._run())
 
     def _begin(self, loop: asyncio.AbstractEventLoop, work: Coroutine[None, None, None]) -> None:
@@ -111,7 +111,7 @@ class Expirer:
         task.add_done_callback(self._tasks.discard)
 
     async def close(self) -> None:
-        """Stop, and note that this node was alive until now."""
+        """Stop, and record that this node was alive until now."""
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()
@@ -120,7 +120,7 @@ class Expirer:
             self._file.write(self._alive())
 
     def note_caught_up(self) -> None:
-        """Note that the tables have all entries from before the start."""
+        """Record that the tables have all entries from before the start."""
         self.decisions.has_caught_up = True
         if self._time.clock.is_set:
             self.decisions.beat(now_ms := self._time.clock.time_ms)
@@ -128,13 +128,13 @@ class Expirer:
         self._wanted.set()
 
     def look_soon(self) -> None:
-        """Look again if there may be new deadlines; to be called when entries were applied."""
+        """Schedule a check if there may be new expiry times. Call it after applying entries."""
         if self._added != count_added() or self._passes_over:
             self._wanted.set()
 
     @property
     def late_ms(self) -> int:
-        """For how long pairs have been due in the tables that this node leads."""
+        """How long expiry is overdue in the tables that this node leads."""
         return self.decisions.late_ms(self._time.clock.time_ms) if self._time.clock.is_set else 0
 
     async def _run(self) -> None:
@@ -154,7 +154,7 @@ class Expirer:
             await asyncio.sleep(beat_ms / 1000)
 
     def _look(self, loop: asyncio.AbstractEventLoop, now_ms: int) -> bool:
-        """Look at the deadlines, and begin what is due; return whether that was possible."""
+        """Check the expiry times and start the jobs that are due; return False on a read error."""
         self._added = count_added()
         self._wanted.clear()
         try:
@@ -163,7 +163,7 @@ class Expirer:
         except RegattaError as error:
             if str(error) != self._problem:
                 self._problem = str(error)
-                log.warning("no pair expires, as deadlines can't be read: %s", error)
+                log.warning("expiry is suspended: cannot read expiry times: %s", error)
             return False
         self._problem = ""
         replicas = self._driver.handler.by_group
@@ -197,7 +197,7 @@ class Expirer:
     async def _do(self, table_log: TableLog, job: ExpiryJob) -> None:
         is_done = False
         try:
-            with suppress(RegattaError, TimeoutError):  # the next look tries again
+            with suppress(RegattaError, TimeoutError):  # the next check retries
                 is_done = await expire(table_log, self.decisions, job)
         finally:
             self.decisions.end(job, is_done=is_done)
@@ -205,6 +205,6 @@ class Expirer:
         moved_count = table_log.counts[Command.TOUCH_BATCH]
         if job.outage is not None and moved_count:
             log.info(
-                "group %d: pairs could not be renewed for %s: %d of them have more time now",
+                "group %d: keys could not be renewed for %s: extended the expiry time of %d keys",
                 *(job.group, job.outage, moved_count),
             )

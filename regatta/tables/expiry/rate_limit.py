@@ -1,33 +1,33 @@
-"""Limits how fast pairs expire while clients write: those would wait for large steps."""
+"""Limits the rate of expiry while clients are writing, since large steps would delay them."""
 
 from collections.abc import Callable
 
 from regatta.base import limits
 
 step_pairs_min = 32  # smaller steps would fill the log
-quiet_s = 2.0  # after the last write of a client, until steps are large again
+quiet_s = 2.0  # time after the last client write until steps are large again
 
 
 class Pace:
-    """Counts how many pairs may expire now, in all tables of a node.
+    """Tracks how many keys may expire now, across all tables of a node.
 
-    Each new deadline allows for one more, so that expiry keeps up with any writer.
+    Each new expiry time allows one more key, so that expiry keeps up with any writer.
     """
 
     def __init__(self, counts: Callable[[], tuple[float, int, int]]) -> None:
-        """*counts* returns the time, and how many log entries and deadlines there have been."""
+        """*counts* returns the time and the total numbers of log entries and expiry times."""
         self._counts = counts
         self._allowed = 0.0
         self._noted_s, self._entries, self._deadlines = counts()
         self._written_s = self._noted_s - quiet_s
 
     def step_pairs(self) -> int:
-        """Return how many pairs the next step may delete."""
+        """Return how many keys the next step may delete."""
         self._note()
         return max(int(self._allowed), step_pairs_min)
 
     def take(self, pairs: int) -> None:
-        """Note a step, unless it has no pairs; its entry will not be that of a client."""
+        """Record a step that deletes *pairs* keys. Its entry does not count as a client write."""
         self._allowed -= pairs
         self._entries += pairs > 0
 

@@ -1,4 +1,7 @@
-"""What changed in a table since one of its revisions, and waiting for further changes."""
+"""Reads the changes to a table since a revision, and waits for further changes.
+
+The source of the compiled modules is in the same directory under ext/: ext/regatta/tables/history.
+"""
 
 from regatta.tables.history._entries import read_entries
 from regatta.tables.history.reading import ReadCursor, check_known, next_part, pairs_from

@@ -14,15 +14,15 @@ def encode_changes(
     incarnation: bytes = b"",
     resumed: tuple[int, int] = (0, 0),
 ) -> tuple[list[bytes], int, int]:
-    """Return what *entries* changed in the selected keys, as encoded WatchResponses.
+    """Return the changes that *entries* made to the selected keys, as encoded WatchResponses.
 
-    There is none if they changed nothing. The last entry's index and revision follow. *snapshot* is
-    not older than the entries, and has their outcomes. With *newest_only*, a response omits changes
-    that its own complete revisions overwrite. Of a table that follows another cluster, the reader
-    has all up to *leader_revision*.
+    The list is empty if nothing changed. Also returns the index and revision of the last entry.
+    *snapshot* must not be older than the entries, and must have their outcomes. With *newest_only*,
+    a response omits changes that are overwritten by complete revisions in the same response. For a
+    followed table, *leader_revision* is the revision that the reader has reached.
 
-    With an *incarnation*, the responses have resume tokens. *resumed* is a revision, and how many
-    of its selected changes the reader already has. Raises DataLoss if an outcome or a page is
+    With an *incarnation*, the responses have resume tokens. *resumed* is a revision and the number
+    of its selected changes that the reader already has. Raises DataLoss if an outcome or a page is
     damaged.
     """
 
@@ -41,8 +41,8 @@ def read_changes(
     incarnation: bytes = b"",
     resumed: tuple[int, int] = (0, 0),
 ) -> tuple[list[bytes], int, int]:
-    """Return the same of the entries after an index.
+    """Return the same as `encode_changes`, for the stored entries after the index *after*.
 
-    They are those up to the state *table*, or the first ones that have *bytes_max* bytes or fill a
-    response. Raises OutOfRange if one has just left the log.
+    Reads up to the applied index of *table*, but stops after *bytes_max* bytes or a full response.
+    Raises OutOfRange if an entry has been compacted.
     """

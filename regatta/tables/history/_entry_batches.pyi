@@ -11,21 +11,21 @@ def encode_batches(
     revision_offset: int = 0,
     last: int = ...,
 ) -> list[tuple[bytes, int, int]]:
-    """Return the revisions *after* one and up to *last*, as the `sequence` of commands.
+    """Return the revisions after *after* and up to *last*, encoded as `sequence` fields.
 
-    Each batch comes with its last revision and the checksum of that. It ends behind a write to a
-    range, which may take long. *snapshot* has the outcomes of the *entries*; those of a table that
-    *is followed* contain the entries of another cluster.
+    Each batch comes with its last revision and that revision's checksum. A batch ends after a range
+    write, which may be slow to apply. *snapshot* must have the outcomes of the *entries*. If
+    *is_followed* is set, the entries contain the entries of the leader cluster.
     """
 
 def first_batch(snapshot: ReadSnapshot, group: int, entries: list[Entry]) -> tuple[int, int] | None:
-    """Return the index of the first entry that applied some of another cluster, or None.
+    """Return the index of the first entry that applied a replicated batch, or None.
 
-    The revision that the table had before it follows.
+    The index is paired with the table's revision before that entry.
     """
 
 def is_complete(message: bytes) -> bool:
-    """Return whether a message consists of whole fields, so that others can be appended."""
+    """Return whether a message consists of complete fields, so that more can be appended."""
 
 def unknown_type(entries: bytes) -> int | None:
     """Return the first command type in a batch that this version doesn't know, or None."""

@@ -1,4 +1,4 @@
-"""Reads the log entries of a table for a cluster that follows it."""
+"""Reads the log entries of a table for a follower cluster."""
 
 from typing import NamedTuple
 
@@ -13,31 +13,31 @@ from regatta.tables.history.revisions import RevisionMap, history_begin, next_ba
 
 
 class Parted(OutOfRange):
-    """A reader has a revision that was lost when a follower was promoted."""
+    """The reader has diverged: it has a revision that was lost in a promotion or a recovery."""
 
 
 class EntryBatch(NamedTuple):
     """Log entries of a table with their outcomes."""
 
-    entries: bytes  # an encoded Command with nothing but `sequence`
-    previous: int  # the revision before the first one
-    revision: int  # of the last one
-    checksum: int  # of the last one
+    entries: bytes  # an encoded Command with only `sequence` set
+    previous: int  # the revision before the first entry
+    revision: int  # revision of the last entry
+    checksum: int  # checksum of the last entry
 
 
 class BatchCursor:
-    """How far a follower has a table's log. Its methods belong to the event loop's thread."""
+    """A follower cluster's position in a table's log. Use it on the event loop's thread."""
 
     def __init__(
         self, snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
     ) -> None:
-        """Begin after a revision that the table has. Raises OutOfRange if that is too old."""
+        """Start after *revision*, which the table must have. Raises OutOfRange if it is too old."""
         self._replica, self._table, self.revision = replica, table, revision
         self.index = RevisionMap(table).index_of(snapshot, replica, revision)
-        self._is_foreign = True  # until it is known that the next entries are not
+        self._is_foreign = True  # until the next entries are known to be local writes
 
     def read(self, snapshot: ReadSnapshot, last_index: int, last: int = 2**63) -> list[EntryBatch]:
-        """Return some batches up to an index that *snapshot* has, and up to the revision *last*.
+        """Return the next batches, up to *last_index* in *snapshot* and the revision *last*.
 
         Raises OutOfRange if the entries are no longer known.
         """
@@ -66,15 +66,15 @@ class BatchCursor:
 def check_not_parted(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
 ) -> None:
-    """Raise Parted if a promotion has skipped a revision below the table's newest one.
+    """Raise Parted if *revision* was skipped by a promotion or a recovery.
 
-    Raises OutOfRange if the log no longer tells.
+    Raises OutOfRange if the log no longer has the entries that are needed to check this.
     """
     revisions = RevisionMap(table)
     if revision >= revisions.floor:
         return
-    shared = min(revision, revisions.upstream_revision)  # the last one that both have
-    if block_of(revision) < block_of(revisions.upstream_revision):  # it followed a promotion
+    shared = min(revision, revisions.upstream_revision)  # the last revision that both sides have
+    if block_of(revision) < block_of(revisions.upstream_revision):  # upstream was promoted, too
         index = revisions.index_of(snapshot, replica, revision)
         if found := next_batch(snapshot, replica, index, index + 1):
             cursor = BatchCursor(snapshot, replica, table, found[1])
@@ -83,15 +83,14 @@ def check_not_parted(
     if shared < revision:
         promotion = table.meta.promotion
         is_recovery = promotion is not None and promotion.is_recovery
-        cause = "a node was recovered" if is_recovery else "a follower was promoted"
+        cause = "a node was recovered" if is_recovery else "a follower cluster was promoted"
         raise Parted(
-            f"{cause} that had revision {shared}: "
-            f"the changes from there to revision {revision} are lost"
+            f"{cause} at revision {shared}: the changes from there to revision {revision} are lost"
         )
 
 
 def checksum_of(snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int) -> int:
-    """Return the checksum of the entry of a revision that the table has, 0 if it isn't known."""
+    """Return the checksum of the entry for one of the table's revisions, or 0 if it is unknown."""
     upstream = table.meta.upstream
     if upstream is not None and upstream.revision == revision:
         return upstream.checksum

@@ -1,4 +1,4 @@
-"""The ids of clusters, and the revisions that a cluster has for itself once it is promoted.
+"""Cluster ids, and the blocks of revisions that clusters use after a promotion.
 
 A promoted cluster takes the id of the one that it replaces, with the next epoch.
 """
@@ -6,10 +6,10 @@ A promoted cluster takes the id of the one that it replaces, with the next epoch
 import secrets
 import struct
 
-# What all epochs have in common, the epoch, and what tells two promotions to one epoch apart.
+# A prefix shared by all epochs, the epoch, and random bytes that distinguish promotions to it.
 CLUSTER_ID = struct.Struct(">12sH2s")
-# A follower's log begins at a multiple of this, above the revisions of its leader. So its indexes
-# can become revisions, and these still only grow.
+# A follower cluster's log begins at a multiple of this, above the leader cluster's revisions. After
+# a promotion its log indexes become revisions, so revisions keep increasing.
 REVISION_BLOCK = 10**13
 
 
@@ -19,18 +19,18 @@ def first_id() -> bytes:
 
 
 def next_id(replaced: bytes) -> bytes:
-    """Return the id for a cluster that takes the place of another one."""
+    """Return the id for a cluster that replaces the cluster with the id *replaced*."""
     common, epoch, _ = CLUSTER_ID.unpack(replaced)
     return CLUSTER_ID.pack(common, epoch + 1, secrets.token_bytes(2))
 
 
 def epoch_of(cluster: bytes) -> int:
-    """Return how many promotions have led to an id; 0 for what is no id."""
+    """Return the number of promotions that led to a cluster id; 0 for an invalid id."""
     return CLUSTER_ID.unpack(cluster)[1] if len(cluster) == CLUSTER_ID.size else 0
 
 
 def replaces(new: bytes, old: bytes) -> bool:
-    """Return whether one cluster was promoted in the place of another one, or of its successors."""
+    """Return whether cluster *new* was promoted to replace *old* or one of its successors."""
     return new[:12] == old[:12] and epoch_of(new) > epoch_of(old)
 
 
@@ -40,8 +40,8 @@ def block_of(revision: int) -> int:
 
 
 def log_base(revision: int, depth: int) -> int:
-    """Return the index before the log of a follower that is *depth* clusters below the origin.
+    """Return the index after which a follower cluster's log begins, *depth* levels below the root.
 
-    Each level has a block of its own, so that it can still be promoted after a level above it.
+    Each level has its own block, so that it can still be promoted after a level above it was.
     """
     return (block_of(revision) + depth) * REVISION_BLOCK

@@ -1,7 +1,7 @@
-"""What a reader of a table gets next: the changes since it last read, and then further pairs.
+"""Reads a table incrementally: first the changes since the previous read, then more keys.
 
-Each part is read from a snapshot of its own, so that none is kept in between, and any node can
-continue. Watches, copies and backups all read a table in this way.
+Each part is read from a new read snapshot, so no snapshot is held between parts and any node can
+continue. Watches, snapshot transfers and backups all read a table in this way.
 """
 
 import time
@@ -14,7 +14,7 @@ from regatta.base.errors import OutOfRange
 from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.storage import RaftLog, ReadSnapshot, TableState
 
-log_wait_s = 0.2  # the log's environment has entries a little later than its journal
+log_wait_s = 0.2  # entries reach the log's LMDB environment slightly after its journal
 
 Changes = TypeVar("Changes")
 
@@ -22,18 +22,18 @@ Changes = TypeVar("Changes")
 class ReadCursor(NamedTuple):
     """How much of a table a reader has."""
 
-    revision: int  # it has all changes up to this one; 0 before the first pairs
-    last_key: bytes | None  # of its pairs, b"" before the first; None once it has all
+    revision: int  # the reader has all changes up to this revision; 0 before the first keys
+    last_key: bytes | None  # the last key read; b"" before the first, None after all keys
 
 
 @dataclass(frozen=True, slots=True)
 class NextPart(Generic[Changes]):
-    """What a reader gets next."""
+    """The next part of a table for a reader."""
 
-    changes: Changes | None  # to the keys that it has, None if there are none
-    pairs: bytes | None  # behind them, None while changes are missing
-    has_more: bool  # further pairs follow
-    revision: int  # the reader has all changes up to this one then
+    changes: Changes | None  # changes to the keys that the reader has, or None
+    pairs: bytes | None  # the next key-value pairs; None until the reader has all changes
+    has_more: bool  # more keys follow
+    revision: int  # with this part, the reader has all changes up to this revision
 
 
 def next_part(
@@ -44,10 +44,11 @@ def next_part(
     changes_after: Callable[[int], tuple[Changes, int]],
     pairs_after: Callable[[bytes], tuple[bytes, bool]],
 ) -> NextPart[Changes]:
-    """Return what follows on *cursor*: changes, and once these are complete, further pairs.
+    """Return the part after *cursor*: changes and, once the reader has all of them, more keys.
 
-    *table* is its state in *snapshot*. *changes_after* encodes the changes after a revision, and
-    returns the last revision that it has read. *pairs_after* returns a page of pairs.
+    *table* is the table's state in *snapshot*. *changes_after* encodes the changes after a
+    revision, and returns the last revision that it read. *pairs_after* returns a page of key-value
+    pairs.
     """
     changes, revision = None, cursor.revision
     if 0 < revision < table.applied_index:
@@ -61,28 +62,28 @@ def next_part(
 
 
 def wait_for_log(log: RaftLog, table: TableState) -> None:
-    """Wait a moment until the log's environment has all entries that are applied in *table*."""
+    """Wait briefly until the log's LMDB environment has all entries applied in *table*."""
     deadline_s = clock.monotonic() + log_wait_s
     while log.last_index(table.group) < table.applied_index and clock.monotonic() < deadline_s:
         time.sleep(log_wait_s / 20)
 
 
 def check_known(index: int, begin: int) -> None:
-    """Raise OutOfRange if the entries up to *begin* don't tell what they did, and *index* is less.
+    """Raise OutOfRange if *index* is below *begin*, the index after which changes are retained.
 
-    See `ReadSnapshot.history`, and the compacted index of the log.
+    *begin* comes from `ReadSnapshot.history` and the compacted index of the log.
     """
     if index < begin:
         raise OutOfRange(
             f"since_revision: the changes after {index} are no longer known, the oldest is "
-            f"{begin + 1}: read the table anew, with state set"
+            f"{begin + 1}: read the table again, with state set"
         )
 
 
 def pairs_from(
     snapshot: ReadSnapshot, table: TableState, query: RangeRequest, field: int
 ) -> tuple[bytes, bool]:
-    """Return a page of a range's pairs, encoded as *field*, and whether more follow."""
+    """Return a page of key-value pairs in a range, encoded as *field*, and whether more follow."""
     scan = snapshot.scan(table.table_id, query, field)
     scan.finish_page()
     pairs, _, more = scan.take_page()

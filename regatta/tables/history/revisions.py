@@ -15,7 +15,7 @@ from regatta.tables.history.reading import check_known
 from regatta.tables.history.waiting import wait_for_revision
 
 ENDLESS = 1 << 63  # above all indexes and revisions
-probed_entries = 16  # that are read at once in the search for a revision
+probed_entries = 16  # entries read at once when searching for a revision
 
 
 class RevisionMap:
@@ -39,11 +39,11 @@ class RevisionMap:
             self.floor = promotion.floor or promotion.last_index
 
     def upstream_until(self, index: int) -> int:
-        """Return up to which index the entries after *index* are upstream ones, 0 if none is."""
+        """Return the last index of the upstream entries after *index*, or 0 if there are none."""
         return self.upstream_end if index < self.upstream_end else 0
 
     def index_of(self, snapshot: ReadSnapshot, replica: Replica, revision: int) -> int:
-        """Return the index after which the log has the changes after a revision of the table.
+        """Return the log index after which the changes since *revision* begin.
 
         Raises OutOfRange if they are no longer known.
         """
@@ -58,7 +58,7 @@ class RevisionMap:
         found = next_batch(snapshot, replica, low, high)
         check_known(revision, found[1] if found else self.upstream_revision)
         assert found is not None
-        low = found[0]  # of the last batch so far that begins at or before the revision
+        low = found[0]  # index of the last batch found that begins at or before the revision
         while low < high:
             middle = (low + high) // 2
             found = next_batch(snapshot, replica, middle, high)
@@ -73,11 +73,11 @@ def copied_revision(snapshot: ReadSnapshot, name: bytes) -> int:
 
 
 def readable(table: TableState | None) -> TableState:
-    """Return a table that clients can read. Raises NotFound, or Unavailable if it is awaited."""
+    """Return *table* if it is readable. Raises NotFound, or Unavailable during its initial copy."""
     if table is None:
         raise NotFound(TABLE_NOT_FOUND)
     if table.meta.is_awaited:
-        raise Unavailable("the table is being copied from the leader's cluster")
+        raise Unavailable("the table is being copied from the leader cluster")
     return table
 
 
@@ -93,8 +93,8 @@ async def wait_for_origin(data: Environment, replica: Replica, name: bytes, revi
 
 
 def history_begin(snapshot: ReadSnapshot, replica: Replica) -> int:
-    """Return the index after which the entries of a log tell what they changed."""
-    # The log is compacted before the outcomes are, so that the snapshot has all of them.
+    """Return the log index after which the changes made by entries are still known."""
+    # The log is compacted before the outcomes, so the snapshot has the outcome of every entry.
     return max(replica.log.compacted_index, snapshot.history(replica.id).changes_after)
 
 

@@ -1,4 +1,4 @@
-"""Calls that wait for the next changes of a table."""
+"""Waits for the next changes to a table."""
 
 import asyncio
 
@@ -7,9 +7,9 @@ from regatta.raft import Entry
 
 
 async def wait_for_revision(replica: Replica, revision: int) -> None:
-    """Return once *revision* of a table is applied; cancel it to give up.
+    """Wait until *revision* of a table is applied. There is no timeout; cancel it to stop waiting.
 
-    It also returns once the replica has stopped, or the table was deleted.
+    Also returns if the replica stops or the table is deleted.
     """
     if replica.done >= revision or replica.failure:
         return

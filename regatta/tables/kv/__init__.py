@@ -1,1 +1,4 @@
-"""Native handlers for reads and writes, and snapshots and threads for long reads."""
+"""Native handlers for reads and writes, and read snapshots and threads for long reads.
+
+The source of the compiled modules is in the same directory under ext/: ext/regatta/tables/kv.
+"""

@@ -11,11 +11,11 @@ from regatta.cluster.replica.replica import PendingRead
 from regatta.storage import BatchReader
 from regatta.tables.kv._permissions import Access
 
-PATHS: tuple[str, str, str]  # of the methods, in the order of their counts
+PATHS: tuple[str, str, str]  # method paths, in the order of their counters
 
 @final
 class SessionRead(PendingRead):
-    """A linearizable read of one key that waits for the leader's confirmation."""
+    """A linearizable single-key read that waits for the leader's confirmation."""
 
     @property
     def message(self) -> bytes:
@@ -26,11 +26,11 @@ class SessionRead(PendingRead):
         """Send an error."""
     @property
     def is_wanted(self) -> bool:
-        """Whether the client still waits; after its deadline this sends an error."""
+        """Whether the client is still waiting. Sends an error if its deadline has passed."""
 
 @final
 class ReadHandler(NativeHandler):
-    """Answers Range, IterateRange, and a Txn of up to *txn_keys_max* reads of single keys."""
+    """Serves Range, IterateRange, and a Txn of up to *txn_keys_max* single-key reads."""
 
     def __new__(
         cls,
@@ -42,12 +42,14 @@ class ReadHandler(NativeHandler):
         access: Access | None = None,
         txn_keys_max: int = 0,
     ) -> Self:
-        """*counts*, if given, is the memory for counts: 3 * 35 unsigned 64-bit numbers.
+        """*counts*, if given, is the memory for the counters: 3 * 35 unsigned 64-bit integers.
 
-        *confirm* is called with a group and a PendingRead, and calls its begin() once the node has
-        the newest data, but not before it returns. Without *confirm*, linearizable reads that must
-        wait go to the router, as do calls that *access* does not allow.
+        *confirm* is called with a group and a PendingRead. It must arrange for the read's begin()
+        to be called once the node is up to date, but not before *confirm* returns. Without
+        *confirm*, linearizable reads that must wait fall back to the router, as do requests that
+        *access*
+        denies.
         """
     @property
     def calls(self) -> dict[str, NativeCalls]:
-        """The counts of the handler's calls, by the method's path."""
+        """The handler's request counters, by method path."""

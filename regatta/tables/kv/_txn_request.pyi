@@ -3,7 +3,7 @@ from typing import Self, final
 def check_fields(message: bytes, more: int = 0) -> None:
     """Raise InvalidArgument for a message with too many fields, including those in groups.
 
-    Even skipping millions of fields takes long. So many *more* are allowed than for most requests.
+    Even skipping millions of fields is slow. *more* is added to the default limit.
     """
 
 @final
@@ -13,8 +13,8 @@ class TxnBytes:
     def __new__(cls, message: bytes, operations_max: int = ...) -> Self:
         """Raise InvalidArgument for too many operations, and ValueError for a malformed request.
 
-        *operations_max* limits comparisons and the operations of both lists together. They are
-        counted first. A request with far more fields than they can have is refused as well.
+        *operations_max* limits the total number of comparisons and operations in both lists, and
+        is checked first. A request with far more fields than these can have is also rejected.
         """
     @property
     def table(self) -> bytes:
@@ -30,24 +30,24 @@ class TxnBytes:
         """Whether all operations are ranges."""
     @property
     def serializable(self) -> bool:
-        """Whether it may read the node's own copy, if it only reads."""
+        """Whether a read-only transaction may be served from the local replica."""
     @property
     def adds_data(self) -> bool:
         """Whether it may increase the size of the data."""
     @property
     def answer_bytes_max(self) -> int:
-        """The largest size of the responses to all operations of either list."""
+        """An upper bound on the total size of the responses, whichever list runs."""
     def check(self) -> None:
-        """Check the request and all its parts. Raises the same errors as single calls."""
+        """Validate the request and its parts. Raises the same errors as single requests."""
     @property
     def is_new(self) -> bool:
-        """Whether versions without deadlines would misunderstand the command."""
+        """Whether versions without TTL support would misinterpret the command."""
     def command(self, time_ms: int) -> bytes:
-        """Return the Command for the log, in which times to live begin at *time_ms*."""
+        """Return the Command for the log, with TTLs starting at *time_ms*."""
     def bound_answer(self, bytes_max: int) -> None:
-        """Limit the size of the responses; above it the command is refused and changes nothing.
+        """Limit the size of the responses. A command that exceeds it fails and changes nothing.
 
-        Commands that return no pairs need no limit.
+        Commands that return no key-value pairs need no limit.
         """
     def txn(self) -> bytes:
         """Return the encoded Txn without the rest of the request."""

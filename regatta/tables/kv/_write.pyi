@@ -12,25 +12,26 @@ from regatta.tables.kv._permissions import Access
 
 @final
 class SessionWrite(PendingWrite):
-    """A write of an HTTP/2 call that waits for its response.
+    """A write request on an HTTP/2 stream that waits for its response.
 
     Once it is in the log, it is applied even if the client cancels it or its deadline passes.
-    Before that it is dropped if no leader is known. After the deadline the client gets an error.
+    Before that, it is dropped if no leader is known. After the deadline the client gets an error.
     """
 
 @final
 class WriteHandler(NativeHandler):
-    """Proposes writes of single keys and small Txns without pairs, and responds once applied.
+    """Proposes single-key writes and small Txns that return no keys, and responds once applied.
 
-    *groups* has all tables by name; those in *read_only* can't be written to. *schedule* is called
-    after writes were added to a group. *refuse_new* is called with a name that is not in *groups*,
+    *groups* has all tables by name; those in *read_only* cannot be written to. *schedule* is called
+    after writes are added to a group. *refuse_new* is called with a name that is not in *groups*
     and whether the write adds data; it returns an error, or None if the table may be created.
+    Expiry times are computed from *clock*, once it is open. *hold* is called with renewals that may
+    be delayed, and returns whether it will propose them itself.
 
-    Invalid and unusual requests, and those that *access* does not allow, go to the router. Only if
-    too many writes wait, or if *refuse_new* returns an error, the handler refuses a write itself.
-    Deadlines are set by *clock*, once it is open. *hold* is called with renewals that may wait, and
-    returns whether it will propose them. Writes to tables that are *followed* go to the router.
-    So do writes that add a TTL, until *knows_added_ttls* says that all members can apply them.
+    The following fall back to the router: invalid and unusual requests, requests that *access*
+    denies, writes to *followed* tables, and writes that add a TTL until *knows_added_ttls* reports
+    that all members support them. The handler itself rejects a write only if too many writes are
+    pending or *refuse_new* returns an error.
     """
 
     def __new__(
@@ -51,4 +52,4 @@ class WriteHandler(NativeHandler):
     ) -> Self: ...
     @property
     def calls(self) -> dict[str, NativeCalls]:
-        """The counts of the handler's calls, by the method's path."""
+        """The handler's request counters, by method path."""

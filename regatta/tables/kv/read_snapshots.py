@@ -1,4 +1,4 @@
-"""Limits the snapshots of long reads: their number, their age, and the pages that they keep.
+"""Limits the read snapshots of long reads: their number, their age, and the pages that they pin.
 
 A read that takes more than one slice of the event loop first acquires a slot here, then waits for a
 thread, and only then opens its snapshot. The slots are limited for the process and for each client.
@@ -24,17 +24,17 @@ log = logging.getLogger("regatta.engine")
 T = TypeVar("T")
 W = TypeVar("W", bound=SlicedRead)
 
-# Waiting clients that are compared to find the next one. All move up, so none is missed for ever.
+# How many waiting clients are compared to pick the next one. The queue advances, so none starves.
 compared_max = 64
 
 all_taken = (
-    "too many long reads at once: try again later, with smaller ranges, "
-    "and end the streams that you don't read"
+    "too many concurrent long reads: retry later with smaller ranges, "
+    "and close streams that you are not reading"
 )
 stopping = "the server is stopping"
 too_old = "snapshot expired"
-needed = "snapshot expired: others wait for one; begin again, and read without a pause"
-too_costly = "snapshot expired: too much was written meanwhile; begin again, with smaller ranges"
+needed = "snapshot expired: other reads are waiting; restart the read and do not pause"
+too_costly = "snapshot expired: too much was written during the read; retry with smaller ranges"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,24 +42,24 @@ class SnapshotStats:
     """The state of all snapshots, for metrics."""
 
     open_count: int
-    waiting_count: int  # calls that wait for a slot
+    waiting_count: int  # requests waiting for a slot
     oldest_age_s: float
     kept_bytes: int  # size of the pages that the oldest snapshot keeps from being reused
-    expired_count: int  # closed early since the start
+    expired_count: int  # snapshots closed early since the node started
 
 
 class Reading:
-    """A long read of a client: a slot, and a snapshot, which a thread opens.
+    """A client's long read: a slot, and a snapshot that a reader thread opens.
 
-    Use it with `async with`, which waits for the slot, and raises ResourceExhausted if there is
-    none.
+    Use it with `async with`, which waits for a slot and raises ResourceExhausted if none becomes
+    available.
     """
 
     def __init__(self, snapshots: "Snapshots", client: Hashable) -> None:
         self.client = client
         self.snapshot: ReadSnapshot | None = None
         self.begun_s = 0.0
-        self.idle_since_s: float | None = None  # while the client does not read
+        self.idle_since_s: float | None = None  # set while the client is not reading
         self.freed_before: int | None = None  # freed pages at the first check
         self.has_slot = False
         self.is_over = False  # the read must end, and the snapshot must be closed
@@ -81,9 +81,9 @@ class Reading:
         self._snapshots.finish(self)
 
     async def begin(self, start: Callable[[ReadSnapshot], tuple[T, W]]) -> tuple[T, W]:
-        """In a thread, open the snapshot, call *start* with it, and do the read that it returns.
+        """In a thread, open the snapshot, call *start* with it, and run the read that it returns.
 
-        *start* returns any value and the read.
+        *start* returns a tuple of an arbitrary value and the read.
         """
         made: list[tuple[T, W]] = []
 
@@ -95,15 +95,15 @@ class Reading:
         return made[0]
 
     async def run(self, work: SlicedRead) -> None:
-        """Do another read on the snapshot, or continue one, until it is done."""
+        """Run another read on the snapshot, or continue one, until it is done."""
         await self._snapshots.run(self, lambda: work)
 
     def pause(self) -> None:
-        """Mark that the read waits for its client."""
+        """Mark the read as waiting for its client."""
         self.idle_since_s = clock.monotonic()
 
     def resume(self) -> None:
-        """Mark that the client reads on. Raises ResourceExhausted if the snapshot has expired."""
+        """Mark the read as active again. Raises ResourceExhausted if the snapshot has expired."""
         self.idle_since_s = None
         self.check()
 
@@ -114,7 +114,7 @@ class Reading:
 
 
 class Snapshots:
-    """Manages the slots for snapshots, and the queue for them. Only for the event loop's thread."""
+    """Manages snapshot slots and their wait queue. Use it only on the event loop's thread."""
 
     def __init__(self, environment: Environment) -> None:
         self._environment = environment
@@ -122,7 +122,7 @@ class Snapshots:
         self._freed: FreedPages | None = FreedPages(environment)
         self._held: dict[Reading, None] = {}  # oldest first
         self._held_count: Counter[Hashable] = Counter()  # by client
-        # By client in the order of their turns, then the oldest first.
+        # Clients are in round-robin order; each client's reads are oldest first.
         self._waiting: dict[Hashable, dict[Reading, None]] = {}
         self._waiting_count = 0
         self._kept_bytes = 0
@@ -136,7 +136,7 @@ class Snapshots:
 
     @property
     def figures(self) -> SnapshotStats:
-        """The numbers for metrics; any thread may read them."""
+        """Statistics for metrics. Thread-safe."""
         now_s = clock.monotonic()
         ages_s = [now_s - held.begun_s for held in tuple(self._held) if held.begun_s]
         return SnapshotStats(
@@ -148,7 +148,7 @@ class Snapshots:
         )
 
     async def close(self) -> None:
-        """Close all snapshots, and end the threads."""
+        """Close all snapshots, and stop the threads."""
         self._is_closed = True
         for reading in tuple(self._held):
             self._expire(reading, stopping)
@@ -160,7 +160,7 @@ class Snapshots:
             self._timer.cancel()
         await asyncio.to_thread(self._threads.join)
         for reading in tuple(self._held):
-            self._release(reading)  # a thread was working on these
+            self._release(reading)  # these were still in use by a thread
         self._freed = None
 
     # Slots.
@@ -193,7 +193,7 @@ class Snapshots:
             reading.waiter = None
 
     def finish(self, reading: Reading) -> None:
-        """End *reading*, and give its slot to the next one."""
+        """End *reading*, and give its slot to the next waiting read."""
         reading.is_over = True
         if self._stop_job(reading) and reading.has_slot:
             self._release(reading)
@@ -256,7 +256,7 @@ class Snapshots:
             reading.waiter.set_exception(ResourceExhausted(why))
 
     def _make_room_in_queue(self, client: Hashable) -> None:
-        """If the queue is full, remove the newest read of the client with the most waiting ones."""
+        """If the queue is full, reject the newest read of the client with the most queued reads."""
         if self._waiting_count < limits.snapshot_waiters_max:
             return
         longest = max(self._waiting, key=lambda one: len(self._waiting[one]))
@@ -265,10 +265,10 @@ class Snapshots:
         self._refuse(next(reversed(self._waiting[longest])))
 
     def _free_slots(self) -> None:
-        """Expire idle or old snapshots of clients with many, while clients with fewer wait."""
+        """Expire idle or old snapshots of clients that hold more slots than a waiting client."""
         while self._waiting and len(self._held) >= limits.snapshots_max:
             if any(reading.expired for reading in self._held):
-                return  # one is being closed
+                return  # a snapshot is already being closed
             least = self._held_count[self._next_client()]
             now_s = clock.monotonic()
             found = [
@@ -278,7 +278,7 @@ class Snapshots:
             ]
             if not found:
                 return
-            # max() returns the oldest one of equal ones.
+            # On a tie, max() returns the oldest.
             self._expire(max(found, key=lambda one: self._held_count[one.client]), needed)
 
     # Reading.
@@ -293,7 +293,7 @@ class Snapshots:
         return snapshot
 
     async def run(self, reading: Reading, start: Callable[[], SlicedRead]) -> None:
-        """Let a thread call *start*, and do the read that this returns."""
+        """Call *start* in a thread, and run the read that it returns."""
         reading.check()
         waiter = reading.waiter = asyncio.get_running_loop().create_future()
         reading.job = job = ReadJob(reading.client, start, lambda: self._job_done(reading))
@@ -335,7 +335,7 @@ class Snapshots:
     # Expiry.
 
     def _expire(self, reading: Reading, why: str) -> None:
-        """Close a snapshot early; its client gets the error when it reads on."""
+        """Close a snapshot early. Its client gets the error on its next read."""
         if reading.expired or reading.is_over:
             return
         reading.expired = why
@@ -351,11 +351,11 @@ class Snapshots:
         )
 
     def _check(self) -> None:
-        """Expire snapshots that are too old or keep too many pages, again and again."""
+        """Expire snapshots that are too old or pin too many pages, and schedule the next check."""
         try:
             self._expire_costly()
         except RegattaError as error:
-            log.error("can't tell what snapshots cost: %s", error)
+            log.error("cannot measure the pages pinned by read snapshots: %s", error)
         oldest_s = clock.monotonic() - limits.scan_total_s_max
         for reading in tuple(self._held):
             if reading.begun_s and reading.begun_s < oldest_s:
@@ -385,7 +385,7 @@ class Snapshots:
 
 
 def may_expire(reading: Reading, now_s: float) -> bool:
-    """Return whether a snapshot may be expired for others: its client pauses, or it is old."""
+    """Return whether a snapshot is idle or old enough to be expired in favour of other reads."""
     if reading.idle_since_s is not None and now_s - reading.idle_since_s >= (
         limits.snapshot_idle_s_min
     ):

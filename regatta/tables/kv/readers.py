@@ -1,4 +1,4 @@
-"""Threads for long reads, which they do in slices, so that all clients make progress."""
+"""Threads that run long reads in time slices, so that all clients make progress."""
 
 import asyncio
 import logging
@@ -11,14 +11,14 @@ log = logging.getLogger("regatta.engine")
 
 
 class SlicedRead(Protocol):
-    """A read that can be done in slices."""
+    """A read that can run in time slices."""
 
     def work(self, slice_ns: int) -> bool:
         """Continue for *slice_ns* without the GIL; return whether the read is done."""
 
 
 class ReadJob:
-    """A read for the threads; one of them calls *start* first, which returns the read."""
+    """A job for the reader threads. A thread first calls *start*, which returns the read."""
 
     __slots__ = ("client", "done", "error", "is_running", "loop", "start", "work")
 
@@ -29,19 +29,19 @@ class ReadJob:
         self.error: BaseException | None = None
         self.is_running = False  # a thread is working on it
         self.loop = asyncio.get_running_loop()
-        self.done = done  # called in the loop
+        self.done = done  # called on the event loop
 
 
 class ReaderThreads:
-    """Threads that do slices of jobs; clients take turns, and so do the jobs of each client."""
+    """Threads that run slices of jobs, round-robin among clients and among each client's jobs."""
 
     def __init__(self, count: int, slice_s: float) -> None:
         self._slice_ns = int(slice_s * 1e9)
         self._changed = threading.Condition()
-        # Waiting jobs by client; clients and jobs are in the order of their turns.
+        # Waiting jobs by client; both clients and jobs are in round-robin order.
         self._queues: dict[Hashable, deque[ReadJob]] = {}
         self._is_closed = False
-        # All threads are started now, since that might fail later.
+        # Start all threads now, since starting one later might fail.
         self._threads = [
             threading.Thread(target=self._run, name=f"regatta-read_{number}", daemon=True)
             for number in range(count)
@@ -66,14 +66,14 @@ class ReaderThreads:
             return True
 
     def close(self) -> None:
-        """Drop the queued jobs, and let the threads end."""
+        """Drop the queued jobs, and signal the threads to exit."""
         with self._changed:
             self._is_closed = True
             self._queues.clear()
             self._changed.notify_all()
 
     def join(self) -> None:
-        """Wait until the threads have ended."""
+        """Wait until the threads have exited."""
         for thread in self._threads:
             thread.join()
 
@@ -116,4 +116,4 @@ class ReaderThreads:
         try:
             job.loop.call_soon_threadsafe(job.done)
         except RuntimeError:
-            log.debug("a read has ended after its event loop")
+            log.debug("a read finished after its event loop was closed")

@@ -1,4 +1,4 @@
-"""The hash of all data, which takes long: concurrent calls share one computation."""
+"""Computes the hash of all data. This is slow, so concurrent requests share one computation."""
 
 import asyncio
 

@@ -22,17 +22,17 @@ class TableLimit:
         *,
         by_writes: bool = True,
     ) -> None:
-        """*by_writes* says whether a write to a new name creates a table."""
+        """*by_writes* is whether a write to an unknown table creates it."""
         self.by_writes = by_writes
         self._tables_max = tables_max
         self._per_second_max = per_second_max
         self._burst = per_second_max * limits.tables_made_burst_s
         self._tokens = self._burst
-        self._warned = False  # the log has a warning that the limit is reached
+        self._warned = False  # a warning about reaching the limit was logged
         self._seen_s = clock.monotonic()
 
     def take(self, table_count: int) -> None:
-        """Take a token for a new table beside *table_count* others.
+        """Take a token for a new table, given that *table_count* tables exist.
 
         Raises ResourceExhausted, which names the flag, if a limit is reached.
         """
@@ -42,19 +42,19 @@ class TableLimit:
         self._tokens -= 1
 
     def refusal(self, table_count: int) -> str:
-        """Return why no table may be created beside *table_count* others, or ""."""
+        """Return why no table may be created when *table_count* exist, or "" if one may."""
         if table_count >= self._tables_max:
             text = f"there are {table_count} tables and --tables.max is {self._tables_max}"
             if not self._warned:
                 self._warned = True
-                log.warning("%s: writes to new ones are refused", text)
-            return f"{text}: write to one that there is, or start the node with more"
+                log.warning("%s: writes to new tables are rejected", text)
+            return f"{text}: write to an existing table, or restart the node with a higher limit"
         now_s = clock.monotonic()
         saved = (now_s - self._seen_s) * self._per_second_max
         self._tokens, self._seen_s = min(self._burst, self._tokens + saved), now_s
         if self._tokens >= 1:
             return ""
         return (
-            "tables are being made too fast: --tables.max-made-per-second is "
-            f"{self._per_second_max}; try again in a second"
+            "tables are being created too fast: --tables.max-made-per-second is "
+            f"{self._per_second_max}; retry in a second"
         )

@@ -1,4 +1,4 @@
-"""Stores copies of tables piece by piece, and installs complete ones."""
+"""Stores incoming table snapshots chunk by chunk, and installs complete ones."""
 
 import asyncio
 
@@ -7,21 +7,21 @@ from regatta.cluster.replica.driver import Driver
 from regatta.cluster.replica.replica import Replica, Result
 from regatta.raft import Message, MessageType, Snapshot
 
-poll_s = 0.02  # between checks of whether something is done
+poll_s = 0.02  # polling interval for all waits in this module
 
 
 class CopyWriter:
-    """Stores copies through the storage threads of a node."""
+    """Stores incoming snapshots through the node's storage threads."""
 
     def __init__(self, driver: Driver) -> None:
-        """Handle the results of stored pieces from now on."""
+        """Register with the driver for the results of stored chunks."""
         self._driver, self._storage = driver, driver.storage
-        # Results of the pieces being stored, one at a time for each group.
+        # Results of the chunks being stored; at most one per group.
         self._pieces: dict[int, asyncio.Future[Result]] = {}
         driver.handler.on_piece = self._on_stored
 
     async def add(self, replica: Replica, piece: bytes) -> Result:
-        """Add a piece to the copy of a group's table, and return the copy's progress."""
+        """Add a chunk to a group's incoming snapshot, and return the transfer's progress."""
         waiter: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
         self._pieces[replica.id] = waiter
         self._storage.machine.add_piece(replica.id, piece)
@@ -34,7 +34,7 @@ class CopyWriter:
             waiter.set_result(result)
 
     async def install(self, replica: Replica, copied: Snapshot) -> None:
-        """Install a complete copy, unless the table has caught up by itself."""
+        """Install a complete snapshot, unless the replica has caught up from the log."""
         core = replica.core
         while not (core.leader or replica.failure):
             await asyncio.sleep(poll_s)
@@ -53,11 +53,11 @@ class CopyWriter:
         self.discard(replica)
 
     async def replace(self, replica: Replica, copied: Snapshot) -> None:
-        """Replace a table with a complete copy while new entries are held back."""
+        """Replace a table with a complete snapshot while new entries are held back."""
         handler, log = self._driver.handler, self._storage.log
         deadline_s = clock.monotonic() + limits.copy_hold_s_max
         while replica.core.committed < copied.index and not replica.failure:
-            if clock.monotonic() > deadline_s:  # the log lags too far: it must begin after the copy
+            if clock.monotonic() > deadline_s:  # the log lags too far: reset it to the snapshot
                 handler.release(replica)
                 await self.install(replica, copied)
                 return
@@ -66,14 +66,14 @@ class CopyWriter:
             handler.replace(replica, copied)
         while replica.is_held and not replica.failure:
             await asyncio.sleep(poll_s)
-        # A start resets a log that ends before the copy, as long as the copy's record exists. So
-        # the record is kept until the log is stored.
+        # As long as the transfer's record exists, a restart resets a log that ends before the
+        # snapshot. So keep the record until the log is on disk.
         ticket = log.queued
         while log.committed < ticket and not self._storage.failure:
             await asyncio.sleep(poll_s)
         self.discard(replica)
 
     def discard(self, replica: Replica) -> None:
-        """Delete the record of a copy, and its pairs unless it is installed."""
+        """Delete the record of a transfer, and its keys unless the snapshot was installed."""
         self._storage.machine.end_copy(replica.id)
         self._storage.machine.flush()

@@ -1,8 +1,8 @@
-"""Makes the pieces in which a table is copied.
+"""Builds the chunks of a snapshot transfer (called pieces in the peer protocol).
 
-Each piece is read from a snapshot of its own. It begins with the log entries since the piece
-before, which update the pairs copied so far, and continues with further pairs. So no snapshot is
-kept between pieces, and any node with the table can make the next one.
+Each chunk is read from a new read snapshot. It begins with the log entries since the previous
+chunk, which update the keys copied so far, and continues with more keys. No read snapshot is held
+between chunks, and any node that has the table can build the next chunk.
 """
 
 import struct
@@ -19,31 +19,31 @@ from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history import ReadCursor, check_known, next_part, pairs_from, read_entries
 
-PAIR_FIELD = 1  # the field number of each KeyValue in a piece
+PAIR_FIELD = 1  # the field number of each KeyValue in a chunk
 IS_LAST = 1
-# Index of the piece before; index, term, closed index; pairs and bytes of the table; incarnation;
-# flags; size of the entries. The entries follow, then the pairs.
+# Index of the previous chunk; index, term, closed index; key count and bytes of the table;
+# incarnation; flags; size of the entries. The entries follow, then the key-value pairs.
 HEAD = struct.Struct("<6Q16s2I")
 ENTRY_HEAD = struct.Struct("<Q2I")  # index, size of the command, size of its outcome
 CATALOGUE_HEAD = struct.Struct("<2Q")  # next group, last index of deleted tables
 TABLE_HEAD = struct.Struct(
     "<2Q16s2I"
 )  # group, first index, incarnation, size of the name, is awaited
-MEMBERS_FOLLOW = 1  # in place of a group: the record of the members follows
-# A copy lacks the pairs of an unfinished restore, which later entries need.
+MEMBERS_FOLLOW = 1  # in place of a group: the membership record follows
+# A snapshot would lack the staged keys of an unfinished restore, which later entries need.
 IS_RESTORED = "the table is being restored"
 
 
 def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> PieceAnswer:
-    """Return the next piece of the copy that *request* describes. Runs in a thread.
+    """Return the next chunk of the transfer that *request* describes. Runs in a thread.
 
-    The caller has checked, after *snapshot* was taken, that the group's log still has all entries
-    since that copy.
+    The caller must have checked, after taking *snapshot*, that the group's log still has all
+    entries since the previous chunk.
     """
     try:
         table = snapshot.find(request.table)
         if table is None or table.group != request.group:
-            return PieceAnswer(problem="there is no such table here")
+            return PieceAnswer(problem="the table does not exist on this node")
         if not request.reads_table_meta:
             table = format6.marked(table)
         if snapshot.restoring(table.group) and not (
@@ -51,7 +51,7 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
         ):
             return PieceAnswer(problem=IS_RESTORED)
         if request.index > table.applied_index:
-            return PieceAnswer(problem="this node is behind, too")
+            return PieceAnswer(problem="this node is also behind")
         if request.index and request.incarnation != table.incarnation:
             return PieceAnswer(is_too_old=True)
         if request.index:
@@ -66,9 +66,9 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
     except (DataLoss, StartError) as error:
         return PieceAnswer(problem=str(error))
     entries, term = part.changes or (b"", table.applied_term)
-    if part.pairs is None:  # the next piece has further entries
+    if part.pairs is None:  # the next chunk has more entries
         if part.revision == request.index:
-            return PieceAnswer(problem="the log is late")
+            return PieceAnswer(problem="the log entries are not readable yet")
         end = table._replace(applied_index=part.revision, applied_term=term)
         return PieceAnswer(piece=encode_head(request, end, 0, entries) + entries)
     answer = PieceAnswer(is_last=not part.has_more)
@@ -84,7 +84,7 @@ def make_piece(snapshot: ReadSnapshot, log: RaftLog, request: PieceRequest) -> P
 def next_pairs(
     snapshot: ReadSnapshot, table: TableState, request: PieceRequest
 ) -> tuple[bytes, bool]:
-    """Return the encoded pairs after the last key of a copy, and whether more follow."""
+    """Return the encoded key-value pairs after the last key sent, and whether more follow."""
     query = RangeRequest(key=request.last_key + b"\0", range_end=b"\0")
     if request.for_backup and table.key_count:
         average = max(table.byte_count // table.key_count, 1)
@@ -101,10 +101,10 @@ def entries_after(
 
 
 def make_catalogue(snapshot: ReadSnapshot, request: PieceRequest) -> PieceAnswer:
-    """Return the whole catalogue: the members and the list of tables, without their pairs."""
+    """Return the whole catalogue: the members and the list of tables, without their keys."""
     groups, members = snapshot.groups(), snapshot.members()
     if not groups:
-        return PieceAnswer(problem="this node is as new")
+        return PieceAnswer(problem="this node has no catalogue yet")
     catalogue, *tables = groups if request.reads_table_meta else map(format6.marked, groups)
     content = CATALOGUE_HEAD.pack(*snapshot.counters()) + b"".join(
         [
@@ -145,7 +145,7 @@ def is_catalogue(content: bytes) -> bool:
 
 
 def is_command(entry: Entry) -> bool:
-    """Tell whether an entry may have changed pairs."""
+    """Return whether an entry may have changed keys."""
     return bool(entry.data) and not entry.kind
 
 
@@ -166,7 +166,7 @@ def is_restore_cancelled(log: RaftLog, table: TableState) -> bool:
 
 
 def encode_head(request: PieceRequest, table: TableState, flags: int, entries: bytes) -> bytes:
-    """Return the head of a piece that brings a copy to the state *table*."""
+    """Return the header of a chunk that brings the receiver to the state *table*."""
     return HEAD.pack(
         *(request.index, table.applied_index, table.applied_term, table.closed_index),
         *(table.key_count, table.byte_count, table.incarnation, flags, len(entries)),
@@ -174,7 +174,7 @@ def encode_head(request: PieceRequest, table: TableState, flags: int, entries: b
 
 
 def encode_state(snapshot: ReadSnapshot, table: TableState, request: PieceRequest) -> bytes:
-    """Return the metadata and the Kafka positions of a table, in a form that the caller reads."""
+    """Return a table's metadata and Kafka positions, in a format that the requester supports."""
     positions = sources_of(snapshot.positions(table.group))
     state = Command(meta=meta_message(table.meta), positions=positions)
     return (state if request.reads_table_meta else format6.state(state)).SerializeToString()

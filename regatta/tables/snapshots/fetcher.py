@@ -1,4 +1,4 @@
-"""Copies tables from other nodes when their logs no longer have the entries that this one lacks."""
+"""Fetches table snapshots from other nodes when their logs no longer have the missing entries."""
 
 import asyncio
 import contextlib
@@ -23,23 +23,23 @@ from regatta.tables.snapshots.chunks import HEAD, is_catalogue
 
 logger = logging.getLogger("regatta.copies")
 
-PROGRESS = struct.Struct(">2Q")  # index and bytes, before the last key
-retry_s = 0.1  # at first
+PROGRESS = struct.Struct(">2Q")  # index and copied bytes, followed by the last key
+retry_s = 0.1  # initial retry delay
 
 
 @dataclass(frozen=True, slots=True)
 class CopyProgress:
-    """How much of a table is copied."""
+    """The progress of a snapshot transfer."""
 
     index: int = 0
     last: bytes = b""
     incarnation: bytes = b""
-    copied_bytes: int = 0  # of pairs
-    table_bytes: int = 0  # of all pairs in the table, as of the last piece
+    copied_bytes: int = 0  # size of the key-value pairs received
+    table_bytes: int = 0  # size of all key-value pairs in the table, as of the last chunk
 
 
 def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
-    """Return which node to ask next: the leader and the other members in turn.
+    """Return which node to ask next, alternating between the leader and the other members.
 
     While the members are unknown, each of *nodes* is asked.
     """
@@ -52,11 +52,11 @@ def source_for(replica: Replica, nodes: list[int], failed_count: int) -> int:
 
 
 def can_install(replica: Replica, copied: Snapshot) -> bool:
-    """Return whether a copy can replace a replica's data.
+    """Return whether a snapshot can replace a replica's data.
 
-    A replica without members may have acknowledged entries before. The copy has all of them that
-    are committed if it reaches the end of the replica's log or is from the current term. It must
-    also have this node as a member.
+    A replica without a membership may still have acknowledged entries earlier. The snapshot
+    includes all committed ones if it reaches the end of the replica's log or is from the current
+    term. The snapshot must also list this node as a member.
     """
     core = replica.core
     return replica.has_members or (
@@ -66,9 +66,9 @@ def can_install(replica: Replica, copied: Snapshot) -> bool:
 
 
 class Fetcher:
-    """Requests one piece after the other from other nodes, and installs the complete copy.
+    """Requests snapshot chunks from other nodes one by one, and installs the complete snapshot.
 
-    The progress is stored with the copy: after a crash copying continues there, with any node.
+    Progress is stored with the data, so after a crash the transfer resumes, from any node.
     """
 
     def __init__(
@@ -88,12 +88,12 @@ class Fetcher:
         self._name_of = name_of
         self._slots = asyncio.Semaphore(limits.copies_at_once_max)
         self._tasks: dict[Replica, asyncio.Task[None]] = {}
-        self._progress: dict[Replica, CopyProgress] = {}  # of the copies that receive pieces
-        self.received_count = 0  # pieces
+        self._progress: dict[Replica, CopyProgress] = {}  # transfers that are receiving chunks
+        self.received_count = 0  # chunks received
 
     @property
     def count(self) -> int:
-        """Number of tables that are being copied or queued for it."""
+        """The number of running and queued transfers."""
         return len(self._tasks)
 
     @property
@@ -103,9 +103,9 @@ class Fetcher:
         return sum(one.copied_bytes for one in found), sum(one.table_bytes for one in found)
 
     def start_copy(self, replica: Replica, *, anew: bool = False) -> asyncio.Task[None]:
-        """Start to copy the table of *replica* from another node, or return the running task.
+        """Start a snapshot transfer for *replica*, or return the task of the running transfer.
 
-        Without *anew*, the copy is dropped if the log can bring the table up to date after all.
+        Without *anew*, the snapshot is discarded if the replica catches up from the log after all.
         """
         task = self._tasks.get(replica)
         if task is None:
@@ -119,16 +119,16 @@ class Fetcher:
         self._progress.pop(replica, None)
 
     async def close(self) -> None:
-        """Stop copying; the next start of the node continues."""
+        """Stop all transfers. They resume when the node restarts."""
         tasks = list(self._tasks.values())
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _fetch(self, replica: Replica) -> None:
-        """Copy and install a table that its log can't bring up to date."""
-        logger.info("group %d is copied from another node", replica.id)
-        # The catalogue needs no slot: it lists the tables, so it is copied at once.
+        """Fetch and install a snapshot of a table that cannot catch up from the log."""
+        logger.info("copying group %d from another node", replica.id)
+        # The catalogue needs no slot: it lists the tables, so it is copied immediately.
         async with contextlib.nullcontext() if replica.id == META_GROUP else self._slots:
             copied, progress = await self._copy(replica, self._stored(replica.id))
             while not (can_install(replica, copied) or replica.failure):
@@ -137,18 +137,18 @@ class Fetcher:
             if replica.failure:
                 self._writer.discard(replica)
                 return
-        # Without the slot, so that other tables are copied while this one waits for a checkpoint.
+        # Outside the slot, so that other tables are copied while this one waits for a checkpoint.
         await self._writer.install(replica, copied)
-        logger.info("group %d is there as of entry %d", replica.id, copied.index)
+        logger.info("installed snapshot of group %d at entry %d", replica.id, copied.index)
 
     async def _replace(self, replica: Replica) -> None:
-        """Replace a table with a new copy; the table stays in use meanwhile."""
-        logger.info("group %d is copied from another node", replica.id)
+        """Replace a table with a new snapshot; the table stays in use meanwhile."""
+        logger.info("copying group %d from another node", replica.id)
         async with self._slots:
             progress = self._stored(replica.id)
             while not replica.failure:
                 copied, progress = await self._copy(replica, progress)
-                # Hold back new entries for a moment, until the copy has caught up and replaces the
+                # Briefly hold back new entries, until the snapshot has caught up and replaces the
                 # table.
                 replica.is_held = True
                 deadline_s = asyncio.get_running_loop().time() + limits.copy_hold_s_max
@@ -162,7 +162,9 @@ class Fetcher:
                     break
                 if copied.index >= replica.queued_index:
                     await self._writer.replace(replica, copied)
-                    logger.info("group %d is there anew as of entry %d", replica.id, copied.index)
+                    logger.info(
+                        "replaced group %d with a snapshot at entry %d", replica.id, copied.index
+                    )
                     return
                 self._driver.handler.release(replica)
             self._writer.discard(replica)
@@ -170,10 +172,10 @@ class Fetcher:
     async def _copy(
         self, replica: Replica, progress: CopyProgress, deadline_s: float | None = None
     ) -> tuple[Snapshot, CopyProgress]:
-        """Continue a copy until it is complete; return its snapshot metadata and its progress.
+        """Run a transfer to completion; return the snapshot's metadata and the progress.
 
-        The index is 0 if the replica fails first, or if there is no next piece by *deadline_s*, on
-        the event loop's clock.
+        The snapshot's index is 0 if the replica fails first, or if the next chunk does not arrive
+        by *deadline_s*, which is on the event loop's clock.
         """
         failed_count, pause_s = 0, retry_s
         while not replica.failure:
@@ -201,7 +203,7 @@ class Fetcher:
 
     @contextlib.asynccontextmanager
     async def _without_slot(self, replica: Replica) -> AsyncIterator[None]:
-        """Give the slot to other tables while no node has a piece of this one."""
+        """Release the slot to other tables while no node can send a chunk of this table."""
         if replica.id == META_GROUP:
             yield
             return
@@ -212,7 +214,7 @@ class Fetcher:
             await self._slots.acquire()
 
     def _stored(self, group: int) -> CopyProgress:
-        """Return the stored progress of an unfinished copy."""
+        """Return the stored progress of an unfinished transfer."""
         for copy in copies(self._data):
             if copy.group == group and not copy.is_installed:
                 return CopyProgress(
@@ -223,7 +225,7 @@ class Fetcher:
     async def _next_piece(
         self, replica: Replica, source: int, progress: CopyProgress
     ) -> PieceAnswer | None:
-        """Return the piece after *progress*, None if the node has none now."""
+        """Return the chunk after *progress*, or None if the node cannot send it now."""
         request = PieceRequest(
             group=replica.id,
             table=self._name_of(replica.id),
@@ -235,7 +237,7 @@ class Fetcher:
         try:
             answer = PieceAnswer.FromString(await self._ask(source, request.SerializeToString()))
             if answer.is_too_old:
-                logger.info("the copy of group %d has to begin anew", replica.id)
+                logger.info("restarting the snapshot transfer of group %d", replica.id)
                 request = PieceRequest(
                     group=request.group, table=request.table, reads_table_meta=True
                 )
@@ -243,23 +245,23 @@ class Fetcher:
                     await self._ask(source, request.SerializeToString())
                 )
         except (OSError, TimeoutError, DecodeError) as error:
-            logger.warning("node %d gives no piece of group %d: %s", source, replica.id, error)
+            logger.warning("node %d sent no chunk of group %d: %s", source, replica.id, error)
             return None
         if answer.problem:
-            logger.info(
-                "node %d gives no piece of group %d: %s", source, replica.id, answer.problem
-            )
+            logger.info("node %d sent no chunk of group %d: %s", source, replica.id, answer.problem)
             return None
         if replica.id == META_GROUP and not is_catalogue(answer.sources):
-            logger.warning("node %d gives a catalogue that is none", source)
+            logger.warning("node %d sent an invalid catalogue", source)
             return None
         return answer
 
     async def _add(self, replica: Replica, answer: PieceAnswer) -> CopyProgress:
-        """Store a piece and return the new progress, which is empty if the piece did not fit."""
+        """Store a chunk and return the new progress, which is empty if the chunk was rejected."""
         code, _, payload = await self._writer.add(replica, answer.piece)
         if code:
-            logger.warning("the copy of group %d begins anew: %s", replica.id, payload.decode())
+            logger.warning(
+                "restarting the snapshot transfer of group %d: %s", replica.id, payload.decode()
+            )
             return CopyProgress()
         index, copied_bytes = PROGRESS.unpack_from(payload)
         _, _, _, _, _, table_bytes, incarnation, _, _ = HEAD.unpack_from(answer.piece)

@@ -1,4 +1,4 @@
-"""Sends pieces of this node's tables to other nodes, at a limited rate."""
+"""Sends snapshot chunks of this node's tables to other nodes, at a limited rate."""
 
 import asyncio
 import logging
@@ -22,22 +22,22 @@ logger = logging.getLogger("regatta.copies")
 
 
 class Sender:
-    """Answers requests for pieces, and keeps no state between them."""
+    """Serves requests for chunks, and keeps no transfer state between requests."""
 
     def __init__(self, driver: Driver, data: Environment, encode: Encode) -> None:
         self._driver = driver
         self._data = data
         self._encode = encode
-        self._free_s = 0.0  # when the next piece may be sent
-        # Progress of the restores that block copies, and since when it has been the same; by group.
+        self._free_s = 0.0  # when the next chunk may be sent
+        # By group: the progress of a restore that blocks transfers, and when it last changed.
         self._restores: dict[int, tuple[RestoreState | None, float]] = {}
         self._making: set[asyncio.Future[PieceAnswer]] = set()
         self._is_closed = False
-        self.sent_count = 0  # pieces
-        self.failed_count = 0  # requests without a piece
+        self.sent_count = 0  # chunks sent
+        self.failed_count = 0  # requests that did not get a chunk
 
     async def close(self) -> None:
-        """Refuse requests from now on, and wait for reads to end."""
+        """Reject further requests, and wait for running reads to finish."""
         self._is_closed = True
         await asyncio.gather(*self._making, return_exceptions=True)
 
@@ -63,7 +63,7 @@ class Sender:
     async def make(
         self, request: PieceRequest, snapshot: ReadSnapshot | None = None
     ) -> PieceAnswer:
-        """Return a piece of the current data or of *snapshot*, or why there is none."""
+        """Return a chunk of the current data or of *snapshot*, or the reason why there is none."""
         replica = self._driver.handler.by_group.get(request.group)
         if replica is None or replica.failure or self._is_closed:
             return PieceAnswer(problem="this node does not have the table")
@@ -77,7 +77,7 @@ class Sender:
         return answer
 
     def _cancel_idle_restore(self, replica: Replica) -> None:
-        """Cancel a restore without progress: the table can't be copied before it ends."""
+        """Cancel a stalled restore, since the table cannot be copied until the restore ends."""
         with ReadSnapshot(self._data) as snapshot:
             state = snapshot.restoring(replica.id)
         before, since_s = self._restores.get(replica.id, (None, 0.0))
@@ -85,7 +85,7 @@ class Sender:
         if state != before:
             self._restores[replica.id] = state, now_s
         elif state is not None and now_s - since_s > limits.restore_idle_s_max:
-            logger.warning("a restore that stands still is given up: group %d", replica.id)
+            logger.warning("cancelling a stalled restore of group %d", replica.id)
             self._restores.pop(replica.id)
             with suppress(RegattaError):  # too many writes may be pending
                 command = self._encode(Command(type=Command.CANCEL_RESTORE))
@@ -95,7 +95,7 @@ class Sender:
     def _make(
         self, replica: Replica, request: PieceRequest, existing: ReadSnapshot | None
     ) -> PieceAnswer:
-        """Make a piece. Runs in a thread."""
+        """Build a chunk. Runs in a thread."""
         try:
             if existing is not None:
                 return self._read(existing, replica, request)
@@ -107,14 +107,14 @@ class Sender:
     def _read(self, snapshot: ReadSnapshot, replica: Replica, request: PieceRequest) -> PieceAnswer:
         if request.group == META_GROUP:
             return make_catalogue(snapshot, request)
-        # The data loses outcomes a little after the log loses their entries. The snapshot was taken
+        # Outcomes are deleted shortly after their entries are compacted. The snapshot was taken
         # before this check, so it has the outcomes of all entries in the log.
         if request.index and request.index < replica.log.compacted_index:
             return PieceAnswer(is_too_old=True)
         return make_piece(snapshot, self._driver.storage.log, request)
 
     async def _pace(self, size: int) -> None:
-        """Wait so that all pieces together stay within `copy_bytes_per_second`."""
+        """Wait so that the total rate of all transfers stays within `copy_bytes_per_second`."""
         now_s = clock.monotonic()
         wait_s = self._free_s - now_s
         self._free_s = max(now_s, self._free_s) + size / limits.copy_bytes_per_second

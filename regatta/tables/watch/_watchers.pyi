@@ -9,20 +9,20 @@ from regatta.storage._env import Environment
 
 @final
 class Sleeper:
-    """A call that waits in Python for a change of its keys."""
+    """A watch that waits in Python for a change to its keys."""
 
 @final
 class Watchers:
-    """The watchers of a table that wait for its next changes, without Python objects.
+    """The watchers waiting for a table's next changes, stored without Python objects.
 
-    A watcher that is behind, since it doesn't read or the table was replaced, is given back by
-    `take_ready`. Watchers must have ended before this object goes.
+    A watcher that lags, because it is not reading or the table was replaced, is handed back through
+    `take_ready`. All watchers must have ended before this object is freed.
     """
 
     count: int
-    """All watchers and sleepers, with those that are behind."""
+    """The number of watchers and sleepers, including lagging watchers."""
     revision: int
-    """Of the last entry, while watchers wait."""
+    """The revision of the last entry; valid while watchers wait."""
 
     def __new__(
         cls,
@@ -31,15 +31,15 @@ class Watchers:
         on_work: Callable[[], object],
         counts: CallCounts,
     ) -> Watchers:
-        """*on_work* is called when `work` or `take_ready` have something to do.
+        """*on_work* is called when `work` or `take_ready` has something to do.
 
-        *counts* are those of the method.
+        *counts* are the counters of the Watch method.
         """
     def move_to(self, table: TableState, index: int, revision: int, is_followed: bool) -> bool:
         """Set the position of the next watcher or sleeper: the last entry that the replica applied.
 
-        Returns False if others wait at another revision. A table that *is followed* has the
-        revisions of another cluster.
+        Returns False if other watchers wait at a different revision. *is_followed* means that the
+        table has the revisions of a leader cluster.
         """
     def add(
         self,
@@ -53,35 +53,36 @@ class Watchers:
         begun_ns: int,
         told_ns: int,
     ) -> bool:
-        """Have the call of a watcher wait for changes, after `move_to`; *call* has ended then.
+        """Take over the stream of *call* to wait for changes. Call `move_to` first.
 
-        Returns False if it can't wait here. `take_ready` returns *options*. *interval_ms* is the
-        time between progress responses, or 0; the last one was sent at *told_ns*.
+        On success *call* has ended; returns False if the stream cannot be taken over. *options* is
+        passed back by `take_ready`. *interval_ms* is the time between progress responses, or 0; the
+        last one was sent at *told_ns*.
         """
     def add_sleeper(
         self, key: bytes, range_end: bytes, on_wake: Callable[[int, int], object]
     ) -> Sleeper:
-        """Call *on_wake* once, when the selected keys may have changed; use it after `move_to`.
+        """Call *on_wake* once, when the selected keys may have changed. Call `move_to` first.
 
-        Its arguments are the index and the revision up to which they have not.
+        *on_wake* receives the index and the revision up to which the keys are unchanged.
         """
     def wake(self, sleeper: Sleeper) -> None:
         """Wake a sleeper now, unless it is awake."""
     def take(self, entries: list[Entry], results: object = None) -> None:
-        """Send the changes of applied entries; without entries, all watchers are given back."""
+        """Send the changes of applied entries. Without entries, hand back all watchers."""
     def work(self) -> None:
-        """Continue to send messages."""
+        """Continue sending pending messages."""
     def take_ready(self) -> tuple[Call, object, tuple[bytes, bytes], int, int, int] | None:
-        """Return a watcher that is behind, or None if there is none.
+        """Remove and return a lagging watcher, or None if there is none.
 
-        It is its call, its options, its key and range_end, the revision up to which it has
-        everything, when it began, and when it was last sent the progress.
+        The tuple holds its call, its options, its key and range_end, the revision that it has
+        reached, when it began, and when its last progress response was sent.
         """
     def release(self) -> None:
-        """Give all watchers back, and wake all sleepers."""
+        """Hand back all watchers, and wake all sleepers."""
     def end(self, code: int, text: str) -> None:
-        """End the calls of all watchers with an error."""
+        """End the streams of all watchers with an error."""
     def progress_due_s(self) -> float | None:
-        """Return the time until a watcher is to be told the progress, None if none wants it."""
+        """Return the time until the next progress response, or None if no watcher wants any."""
     def tell_progress(self, lag_ms: int) -> None:
-        """Tell the progress to those watchers for which it is time."""
+        """Send a progress response to each watcher that is due for one."""

@@ -1,4 +1,4 @@
-"""Finds out when this node last had all writes to a table, which watchers get as the lag."""
+"""Determines when this node last had all writes to a table, which is the lag sent to watchers."""
 
 import asyncio
 import math
@@ -14,14 +14,14 @@ from regatta.tables.watch.watching import TableWatch
 
 # Returns once this node has all writes to a table that any node has acknowledged by now.
 CatchUp = Callable[[Replica], Awaitable[None]]
-unknown_age_s = 1e9  # of a copy that no leader has confirmed since the node started
+unknown_age_s = 1e9  # age of a replica that no leader has confirmed since the node started
 
 
 class Confirmation(NamedTuple):
     """The log up to *last_index* has all writes that any node had acknowledged at *current_s*."""
 
     last_index: int
-    current_s: float  # on the monotonic clock; long ago if the leader has not answered
+    current_s: float  # on the monotonic clock; far in the past if the leader has not responded
     made_s: float
 
     @property
@@ -31,19 +31,19 @@ class Confirmation(NamedTuple):
 
     @property
     def is_outdated(self) -> bool:
-        """Whether its own age would make a healthy node look cut off."""
+        """Whether the confirmation is so old that it would make a healthy node look partitioned."""
         return clock.monotonic() - self.made_s > limits.watch_confirmation_s_max
 
 
 class ProgressConfirmer:
-    """Asks the leader of a table, with one request at a time for all watchers."""
+    """Requests confirmations from a table's leader, one at a time, shared by all watchers."""
 
     def __init__(self, replica: Replica, leaders: Leaders, catch_up: CatchUp) -> None:
         self._replica, self._leaders, self._catch_up = replica, leaders, catch_up
         self._latest: asyncio.Future[Confirmation] | None = None
 
     def confirm(self, since_s: float) -> asyncio.Future[Confirmation]:
-        """Return a confirmation that is made after *since_s*. It is shared: don't cancel it."""
+        """Return a confirmation made after *since_s*. The future is shared: do not cancel it."""
         latest, now_s = self._latest, clock.monotonic()
         if self._replica.is_latest:
             latest = asyncio.get_running_loop().create_future()
@@ -66,7 +66,7 @@ class ProgressConfirmer:
 
 
 class ProgressTimer:
-    """Makes the progress responses of a watch that runs in Python, without delaying its changes."""
+    """Builds the progress responses of a watch running in Python, without delaying its changes."""
 
     def __init__(
         self, watch: TableWatch, confirmer: ProgressConfirmer, interval_ms: int, told_s: float
@@ -106,4 +106,4 @@ class ProgressTimer:
         if watch.is_current or now_s < self._sent_s + self._interval_s:
             return None
         self._sent_s = now_s
-        return watch.progress(None)  # a sign of life while many changes of other keys are skipped
+        return watch.progress(None)  # a heartbeat while many changes to other keys are skipped

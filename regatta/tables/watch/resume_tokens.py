@@ -3,12 +3,13 @@
 | token | the client has |
 |---|---|
 | `REVISION-INCARNATION` | all changes up to the revision; the incarnation is in hexadecimal |
-| `REVISION-INCARNATION-COUNT` | all earlier revisions, and so many selected changes of this one |
-| `0` | a part of its first state |
-| `REVISION-INCARNATION-state` | a part of a later state; the next one must not be older |
+| `REVISION-INCARNATION-COUNT` | all earlier revisions, and COUNT selected changes of this one |
+| `0` | part of its initial state |
+| `REVISION-INCARNATION-state` | part of a later state; the next state must not be older |
 
-The order of a revision's changes follows from its log entry and the entry's outcome, so a count
-means the same on every node and follower. `ending_write` in `_changes.pyx` writes tokens, too.
+The order of a revision's changes is determined by its log entry and the entry's outcome, so a count
+means the same on every node, also in follower clusters. `ending_write` in
+ext/regatta/tables/history/_changes.pyx also writes tokens.
 """
 
 import re
@@ -21,11 +22,11 @@ TOKEN = re.compile(r"0|([0-9]{1,20})-([0-9a-f]{32})(?:-([1-9][0-9]{0,17})|-(stat
 
 
 class WatchPosition(NamedTuple):
-    """Where a watch resumes. A node needs the revision to serve it."""
+    """Where a watch resumes. A node must have applied the revision to serve the watch."""
 
     revision: int  # 0 if the client has none
     incarnation: bytes = b""  # empty if the client doesn't know it
-    sent_count: int = 0  # of the revision's changes if it is incomplete, else 0
+    sent_count: int = 0  # changes already sent if the revision is incomplete, else 0
     needs_state: bool = False
 
     @property

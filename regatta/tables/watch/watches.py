@@ -1,4 +1,4 @@
-"""The watchers that wait for changes, of all tables: continues those that are behind."""
+"""Tracks the waiting watchers of all tables, and resumes lagging watchers in Python."""
 
 import asyncio
 from collections.abc import Callable
@@ -19,7 +19,7 @@ from regatta.tables.watch.watching import TableWatch
 
 
 class Continuer(Protocol):
-    """Continues the calls of watchers that are behind."""
+    """Resumes the RPCs of lagging watchers."""
 
     def resume(
         self,
@@ -30,11 +30,11 @@ class Continuer(Protocol):
         begun_ns: int,
         told_ns: int,
     ) -> asyncio.Future[None] | None:
-        """Continue a call after *revision*; return its task, or None if it has ended."""
+        """Resume an RPC after *revision*; return its task, or None if the RPC has ended."""
 
     @property
     def counts(self) -> CallCounts:
-        """The counts of the method that watchers call."""
+        """The counters of the Watch method."""
 
 
 class WaitingWatchers:
@@ -52,11 +52,11 @@ class WaitingWatchers:
         self.native = Watchers(replica.id, data, self._work_soon, continuer.counts)
         self._continued_count = 0
         self._telling: asyncio.Task[None] | None = None
-        self._joined = asyncio.Event()  # a watcher has come whose progress may be due earlier
+        self._joined = asyncio.Event()  # set for a new watcher, whose progress may be due earlier
         replica.listeners.append(self.native.take)
 
     def join(self, watch: TableWatch) -> bool:
-        """Prepare native code for a watch that has everything. Returns False if it can't wait."""
+        """Prepare native code for a caught-up watch. Returns False if it cannot wait there."""
         position = watch.position()
         return position is not None and self.native.move_to(*position, watch.is_followed)
 
@@ -82,7 +82,7 @@ class WaitingWatchers:
             stop()
 
     def tell_progress(self) -> None:
-        """Tell watchers the progress from now on, as long as any wants that."""
+        """Start sending progress responses, for as long as any watcher wants them."""
         self._joined.set()
         if self._telling is None:
             self._telling = self._loop.create_task(self._tell())
@@ -95,7 +95,7 @@ class WaitingWatchers:
         self._continue()
 
     def _continue(self) -> None:
-        """Continue some of the watchers that are behind."""
+        """Resume lagging watchers, up to the concurrency limit."""
         while self._continued_count < limits.watchers_continued_max:
             ready = self.native.take_ready()
             if ready is None:
@@ -110,7 +110,7 @@ class WaitingWatchers:
         self._continue()
 
     async def _tell(self) -> None:
-        """Tell the progress: all that any node had acknowledged some time ago has been sent."""
+        """Send progress responses: all writes acknowledged more than the lag ago have been sent."""
         while (due_s := self.native.progress_due_s()) is not None:
             if due_s > 0:
                 self._joined.clear()
@@ -129,7 +129,7 @@ class Watches:
 
     def __init__(self, data: Environment, leaders: Leaders, catch_up: CatchUp) -> None:
         self._data, self._leaders, self._catch_up = data, leaders, catch_up
-        self.continuer: Continuer | None = None  # set before the first watcher comes
+        self.continuer: Continuer | None = None  # set before the first watcher is added
         self._tables: dict[Replica, WaitingWatchers] = {}
 
     @property
@@ -138,7 +138,7 @@ class Watches:
         return sum(table.native.count for table in list(self._tables.values()))
 
     def of(self, replica: Replica) -> WaitingWatchers:
-        """Return those of a table."""
+        """Return the waiting watchers of a table."""
         assert self.continuer is not None
         found = self._tables.get(replica)
         if found is None:
@@ -151,11 +151,11 @@ class Watches:
         return found
 
     def release(self) -> None:
-        """Have all watchers continue as if they were behind, which checks their rights again."""
+        """Hand all watchers back to Python, which checks their permissions again."""
         for table in self._tables.values():
             table.native.release()
 
     def end(self, code: int, text: str) -> None:
-        """End all calls with an error."""
+        """End all watches with an error."""
         for table in self._tables.values():
             table.native.end(code, text)

@@ -1,7 +1,7 @@
-"""Follows one table: its pairs if they are wanted, then every change, in order and without a gap.
+"""Watches one table: its current state if requested, then every change, in order and without gaps.
 
-A watch remembers only the revision that it has sent, so that it takes no memory while its client
-reads slowly, and any node can continue it.
+A watch stores only the revision that it has sent, so a slow client uses no extra memory and any
+node can resume the watch.
 """
 
 import asyncio
@@ -25,7 +25,7 @@ WAS_REPLACED = "the table was restored or reset"
 
 
 class TableWatch:
-    """The watch of one client. Its methods belong to the event loop's thread."""
+    """The watch of one client. Call its methods on the event loop's thread."""
 
     def __init__(
         self, replica: Replica, data: Environment, log: RaftLog, request: WatchRequest
@@ -39,17 +39,17 @@ class TableWatch:
         if self._start.sent_count:
             self._resumed = self._start.revision, self._start.sent_count
             self._revision -= 1
-        # The same in the table's log, once it is known: another number if the table is followed.
+        # The matching log index, once it is known. It differs if the table is followed.
         self._index: int | None = None
-        self.is_followed = False  # the entries after that index are of another cluster
-        # The last key whose pair was sent while the state is being sent; else None.
+        self.is_followed = False  # the entries after that index come from a leader cluster
+        # The last key sent, while the state is being sent; otherwise None.
         self._last_key: bytes | None = None
         self._state_token = b""  # the encoded field, for all responses of an incomplete state
 
     async def next(self) -> list[bytes]:
-        """Take one step, and return its encoded WatchResponses; none if other keys have changed.
+        """Advance one step, and return encoded WatchResponses; none if only other keys changed.
 
-        Raises OutOfRange if the changes are no longer known, and the state isn't wanted.
+        Raises OutOfRange if the changes are no longer known and the request does not set `state`.
         """
         try:
             return await self._next()
@@ -66,7 +66,7 @@ class TableWatch:
 
     @property
     def complete_index(self) -> int | None:
-        """The last entry that the client has; None if it has a part of a state or a revision."""
+        """The index that the client has reached; None in the middle of a state or a revision."""
         return self._index if self._last_key is None and not any(self._resumed) else None
 
     def progress(self, lag_ms: int | None) -> bytes:
@@ -77,18 +77,18 @@ class TableWatch:
         return response.SerializeToString()
 
     def _place(self) -> WatchResponse:
-        """Return a response that only says what the client has."""
+        """Return a response that only reports the client's position."""
         revision, count = self._resumed if any(self._resumed) else (self._revision, 0)
         token = WatchPosition(revision, self.incarnation, count).token
         return WatchResponse(revision=revision, more=count > 0, resume_token=token)
 
-    # The beginning.
+    # Starting a watch.
 
     async def first(self) -> list[bytes]:
         """Return the first responses. Raises OutOfRange.
 
-        After a resume token they begin with the next changes, if there are any, so that a client
-        advances even if each of its calls ends after one response.
+        With a resume token, the first response already has the next changes, if there are any. A
+        client thus makes progress even if each of its RPCs ends after one response.
         """
         head = self.begin()
         if not self._request.resume_token or self._last_key is not None:
@@ -97,7 +97,7 @@ class TableWatch:
         return [found[0] + self._greeting(), *found[1:]]
 
     def begin(self) -> bytes:
-        """Return a first response without changes, which says from where on they are sent."""
+        """Return a first response without changes, which reports where the watch starts."""
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
             if self._start.needs_state or (self._request.state and not self._revision):
@@ -115,16 +115,16 @@ class TableWatch:
         return self.progress(None) + self._greeting()
 
     def _greeting(self) -> bytes:
-        """Return the encoded fields that a response has if it is the first, or begins a state."""
+        """Return the extra encoded fields of the first response, and of one that begins a state."""
         return WatchResponse(incarnation=self.incarnation, clock_ms=clock_ms()).SerializeToString()
 
     def _begin_at(self, table: TableState) -> None:
-        """Send the changes after the state of a snapshot."""
+        """Position the watch at the applied index of *table*."""
         self._index, self._revision = table.applied_index, RevisionMap(table).newest
         self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
 
     def _begin_state(self, table: TableState | None = None) -> bytes:
-        """Send the table's pairs from now on, and return the response that says so."""
+        """Start sending the table's state, and return the response that announces it."""
         if table is None:
             with ReadSnapshot(self._data) as snapshot:
                 table = self._find(snapshot)
@@ -140,10 +140,10 @@ class TableWatch:
     # Waiting in native code.
 
     def position(self) -> tuple[TableState, int, int] | None:
-        """Return the table, and the index and the revision of it that the client has.
+        """Return the table, and the index and revision that the client has reached.
 
-        Returns None if it lacks something, if the table was just replaced, or as long as this node
-        hasn't told all that the client has: that would be sent again.
+        Returns None if the client is behind or the table was just replaced. Also returns None while
+        the client is ahead of the entries reported to listeners, which would be sent twice.
         """
         index = self.complete_index
         if index is None or index != self.replica.done or self.replica.failure:
@@ -156,7 +156,7 @@ class TableWatch:
         """Advance over entries that have not changed the selected keys."""
         self._index, self._revision = index, revision
 
-    # Checks of the position.
+    # Position checks.
 
     def _find(self, snapshot: ReadSnapshot) -> TableState:
         """Return the table's state. Raises NotFound if it was deleted."""
@@ -172,37 +172,37 @@ class TableWatch:
         return is_same and self._index is not None and self._index >= begin
 
     def _check(self, snapshot: ReadSnapshot, table: TableState) -> int:
-        """Return the index after which the log has what is yet to be sent. Raises OutOfRange."""
+        """Return the log index after which the unsent changes begin. Raises OutOfRange."""
         if self._index is not None and self._goes_on(snapshot, table):
             return self._index
         if self.incarnation and self.incarnation != table.incarnation:
             raise OutOfRange(
-                f"{WAS_REPLACED}: read it anew, with state set or without since_revision"
+                f"{WAS_REPLACED}: read it again, with state set or without since_revision"
             )
         needed = max(self._revision, self._resumed[0])
         if needed > (newest := RevisionMap(table).newest):
             raise OutOfRange(
-                f"since_revision: the table only has revision {newest}, so that it is "
-                "another one: read it anew, with state set"
+                f"since_revision: the table only has revision {newest}, so it is not the same "
+                "table: read it again, with state set"
             )
         try:
             check_not_parted(snapshot, self.replica, table, needed)
         except Parted as error:
-            raise OutOfRange(f"since_revision: {error}. Read it anew, with state set") from None
+            raise OutOfRange(f"since_revision: {error}. Read it again, with state set") from None
         self._index = RevisionMap(table).index_of(snapshot, self.replica, self._revision)
         self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
         return self._index
 
     def _last_alike(self, table: TableState, index: int) -> int:
-        """Return up to which index the entries after *index* can be read at once."""
+        """Return the last index that can be read in one pass with the entries after *index*."""
         end = RevisionMap(table).upstream_until(index) if self.is_followed else 0
         self.is_followed = end > 0
         return min(end or table.applied_index, table.applied_index)
 
-    # Changes and pairs.
+    # Reading changes and state.
 
     async def _next(self) -> list[bytes]:
-        """Return what follows now, nothing if the client has all of it."""
+        """Return the next responses, or none if the client has caught up."""
         replica = self.replica
         if replica.is_deleted:
             raise NotFound("the table was deleted")
@@ -219,7 +219,7 @@ class TableWatch:
             return await asyncio.to_thread(self._read)
         except OutOfRange:
             with ReadSnapshot(self._data) as snapshot:
-                self._check(snapshot, self._find(snapshot))  # this names the cause
+                self._check(snapshot, self._find(snapshot))  # raises a more specific error
             raise
 
     def _read_recent(self, snapshot: ReadSnapshot, table: TableState, index: int) -> list[bytes]:
@@ -245,20 +245,20 @@ class TableWatch:
         }
 
     def _advance(self, found: list[bytes], index: int, revision: int) -> list[bytes]:
-        """Note that the changes up to an entry were encoded, and return their responses."""
+        """Record that the changes up to an entry were encoded, and return their responses."""
         self._index, self._revision = index, revision
         if revision >= self._resumed[0]:
             self._resumed = (0, 0)
         return found if self._last_key is None else [one + self._state_token for one in found]
 
     def _read(self) -> list[bytes]:
-        """Read changes from the log's environment, then pairs if they are wanted; for a thread."""
+        """Read changes from the stored log, then more of the state if needed. Runs in a thread."""
         assert self._index is not None
         with ReadSnapshot(self._data) as snapshot:
             table = self._find(snapshot)
             is_replaced = table.incarnation != self.incarnation
             if is_replaced or (self._revision and not self._goes_on(snapshot, table)):
-                raise OutOfRange("the changes are no longer known: read the table anew")
+                raise OutOfRange("the changes are no longer known: read the table again")
             part = next_part(
                 *(snapshot, self._log, table, ReadCursor(self._index, self._last_key)),
                 lambda index: self._changes_after(snapshot, table, index),
@@ -275,7 +275,7 @@ class TableWatch:
     def _changes_after(
         self, snapshot: ReadSnapshot, table: TableState, index: int
     ) -> tuple[list[bytes], int]:
-        """Return changes of the pairs that the client has, and the index of the last entry."""
+        """Return changes to the keys that the client has, and the index of the last entry."""
         table = table._replace(applied_index=self._last_alike(table, index))
         bytes_max = limits.watch_entries_bytes_max
         if self._request.newest_only:  # the more entries a response covers, the more it omits
@@ -286,15 +286,15 @@ class TableWatch:
         return self._advance(found, index, revision), index
 
     def _selected(self) -> tuple[bytes, bytes]:
-        """Return the key and range_end that select the pairs that the client has."""
-        if self._last_key is not None:  # later pairs are yet to be sent
+        """Return the key and range_end that select the keys that the client has."""
+        if self._last_key is not None:  # later keys have not been sent yet
             return self._request.key, self._last_key + b"\0"
         return self._request.key, self._request.range_end
 
     def _pairs_after(
         self, snapshot: ReadSnapshot, table: TableState, last_key: bytes
     ) -> tuple[bytes, bool]:
-        """Return the next pairs of the state, as of the snapshot, and whether more follow."""
+        """Return the next page of the state, as of the snapshot, and whether more follow."""
         request = self._request
         key = last_key + b"\0" if last_key else request.key
         query = RangeRequest(key=key, range_end=request.range_end, keys_only=request.keys_only)
@@ -313,5 +313,5 @@ def clock_ms() -> int:
 
 
 def last_key_in(pairs: bytes) -> bytes:
-    """Return the last key of encoded pairs."""
+    """Return the last key in an encoded page of the state."""
     return WatchResponse.FromString(pairs).pairs[-1].key

@@ -1,4 +1,4 @@
-"""Encodes what log entries changed, as a WatchResponse has it."""
+"""Encodes the changes made by log entries as WatchResponse messages."""
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 
@@ -12,26 +12,28 @@ cdef enum:                      # fields of WatchResponse
     CHANGES_FIELD = 2
     MORE_FIELD = 3
     TOKEN_FIELD = 9
-    ENDING_BYTES_MAX = 96       # of what ending_write writes
-    # A response is ended before it is larger, unless it has a single change.
+    ENDING_BYTES_MAX = 96       # maximum output of ending_write
+    # Size limit of a response. Only a response with a single change may exceed it.
     RESPONSE_BYTES_MAX = 1 << 20
 
-cdef struct Selection:          # of keys, and of what is told about them
+cdef struct Selection:          # the watched keys, and whether their values are sent
     Slice key
     Slice range_end             # empty: exactly key; one zero byte: no end
     bint keys_only
 
 cdef bint selects(const Selection *selection, Slice key) noexcept nogil
-# Reduce a deleted range to its selected part. Returns whether there is one; a single key has no end.
+# Clip a deleted range to the selection. Returns False if they do not overlap. A single key has an
+# empty range_end.
 cdef bint select_range(const Selection *selection, Slice *key, Slice *range_end) noexcept nogil
-# Append a change to a WatchResponse. Both return -1 if there is no memory.
-# *now* is the pair that has this key by now, or zeroes.
+# Append a change to a WatchResponse. Both return -1 if memory runs out.
+# *now* is the key's current record, or zeroes if the key no longer exists.
 cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record *now,
                     uint64_t revision) noexcept nogil
 cdef int delete_append(Buffer *out, Slice key, Slice range_end, uint64_t revision,
                        bint expired) noexcept nogil
-# Write the last fields of a WatchResponse, and return the address behind them. If *revision* continues
-# in the next response, *sent_count* is the number of its changes so far; else it is 0. The resume
-# token, see `regatta.tables.watch.resume_tokens`, is omitted if *incarnation* is NULL.
+# Write the last fields of a WatchResponse, and return the address after them. If *revision*
+# continues in the next response, *sent_count* is the number of its changes so far; otherwise it is
+# 0. The resume token (see `regatta.tables.watch.resume_tokens`) is omitted if *incarnation* is
+# NULL.
 cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t revision,
                            uint64_t sent_count) noexcept nogil

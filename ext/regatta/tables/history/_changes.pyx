@@ -34,24 +34,24 @@ from regatta.storage._writer_thread cimport BatchWriter
 from regatta.base.errors import DataLoss, OutOfRange
 
 cdef enum:
-    PUT_FIELD = 1               # of Change
+    PUT_FIELD = 1               # fields of Change
     DELETED_FIELD = 2
     RANGE_END_FIELD = 3
     CHANGE_REVISION_FIELD = 4
     EXPIRED_FIELD = 5
-    AHEAD_MAX = 32              # entries that are read in advance
-    # The size of responses with newest_only. It leaves room for a few large values that overwrite
-    # each other, and is below the 4 MiB that gRPC clients accept by default.
+    AHEAD_MAX = 32              # number of entries to read ahead
+    # Size limit of a response with newest_only. It fits a few large values that overwrite each
+    # other, and is below the 4 MiB that gRPC clients accept by default.
     NEWEST_BYTES_MAX = 3 << 20
-    PROBES_MAX = 32             # slots that are tried for a key, so that collisions cost little
+    PROBES_MAX = 32             # hash slots probed per key; limits the cost of collisions
 
-cdef struct Ahead:              # an entry that is read in advance
+cdef struct Ahead:              # an entry that was read ahead
     StoredEntry entry
     bint has_one_key
-    Lookup lookup               # of that key
+    Lookup lookup               # lookup of the entry's single key
     uint8_t[STORED_KEY_MAX] key
 
-cdef struct Encoding:           # of the changes of a table for one reader
+cdef struct Encoding:           # state for encoding a table's changes for one reader
     Sink sink
     const Selection *selection
     bint newest_only
@@ -59,21 +59,21 @@ cdef struct Encoding:           # of the changes of a table for one reader
     MDB_dbi data
     uint64_t table_id
     Pages pages
-    Lookup *found               # of the only key of the current entry, if it was looked up; or NULL
-    OutcomeReader outcomes      # of the entries, in their order
+    Lookup *found               # prefetched lookup of the current entry's single key, or NULL
+    OutcomeReader outcomes      # reads the outcomes of the entries in log order
     const uint8_t *incarnation  # for resume tokens, or NULL
-    Buffer changes              # that are in no response yet
-    size_t complete_size        # of those among them whose revisions are complete
+    Buffer changes              # encoded changes that are not in a response yet
+    size_t complete_size        # bytes of `changes` that belong to complete revisions
     size_t response_bytes_max
-    uint64_t revision           # of the last change, or 0
+    uint64_t revision           # revision of the last change, or 0
     uint64_t before             # the revision that precedes `revision`
-    uint64_t change_count       # of that revision so far
+    uint64_t change_count       # changes in `revision` so far
     uint64_t resumed_revision   # the reader already has the first changes of this revision
     uint64_t resumed_count
-    uint64_t index              # of the last entry that was taken
+    uint64_t index              # index of the last processed entry
     uint64_t revision_offset
     bint is_followed
-    void *responses             # list of the complete ones
+    void *responses             # list of finished responses
     bint has_responses
 
 
@@ -81,7 +81,7 @@ cdef inline Slice slice_of(bytes content) noexcept:
     return Slice(<const uint8_t *><char *>content, <size_t>len(content))
 
 
-# Selecting.
+# Key selection.
 
 cdef inline bint has_no_end(Slice range_end) noexcept nogil:
     return range_end.size == 1 and range_end.data[0] == 0
@@ -115,12 +115,12 @@ cdef bint select_range(const Selection *selection, Slice *key, Slice *range_end)
     return has_no_end(range_end[0]) or order(key[0], range_end[0]) < 0
 
 
-# Writing.
+# Encoding changes.
 
 cdef int put_append(Buffer *out, const Pair *pair, bint keys_only, const Record *now,
                     uint64_t revision) noexcept nogil:
     cdef Slice value = Slice(NULL, 0) if keys_only else pair.value
-    # Those of a later pair with this key say nothing of this one.
+    # Ignore the current record's metadata if it comes from a later write to the key.
     cdef uint64_t created = now.create_revision if now.create_revision <= revision else 0
     cdef uint64_t kept_ms = now.deadline_ms if now.mod_revision == revision else 0
     cdef uint64_t deadline_ms = kept_ms if pair.keeps_deadline else pair.deadline_ms
@@ -161,7 +161,7 @@ cdef uint8_t *ending_write(uint8_t *at, const uint8_t *incarnation, uint64_t rev
     at = number_write(number_write(at, REVISION_FIELD, revision), MORE_FIELD, sent_count > 0)
     if incarnation == NULL:
         return at
-    end = decimal_write(at + 2, revision)   # the tag and the length take a byte each
+    end = decimal_write(at + 2, revision)   # the tag and the length take one byte each
     end[0] = ord("-")
     for i in range(INCARNATION_SIZE):
         end[1 + 2 * i], end[2 + 2 * i] = digits[incarnation[i] >> 4], digits[incarnation[i] & 15]
@@ -180,12 +180,12 @@ cdef uint8_t *decimal_write(uint8_t *at, uint64_t number) noexcept nogil:
     return at + 1
 
 
-# Leaving out overwritten changes.
+# Dropping overwritten changes.
 
 cdef Py_ssize_t drop_overwritten(uint8_t *changes, size_t size, size_t kept_max) noexcept nogil:
     """Remove the encoded changes that later ones overwrite, unless over *kept_max* bytes remain.
 
-    Returns the new size, or -1 if there is no memory.
+    Returns the new size, or -1 if memory runs out.
     """
     cdef Slice rest = Slice(changes, size), change
     cdef size_t count = 0, slot_count = 2 * PROBES_MAX, kept = size, i
@@ -209,7 +209,7 @@ cdef Py_ssize_t drop_overwritten(uint8_t *changes, size_t size, size_t kept_max)
             slot[0] = change
     if kept < size and kept <= kept_max:
         rest = Slice(changes, size)
-        for i in range(count):  # before any change moves, since the slots point to them
+        for i in range(count):  # decide before moving any change, since the slots point to them
             next_change(&rest, &change)
             slot = slot_of(slots, slot_count, key_of(change))
             are_kept[i] = slot == NULL or slot.data == change.data
@@ -249,7 +249,7 @@ cdef Slice key_of(Slice change) noexcept nogil:
 
 
 cdef Slice *slot_of(Slice *slots, size_t slot_count, Slice key) noexcept nogil:
-    """Return the slot of a key, or a free one. Changes without a slot are never dropped."""
+    """Return the slot of a key, a free slot, or NULL. Changes without a slot are never dropped."""
     # The multiplication spreads similar keys, whose checksums are linearly related.
     cdef size_t home = crc32c(0, key.data, key.size) * <uint64_t>0x9E3779B97F4A7C15 >> 32
     cdef Slice *slot
@@ -261,7 +261,7 @@ cdef Slice *slot_of(Slice *slots, size_t slot_count, Slice key) noexcept nogil:
     return NULL
 
 
-# Reading a part of a log.
+# Reading changes from the log.
 
 def encode_changes(ReadSnapshot snapshot not None, table not None, list entries not None,
                    bytes key not None, bytes range_end not None, *, bint keys_only=False,
@@ -335,20 +335,20 @@ cdef int _set_options(Encoding *encoding, const Selection *selection, bint newes
 
 
 cdef int _end(Encoding *encoding, int code) except -1:
-    """End the last response, or raise the exception for an error."""
+    """Finish the last response, or raise the exception that corresponds to *code*."""
     if code == 0:
         code = _end_complete(encoding, encoding.sink.before)
     if code == ENOMEM:
         raise MemoryError
     if code == MARKS_DAMAGED:
-        raise DataLoss(f"the outcome of entry {encoding.index + 1} is malformed")
+        raise DataLoss(f"the outcome of log entry {encoding.index + 1} is malformed")
     if code == COMMAND_UNKNOWN:
-        raise DataLoss(f"entry {encoding.index + 1} of the log has an unknown command")
+        raise DataLoss(f"log entry {encoding.index + 1} has an unknown command")
     if code == ENTRY_DAMAGED:
-        raise DataLoss(f"entry {encoding.index + 1} of the log is damaged")
+        raise DataLoss(f"log entry {encoding.index + 1} is damaged")
     if code == ENTRY_MISSING:
         raise OutOfRange(f"since_revision: the changes after {encoding.sink.before} are no longer "
-                         "known: read the table anew, with state set")
+                         "known: read the table again, with state set")
     return check(code)
 
 
@@ -359,7 +359,7 @@ cdef void _free(Encoding *encoding) noexcept:
 
 cdef int _take_stored(Encoding *encoding, LogReader *reader, uint64_t last,
                       uint64_t bytes_max) noexcept nogil:
-    """Take entries up to *last*, until they have *bytes_max* bytes or a response is full."""
+    """Process entries up to *last*, stopping after *bytes_max* bytes or a full response."""
     cdef Ahead[AHEAD_MAX] ahead
     cdef StoredEntry *entry
     cdef uint64_t size = 0
@@ -383,7 +383,7 @@ cdef int _take_stored(Encoding *encoding, LogReader *reader, uint64_t last,
 
 
 cdef void _look_ahead(const Encoding *encoding, Ahead *ahead, size_t count) noexcept nogil:
-    """Look up the pairs of several entries together, so that their cache misses overlap."""
+    """Look up the keys of several entries together, so that their cache misses overlap."""
     cdef Command command
     cdef MDB_val key
     cdef size_t i
@@ -442,13 +442,13 @@ cdef int _take_delete(Sink *sink, Slice key, Slice range_end, uint64_t revision)
 
 
 cdef inline bint _was_sent(const Encoding *encoding) noexcept nogil:
-    """Return whether the reader has received the current change in an earlier call."""
+    """Return whether the reader received the current change before it resumed."""
     return (encoding.revision == encoding.resumed_revision
             and encoding.change_count <= encoding.resumed_count)
 
 
 cdef int _read_pair(const Encoding *encoding, Slice key, Record *record) noexcept nogil:
-    """Read the pair that has a key now, or zeroes if there is none."""
+    """Read the current record of a key, or zeroes if the key does not exist."""
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, value
     cdef Lookup begun
@@ -462,16 +462,16 @@ cdef int _read_pair(const Encoding *encoding, Slice key, Record *record) noexcep
         value = lookup.value
     else:
         code = get(encoding.txn, encoding.data, &stored, &value)
-    # Damage is for reads to find: here the revision counts, not the pair.
+    # A damaged record is left for reads to report: only its metadata is needed here.
     if code != 0 or record_parse(&value, record) < 0:
         memset(record, 0, sizeof(record[0]))
     return 0 if code == MDB_NOTFOUND else code
 
 
-# Dividing changes into responses. Only a revision that fills a response alone is split.
+# Splitting changes into responses. A revision is split only if it exceeds a response on its own.
 
 cdef int _begin_change(Encoding *encoding, size_t size, uint64_t revision) noexcept nogil:
-    """Count a change of *size* bytes, and split its revision here if that is too large."""
+    """Count a change of *size* bytes, and split its revision here if the revision is too large."""
     cdef size_t open_size = encoding.changes.size - encoding.complete_size
     cdef int code = 0
     if revision != encoding.revision:
@@ -505,7 +505,7 @@ cdef int _complete_revision(Encoding *encoding) noexcept nogil:
 
 
 cdef int _end_complete(Encoding *encoding, uint64_t revision) noexcept nogil:
-    """Make a response of the complete revisions, if there are any; *revision* is the last one."""
+    """Emit the complete revisions, if any, as a response; *revision* is the last of them."""
     cdef size_t size = encoding.complete_size
     cdef Py_ssize_t kept = size
     if size == 0:
@@ -518,7 +518,7 @@ cdef int _end_complete(Encoding *encoding, uint64_t revision) noexcept nogil:
 
 cdef int _end_response(Encoding *encoding, size_t size, size_t used, uint64_t revision,
                        uint64_t sent_count) noexcept nogil:
-    """Make a response of the first *size* bytes of the changes, and remove the first *used* ones."""
+    """Emit the first *size* bytes of the changes as a response, and discard *used* bytes."""
     cdef Buffer *changes = &encoding.changes
     cdef uint8_t[ENDING_BYTES_MAX] ending
     cdef size_t ending_size = ending_write(ending, encoding.incarnation, revision, sent_count) - ending

@@ -1,4 +1,4 @@
-"""Encodes what a copy of a part of a table needs to follow it: log entries with their outcomes."""
+"""Encodes log entries with their outcomes, which keep a partial copy of a table up to date."""
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -27,8 +27,8 @@ from regatta.storage._writer_thread cimport BatchWriter
 from regatta.base.errors import DataLoss, OutOfRange
 
 cdef enum:
-    TYPE_FIELD = 2              # of a Command
-    KEY_HEADS_MAX = 8           # tags and sizes of a key in a batch
+    TYPE_FIELD = 2              # field of Command
+    KEY_HEADS_MAX = 8           # bytes of tags and lengths per key in a batch
 
 
 def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table not None,
@@ -52,9 +52,9 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
         if code == ENOMEM:
             raise MemoryError
         if code == ENTRY_DAMAGED:
-            raise DataLoss(f"entry {entry.index + 1} of the log is damaged")
+            raise DataLoss(f"log entry {entry.index + 1} is damaged")
         if code == ENTRY_MISSING:
-            raise OutOfRange(f"entry {entry.index + 1} has just left the log")
+            raise OutOfRange(f"log entry {entry.index + 1} has been compacted")
         check(code)
         return (PyBytes_FromStringAndSize(<char *>out.data, <Py_ssize_t>out.size), entry.index,
                 entry.term)
@@ -65,7 +65,7 @@ def read_entries(ReadSnapshot snapshot not None, BatchWriter log not None, table
 
 cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, StoredEntry *entry,
                  uint64_t last, uint64_t revision_offset, uint64_t bytes_max) noexcept nogil:
-    """Append entries up to *last*, as many as fit and at least one. *entry* becomes the last one."""
+    """Append as many entries up to *last* as fit, at least one. Sets *entry* to the last one."""
     cdef StoredEntry found
     cdef EntryHead head
     cdef Slice marks, deletions
@@ -79,7 +79,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
             break
         entry[0] = found
         if entry.kind != 0 or entry.data.size == 0:
-            continue            # Raft's own: it changes no pair
+            continue            # internal Raft entry: it changes no keys
         if deletions.size and command_decode(entry.data, &command) == 0 and (
                 command.type == COMMAND_EXPIRE):
             if _encode_expiry(out, entry.index + revision_offset, deletions) < 0:
@@ -95,7 +95,7 @@ cdef int _encode(Buffer *out, OutcomeReader *outcomes, LogReader *reader, Stored
 
 
 cdef int _encode_expiry(Buffer *out, uint64_t revision, Slice notes) noexcept nogil:
-    """Append an expiry as a delete of its keys, for readers without the notes."""
+    """Append an expiry as a batch delete, since the reader does not get the deletion notes."""
     cdef DeletionReader deletions
     cdef EntryHead head
     cdef Slice keys, key

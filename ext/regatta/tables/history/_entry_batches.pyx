@@ -1,4 +1,4 @@
-"""Encodes log entries for clusters that follow this one. The stub describes its members."""
+"""Encodes log entries for follower clusters. See the .pyi stub for documentation."""
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -21,16 +21,16 @@ from regatta.storage._outcomes cimport (
 from regatta.storage._read_snapshot cimport ReadSnapshot, check
 
 cdef enum:
-    TYPE_FIELD = 2              # of a Command
-    DEPTH_MAX = 8               # of commands in others; more than the state machine executes
+    TYPE_FIELD = 2              # field of Command
+    DEPTH_MAX = 8               # nesting depth of commands; more than the state machine executes
 
-cdef struct Batch:              # that is being written
+cdef struct Batch:              # the batch being encoded
     Buffer entries
-    uint64_t revision           # of the last entry in it, or in those before
+    uint64_t revision           # last revision encoded, in this batch or an earlier one
     uint32_t checksum
     uint64_t revision_offset
-    uint64_t last               # no later revision is wanted
-    void *done                  # list of the complete ones
+    uint64_t last               # last revision to encode
+    void *done                  # list of finished batches
 
 
 def encode_batches(ReadSnapshot snapshot not None, uint64_t group, list entries not None,
@@ -111,7 +111,7 @@ cdef inline Slice _data_of(Entry entry) noexcept:
 
 
 cdef bint _has_effect(Entry entry, Slice marks, Command *command) noexcept:
-    """Decode an entry's command, and return whether it may have changed the table's pairs."""
+    """Decode an entry's command, and return whether it may have changed the table's keys."""
     return (entry.kind == 0 and len(entry.data) > 0
             and not (marks.size and marks.data[0] == MARK_NOTHING)
             and command_decode(_data_of(entry), command) == 0
@@ -119,7 +119,7 @@ cdef bint _has_effect(Entry entry, Slice marks, Command *command) noexcept:
 
 
 cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) except -1:
-    """Add an entry of a table that takes writes. One that did nothing only has its revision."""
+    """Add an entry written in this cluster. An entry without effect is sent as a bare revision."""
     cdef Buffer *out = &batch.entries
     cdef Slice data = _data_of(entry)
     cdef uint64_t term = entry.term
@@ -146,7 +146,7 @@ cdef int _add_own(Batch *batch, Entry entry, Slice marks, Slice deletions) excep
 
 
 cdef int _add_replicated(Batch *batch, Entry entry, Slice marks) except -1:
-    """Add the entries of another cluster that an entry of this one has."""
+    """Add the upstream cluster's entries that are embedded in a local log entry."""
     cdef Slice rest = _data_of(entry), message
     cdef Replicated found
     cdef Command command

@@ -5,13 +5,13 @@ from regatta.base.wire._sized cimport number_write
 from regatta.cluster.replica._leaders cimport Leader
 
 cdef enum:
-    HEADER_SIZE_MAX = 64        # an encoded ResponseHeader with its tag: five numbers
+    HEADER_SIZE_MAX = 64        # size of an encoded ResponseHeader (five numbers) with its tag
 
 
 cdef inline uint8_t *header_write(uint8_t *start, uint64_t group, uint64_t replica,
                                   uint64_t revision, Leader leader) noexcept nogil:
-    """Write field 1 of a response, without a *revision* of 0. Returns the address behind it."""
-    cdef uint8_t *at = start + 2    # the length has one byte: at most 5 * 11
+    """Write field 1 of a response, omitting a *revision* of 0. Returns the address after it."""
+    cdef uint8_t *at = start + 2    # the length fits in one byte: it is at most 5 * 11
     at = number_write(at, 1, group)
     at = number_write(at, 2, replica)
     at = number_write(at, 3, revision)

@@ -1,4 +1,4 @@
-"""The native handler of a node, which passes each call to the handler of its method."""
+"""The native handler of a node, which dispatches each request by its method."""
 cimport cython
 from libc.stdint cimport uint8_t
 
@@ -7,7 +7,7 @@ from regatta.base.http2._handler cimport FALLBACK, NativeHandler, Reply
 
 @cython.final
 cdef class NodeHandler(NativeHandler):
-    """Passes each call to the handler for reads or that for writes."""
+    """Dispatches each request to the read handler or the write handler."""
 
     cdef NativeHandler reads, writes
 
@@ -26,7 +26,7 @@ cdef class NodeHandler(NativeHandler):
         cdef int outcome = FALLBACK
         if self.reads.wants(path, path_size):
             outcome = self.reads.on_call(path, path_size, message, message_size, reply)
-        if outcome != FALLBACK or not self.writes.wants(path, path_size):   # both want a Txn
+        if outcome != FALLBACK or not self.writes.wants(path, path_size):   # both accept Txn
             return outcome
         return self.writes.on_call(path, path_size, message, message_size, reply)
 

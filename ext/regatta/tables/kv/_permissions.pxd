@@ -1,4 +1,4 @@
-"""Checks encoded requests against the rights of their clients."""
+"""Checks encoded requests against the permissions of their clients."""
 from libc.stdint cimport uint64_t
 
 from regatta.base.http2._handler cimport Reply
@@ -9,40 +9,40 @@ cdef enum:
     WRITE = 2
     ADMIN = 4
 
-cdef struct Grant:              # rights on keys of one or more tables
+cdef struct Grant:              # permissions on a key range in one or more tables
     int rights                  # sum of READ, WRITE and ADMIN
     Slice table                 # the table's name
-    bint is_prefix              # *table* is a prefix of names
+    bint is_prefix              # *table* is a prefix of table names
     Slice begin                 # the first key
-    Slice end                   # the first key behind them; empty for no end
+    Slice end                   # the first key after the range; empty for no end
 
 cdef class Rights:
-    """The rights of a subject: the sum of its grants."""
+    """The permissions of a subject: the union of its grants."""
     cdef readonly str subject
     cdef list texts             # owns the bytes of the grants
     cdef Grant *grants          # sorted by their first keys
     cdef size_t count
 
-    # Return whether the subject has a right on all keys that a request selects, and on *key*.
+    # Return whether the subject has a permission on *key* and on all keys that a request selects.
     cdef bint allow(self, int right, Slice table, Slice key, Slice range_end) noexcept nogil
     # Return whether all comparisons and operations of a TxnRequest are allowed.
     cdef bint allow_txn(self, Slice table, Slice message) noexcept nogil
     cdef bint allow_operation(self, Slice table, Slice message) noexcept nogil
-    # Return whether the subject has any grant for a table, or for some of its keys.
+    # Return whether the subject has any grant on a table or on some of its keys.
     cdef bint concern(self, Slice table) noexcept nogil
 
 cdef class Access:
-    """The rights of all subjects."""
-    cdef dict names             # name in a client's certificate to Rights
+    """The permissions of all subjects."""
+    cdef dict names             # name in a client certificate to Rights
     cdef dict tokens            # a token's SHA-256 to Rights
-    cdef dict headers           # cache of authorization header to Rights
+    cdef dict headers           # cache: authorization header to Rights
     cdef uint64_t version       # incremented to invalidate the caches of sessions
 
-    # Return the Rights of a call's client, borrowed until the call ends; NULL if it has none.
+    # Return the Rights of a request's client, borrowed until the request ends; NULL if it has none.
     cdef void *rights_of(self, const Reply *reply) noexcept nogil
     cdef int identify(self, const Reply *reply) except -1
     cpdef object find(self, bytes name, bytes authorization)
-    # The same as in Rights, for a call's client; False if it has no Rights.
+    # Like the methods of Rights, for a request's client. False if the client has no Rights.
     cdef bint allow(self, const Reply *reply, int right, Slice table, Slice key,
                     Slice range_end) noexcept nogil
     cdef bint allow_txn(self, const Reply *reply, Slice table, Slice message) noexcept nogil

@@ -22,7 +22,7 @@ from regatta.base import limits
 RIGHTS = {"read": READ, "write": WRITE, "admin": ADMIN}
 
 cdef enum:
-    COUNT_FIELD = 5             # of RequestOp.DeleteRange
+    COUNT_FIELD = 5             # field of RequestOp.DeleteRange
 
 cdef Py_ssize_t authorization_bytes_max = limits.authorization_bytes_max
 cdef bytes zero = b"\0"
@@ -57,7 +57,7 @@ cdef bint writes_to(Rights rights, Slice table) noexcept nogil:
 
 cdef bint next_unreadable_count(Rights rights, Slice table, Slice *rest,
                                 Slice *found) noexcept nogil:
-    """Find the next operation of a TxnRequest that counts a range which the subject can't read."""
+    """Find the next delete in a TxnRequest that counts a range which the subject may not read."""
     cdef Operation operation
     cdef Field field
     while field_next(rest, &field) == 1:
@@ -90,7 +90,7 @@ cdef void clear_count(Slice operation) noexcept nogil:
 
 
 def end_of(bytes prefix not None):
-    """Return the first key behind all keys with a *prefix*, or b"" if there is none."""
+    """Return the first key after all keys with *prefix*, or b"" if there is none."""
     cdef bytes rest = prefix.rstrip(b"\xff")
     return rest[:len(rest) - 1] + bytes([rest[len(rest) - 1] + 1]) if rest else b""
 
@@ -139,7 +139,7 @@ cdef class Rights:
         cdef Comparison comparison
         cdef Field field
         if not self.concern(table):
-            return False        # also for an empty transaction
+            return False        # even for an empty transaction
         while field_next(&message, &field) == 1:
             if field.kind != KIND_BYTES:
                 continue
@@ -158,7 +158,7 @@ cdef class Rights:
         if operation_decode(message, &operation) < 0:
             return False
         if operation.type == OP_NONE:
-            return writes_to(self, table)       # it sends the transaction through the log
+            return writes_to(self, table)       # an empty operation makes the transaction a write
         range_end = NOTHING if operation.type == OP_PUT else operation.range_end
         if ((operation.type == OP_RANGE or operation.prev_kv)
                 and not self.allow(READ, table, operation.key, range_end)):
@@ -216,7 +216,7 @@ cdef class Access:
         self.names, self.tokens, self.headers, self.version = {}, {}, {}, 1
 
     def replace(self, dict names not None, dict tokens not None):
-        self.version += 1       # before any Rights are freed
+        self.version += 1       # must happen before any Rights are freed
         self.names, self.tokens, self.headers = names, tokens, {}
 
     cpdef object find(self, bytes name, bytes authorization):
@@ -240,7 +240,7 @@ cdef class Access:
         return caller.rights
 
     cdef int identify(self, const Reply *reply) except -1:
-        """Look up the rights of a call's client, and cache them in its connection."""
+        """Look up the permissions of a request's client, and cache them in its connection."""
         cdef Streams streams = <Streams>reply.streams
         cdef Caller *caller = &streams.caller
         cdef size_t size = reply.authorization_size

@@ -1,4 +1,4 @@
-"""The native handler for reads, which uses no Python objects for most calls."""
+"""The native read handler, which serves most requests without creating Python objects."""
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint8_t, uint64_t
@@ -42,19 +42,19 @@ cdef enum:
     RANGE_PATH_SIZE = 20
     ITERATE_PATH_SIZE = 27
     TXN_PATH_SIZE = 18
-    FIXED_SIZE = 32             # of a response beside its header, keys and records
-    # One in so many batches is timed, since reading the clock twice takes 3 % of the time of a
-    # batch with one call. A power of two.
+    FIXED_SIZE = 32             # bytes of a response apart from its header, keys and records
+    # Only one in this many batches is timed, since reading the clock twice takes 3 % of the time of
+    # a batch with one request. Must be a power of two.
     TIMED_EVERY = 4
-    BATCHED_MAX = 128         # calls of a batch whose keys are looked up together
-    BATCHED_KEY_MAX = 120     # size of a stored key; calls with longer ones are answered at once
+    BATCHED_MAX = 128         # requests per batch whose keys are looked up together
+    BATCHED_KEY_MAX = 120     # size of a stored key; longer keys are looked up immediately
     RENEWED_MAX = 1024          # groups in renewed_ns
     KVS = 3                     # fields of RangeResponse
     MORE = 4
     COUNT = 5
-    SUCCEEDED = 2               # of TxnResponse
+    SUCCEEDED = 2               # fields of TxnResponse
     RESPONSES = 3
-    OP_RANGE = 1                # of ResponseOp, and of its Range
+    OP_RANGE = 1                # fields of ResponseOp and ResponseOp.Range
     OP_KVS = 1
     OP_COUNT = 3
 
@@ -68,10 +68,10 @@ cdef int INTERNAL = Code.INTERNAL
 cdef int DATA_LOSS = Code.DATA_LOSS
 cdef int DEADLINE_EXCEEDED = Code.DEADLINE_EXCEEDED
 cdef const char *DAMAGED = "a stored record is damaged"
-cdef const char *NO_LEADER = "nobody could confirm in time that this node has all that was written"
+cdef const char *NO_LEADER = "timed out waiting for the leader to confirm the read"
 cdef int64_t timeout_ns_default = int(limits.read_timeout_s * 1e9)
 
-# One pair more than a slice, to find out whether there are more than the limit.
+# One key more than a slice, to detect whether a range has more keys than the limit.
 cdef size_t call_pairs_max = limits.slice_pairs_max + 1
 cdef bytes no_table = TABLE_NOT_FOUND.encode()
 cdef const char *NO_TABLE = PyBytes_AS_STRING(no_table)
@@ -81,26 +81,26 @@ cdef size_t batch_pairs_max = limits.native_batch_pairs_max
 cdef size_t batch_bytes_max = limits.native_batch_bytes_max
 
 
-cdef struct KeyCall:            # a read of one key that waits for the end of its batch
+cdef struct KeyCall:            # a single-key read that is deferred to the end of its batch
     Lookup lookup
     Query query                 # its key is *key* below
-    const Named *table          # valid for the present snapshot
+    const Named *table          # valid for the current snapshot
     bint iterates
     uint8_t[BATCHED_KEY_MAX] key      # the stored key
 
 
 @cython.final
 cdef class SessionRead:
-    """A linearizable read of one key that waits for the leader's confirmation; a PendingRead.
+    """A linearizable single-key read that waits for the leader's confirmation; a PendingRead.
 
-    It has no stream if the confirmation is only meant for later reads, see ReadHandler.renew.
+    It has no stream if the confirmation is only for later reads; see ReadHandler.renew.
     """
 
     cdef ReadHandler handler
     cdef uint64_t group
     cdef int64_t asked_ns       # when the leader was asked, by boot_ns(), or 0
     cdef Streams streams
-    cdef Stream *stream         # NULL once it is answered or closed
+    cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef readonly bytes message
     cdef int64_t deadline_ns
 
@@ -122,7 +122,7 @@ cdef class SessionRead:
 
     @property
     def is_wanted(self):
-        """Whether the client still waits; after its deadline this sends an error."""
+        """Whether the client is still waiting. Sends an error if its deadline has passed."""
         if self.stream != NULL and clock_ns() > self.deadline_ns:
             self.end(NULL, 0, DEADLINE_EXCEEDED, NO_LEADER)
         return self.stream != NULL
@@ -137,29 +137,29 @@ cdef class SessionRead:
 
 @cython.final
 cdef class ReadHandler(NativeHandler):
-    """Answers Range, IterateRange, and a Txn of up to *txn_keys_max* reads of single keys.
+    """Serves Range, IterateRange, and a Txn of up to *txn_keys_max* single-key reads.
 
-    Each batch of calls has a new snapshot.
+    Each batch of requests uses a new read snapshot.
 
-    Invalid requests, and those that read more than a call or a batch may here, go to the router.
-    *replica* and the group's leader in *leaders* are for response headers. If *leaders* limits the
-    age of data, reads of data that may be too old go to the router as well.
+    Invalid requests, and requests that exceed the read budget of a request or a batch, fall back to
+    the router. *replica* and the group's leader in *leaders* fill the response header. If *leaders*
+    limits staleness, reads of data that may be too old also fall back to the router.
 
-    A linearizable read is answered at once if this node is the only voter, since no other node can
-    have acknowledged a write. Otherwise *confirm* is called with the group and the read, if it is
-    for one key.
+    A linearizable read is served immediately if this node is the only voter, since no other node
+    can have acknowledged a write. Otherwise, for a single key, *confirm* is called with the group
+    and the read.
     """
 
     cdef BatchReader view
     cdef object confirm
-    cdef Access access                  # None without an access-control file
+    cdef Access access                  # None without an ACL file
     cdef Leaders leaders
     cdef uint64_t age_ns_max            # limit for the age of data, 0 for none
     cdef int64_t current_since_ns         # the batch's data must be from this time or later
     cdef uint64_t changes_seen          # version of *leaders* before the snapshot was opened
     cdef dict renewed_ns                # last renew() of each group, by boot_ns()
     cdef uint64_t replica
-    cdef Work budget                    # what ranges may still read in this batch
+    cdef Work budget                    # remaining read budget of this batch
     cdef uint64_t batches
     cdef int64_t batch_begun_ns         # 0 when the batch is not timed
     cdef KeyCall *batched             # array of BATCHED_MAX calls
@@ -215,7 +215,7 @@ cdef class ReadHandler(NativeHandler):
             self.ranges.end_batch(batch_ns)
             self.iterations.end_batch(batch_ns)
         else:
-            # Added to the histogram at once, since another process may read it.
+            # Add to the histogram immediately, since another process may read it.
             self.ranges.end_batch(self.ranges.batch_ns)
             self.iterations.end_batch(self.iterations.batch_ns)
         return 0
@@ -244,7 +244,7 @@ cdef class ReadHandler(NativeHandler):
         code = self.view.find(request.table.data, request.table.size, &table)
         if code == MDB_NOTFOUND:
             if self.may_lag(META_GROUP):
-                return FALLBACK     # another node may have created it meanwhile
+                return FALLBACK     # another node may have created the table
             return self.refuse(reply, iterates, NOT_FOUND, NO_TABLE)
         if code != 0:
             return FALLBACK
@@ -263,7 +263,7 @@ cdef class ReadHandler(NativeHandler):
         return self.answer_range(table, &request.query, iterates, reply)
 
     cdef inline int open_snapshot(self) noexcept nogil:
-        """Have the snapshot of this batch. Returns LMDB's code."""
+        """Open the read snapshot of this batch if necessary. Returns an LMDB code."""
         if not self.view.live:
             if self.batches % TIMED_EVERY == 0:
                 self.batch_begun_ns = clock_ns()
@@ -273,7 +273,7 @@ cdef class ReadHandler(NativeHandler):
         return self.view.renew()
 
     cdef int on_txn(self, Slice message, Reply *reply) except -1 nogil:
-        """Answer a Txn that reads keys, unless it fails or must wait for the leader."""
+        """Serve a Txn of single-key reads; fall back if it fails or must wait for the leader."""
         cdef KeysRequest request
         cdef const Named *table = NULL
         cdef int64_t begun_ns
@@ -297,7 +297,7 @@ cdef class ReadHandler(NativeHandler):
         return ANSWERED
 
     cdef int write_reads(self, const Named *table, Slice rest, Reply *reply) noexcept nogil:
-        """Write the TxnResponse. Returns -1 if it is too large, or a record can't be read."""
+        """Write the TxnResponse. Returns -1 if it is too large or a record cannot be read."""
         cdef uint8_t[STORED_KEY_MAX] key_bytes
         cdef MDB_val key, value
         cdef Query query
@@ -328,14 +328,14 @@ cdef class ReadHandler(NativeHandler):
         return 0
 
     cdef bint charge(self, size_t size, const Reply *reply) noexcept nogil:
-        """Take the bytes of a record from the batch's budget. False if the call may not read it."""
+        """Charge a record to the batch's budget. Returns False if it would exceed a limit."""
         if size > self.budget.bytes_left or reply.size + size > call_bytes_max:
             return False
         self.budget.bytes_left -= size
         return True
 
     cdef int answer_when_confirmed(self, uint64_t group, bytes message, Reply *reply) except -1:
-        """Answer the call once the leader has confirmed that this node has the newest data."""
+        """Defer the response until the leader has confirmed that this node is up to date."""
         cdef SessionRead read = self.session_read(group, message)
         read.deadline_ns = clock_ns() + (timeout_ns_default if reply.timeout_ns == NO_TIMEOUT
                                          else reply.timeout_ns)
@@ -352,7 +352,7 @@ cdef class ReadHandler(NativeHandler):
         return read
 
     cdef int renew(self, uint64_t group, bytes message) except -1:
-        """Ask the leader of a group before reads must wait for that; repeat it if it fails."""
+        """Request the leader's confirmation early, so reads need not wait; retry on failure."""
         cdef int64_t time_ns = boot_ns()
         if time_ns > self.renewed_ns.get(group, 0) + <int64_t>(self.age_ns_max / 8):
             if len(self.renewed_ns) == RENEWED_MAX:
@@ -362,7 +362,7 @@ cdef class ReadHandler(NativeHandler):
         return 0
 
     cdef int answer_confirmed(self, SessionRead read) except -1:
-        """Answer a confirmed read from a new snapshot."""
+        """Serve a confirmed read from a new snapshot."""
         cdef Request request
         cdef Reply reply
         cdef Slice encoded
@@ -393,16 +393,16 @@ cdef class ReadHandler(NativeHandler):
         return known.group == 0 or known.current_ns != 0
 
     cdef bint is_current(self, uint64_t group) noexcept nogil:
-        """Return whether the snapshot has all writes that were acknowledged before age_ns_max.
+        """Return whether the snapshot has all writes acknowledged more than age_ns_max ago.
 
-        If *leaders* has changed since the snapshot was opened, the change may only hold for newer
-        snapshots, since another process writes it.
+        Another process writes *leaders*. If it has changed since the snapshot was opened, the new
+        state may only hold for newer snapshots.
         """
         return (self.leaders.was_current(group, self.current_since_ns)
                 and self.leaders.changes() == self.changes_seen)
 
     cdef int may_be_old(self, uint64_t group, Slice message) except -1 nogil:
-        """Return the opposite; after half of the time, ask the leader again."""
+        """Return whether the snapshot may be too old. Ask the leader at half the age limit."""
         if not self.is_current(group):
             return True
         if self.confirm is not None and not self.leaders.was_current(
@@ -431,7 +431,7 @@ cdef class ReadHandler(NativeHandler):
 
     cdef bint add_to_batch(self, const Named *table, const Query *query, bint iterates,
                            Reply *reply) noexcept nogil:
-        """Begin the lookup of a key, and advance earlier ones. False if the batch is full."""
+        """Start a key lookup and advance earlier lookups. Returns False if it cannot be batched."""
         cdef KeyCall *call = &self.batched[self.batched_count]
         cdef MDB_val key
         if (self.batched_count == BATCHED_MAX
@@ -447,7 +447,7 @@ cdef class ReadHandler(NativeHandler):
         return True
 
     cdef void advance(self, size_t end) noexcept nogil:
-        """Advance the last lookups before *end* by a step."""
+        """Advance the last lookups before *end* by one step."""
         cdef size_t i
         for i in range(max(end, <size_t>LOOKUP_STEPS) - LOOKUP_STEPS, end):
             lookup_advance(&self.batched[i].lookup, &self.view.pages)
@@ -478,12 +478,12 @@ cdef class ReadHandler(NativeHandler):
 
     cdef int answer_found(self, const Named *table, const Query *query, const MDB_val *key,
                           const MDB_val *value, bint iterates, Reply *reply) except -1 nogil:
-        """Answer a read of one key, given its stored *value*, or NULL if there is none."""
+        """Respond to a single-key read. *value* is the stored record, or NULL if there is none."""
         cdef Record record
         cdef bint found = value != NULL
         record.tail.data, record.tail.size = NULL, 0
         if found and record_open(key, value, &record) < 0:
-            return FALLBACK     # the router will find the damage, too, and log it
+            return FALLBACK     # the router also detects the damage, and logs it
         if found and not passes(query, &record):
             found, record.tail.size = False, 0
         if query.keys_only and found:
@@ -511,14 +511,14 @@ cdef class ReadHandler(NativeHandler):
             return FALLBACK
         self.reserve(reply, iterates, reply.size + FIXED_SIZE)
         at = reply.data + reply.size
-        # The last page of a stream never has *more*, even if the limit was reached.
+        # The last page of a stream never sets *more*, even if the limit was reached.
         at = number_write(at, MORE, scan.more and not iterates)
         at = number_write(at, COUNT, scan.count)
         reply.size = at - reply.data
         return self.take(iterates, OK)
 
     cdef int scan_whole(self, Scan *scan, Reply *reply) noexcept nogil:
-        """Append all pairs of a range. Returns -1 if the limits are too low for it."""
+        """Append all key-value pairs of a range. Returns -1 if the range exceeds the limits."""
         cdef Buffer out
         cdef Work work
         cdef uint64_t pairs = min(self.budget.pairs_left, call_pairs_max)
@@ -528,7 +528,7 @@ cdef class ReadHandler(NativeHandler):
         work.pairs_left, work.bytes_left, work.cancelled = pairs, size, NULL
         scan.work = &work
         reply_lend(reply, &out)
-        # The larger one of the bytes read and written counts, since keys alone can be long.
+        # Charge the larger of the bytes read and written, since keys alone can be long.
         state = scan_step(scan, &out, KVS, pairs + 1, size + 1)
         reply_take_back(reply, &out)
         scan.work = NULL
@@ -552,7 +552,7 @@ cdef inline size_t found_size(const Query *query, const Record *record) noexcept
 
 cdef inline uint8_t *write_key(uint8_t *at, const Query *query, const Record *record,
                                int kvs_field, int count_field) noexcept nogil:
-    """Write kvs, unless only the count is requested, and count. Returns the address behind them."""
+    """Write kvs (unless count_only is set) and count. Returns the address after them."""
     if not query.count_only:
         at = head_write(at, kvs_field, pair_size(query, record))
         at[0] = 0x0A

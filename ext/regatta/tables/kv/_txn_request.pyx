@@ -1,6 +1,6 @@
 """Checks a TxnRequest without decoding it into objects, and encodes responses to writes.
 
-10,000 operations as Python objects would block the event loop for 100 ms.
+Decoding 10,000 operations into Python objects would block the event loop for 100 ms.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -23,12 +23,12 @@ from regatta.base import limits
 from regatta.base.errors import InvalidArgument
 
 cdef enum:
-    # Differences between the field numbers of a result and of a response.
+    # Offsets between the field numbers of a result and those of its response.
     RESPONSES_MOVE = 2          # from CommandResult to TxnResponse
     DELETION_MOVE = 1           # from ResponseOp.DeleteRange to DeleteRangeResponse
 
-    TOO_MANY_FIELDS = 3         # a result in addition to the indexes of LISTS
-    FIELDS_EACH = 16            # fields that an operation may have; ten are defined
+    TOO_MANY_FIELDS = 3         # result of exceeded_list that is not an index into LISTS
+    FIELDS_EACH = 16            # fields allowed per operation; ten are defined
 
 cdef (const char *)[3] LISTS
 LISTS[:] = ["compare", "success", "failure"]
@@ -40,14 +40,14 @@ cdef int64_t fields_max = limits.request_fields_max
 
 
 cdef int exceeded_list(Slice message, size_t operations_max) noexcept nogil:
-    """Return the index of the list with which *operations_max* is exceeded, or -1.
+    """Return the index of the list in which the count exceeds *operations_max*, or -1.
 
-    Returns TOO_MANY_FIELDS for far more fields than so many operations can have. Malformed messages
-    are not refused here.
+    Returns TOO_MANY_FIELDS if the message has far more fields than that many operations can have.
+    Malformed messages are not rejected here.
     """
     cdef Field field, part
     cdef size_t count = 0
-    cdef int depth = 0          # of groups, in which field numbers have other meanings
+    cdef int depth = 0          # nesting of protobuf groups, whose field numbers are unrelated
     cdef int64_t left = fields_max + FIELDS_EACH * <int64_t>operations_max
     while message.size > 0 and read_field(&message, &field) == 0:
         left -= 1
@@ -68,7 +68,7 @@ cdef int exceeded_list(Slice message, size_t operations_max) noexcept nogil:
 
 
 cdef object too_many_fields():
-    return InvalidArgument("the request has too many fields that mean nothing here")
+    return InvalidArgument("the request has too many unknown or duplicate fields")
 
 
 def check_fields(bytes message not None, int64_t more=0):
@@ -78,7 +78,7 @@ def check_fields(bytes message not None, int64_t more=0):
 
 @cython.final
 cdef class TxnBytes:
-    """An encoded TxnRequest. The stub describes its members."""
+    """An encoded TxnRequest. See the .pyi stub for documentation."""
 
     cdef readonly bytes message
     cdef Write write
@@ -90,7 +90,7 @@ cdef class TxnBytes:
         if list_index >= 0:
             raise InvalidArgument(
                 f"{LISTS[list_index].decode()}: the transaction has more comparisons and operations "
-                f"than --txn.max-operations allows, which is {operations_max}")
+                f"than --txn.max-operations allows ({operations_max})")
         self.message = message
         if write_decode(slice_of(message), WRITE_TXN, &self.write) < 0 or not self.compares_decode():
             raise ValueError("malformed")
@@ -151,7 +151,7 @@ cdef class TxnBytes:
                 raise error_of(fault, value)
 
     cdef Fault fault_of(self, int number, int *value) noexcept nogil:
-        """Return the first fault in one of the lists."""
+        """Return the first validation error in one of the transaction's lists."""
         cdef Slice rest = self.write.message, part
         cdef Fault fault
         while next_message(&rest, number + 1, &part) == 1:
@@ -209,7 +209,7 @@ cdef uint8_t *fields_move(uint8_t *at, Slice rest, int by, uint64_t number_max) 
     cdef const uint8_t *begin = rest.data
     while field_next(&rest, &field) == 1:
         if field.number <= number_max:
-            # The tag has one byte, before and after.
+            # Both the old and the new tag fit in one byte.
             memcpy(at, begin, rest.data - begin)
             at[0] = <uint8_t>(at[0] + (by << 3))
             at += rest.data - begin

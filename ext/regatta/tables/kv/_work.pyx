@@ -7,7 +7,7 @@ from regatta.base.wire._command cimport (
 )
 
 cdef enum:
-    BATCH_BYTES_A_US = 64       # bytes of a topic's records applied in a microsecond
+    BATCH_BYTES_A_US = 64       # bytes of Kafka records applied per microsecond
 
 
 cdef int64_t txn_work_us(Slice message, uint32_t first_field) noexcept nogil:

@@ -32,12 +32,12 @@ from regatta.base import limits
 from regatta.base.errors import TOO_BUSY, DEADLINE_PASSED, DEADLINE_PASSED_IN_WRITE, Code
 
 cdef enum:
-    PUT_PATH_SIZE = 18          # the same as Txn's
+    PUT_PATH_SIZE = 18          # also the size of the Txn path
     DELETE_PATH_SIZE = 26
     TOUCH_PATH_SIZE = 20
     INCREMENT_PATH_SIZE = 24
     WITH_TTL_PATH_SIZE = 31
-    ANSWER_SIZE_MAX = HEADER_SIZE_MAX + 16  # for one more number
+    ANSWER_SIZE_MAX = HEADER_SIZE_MAX + 16  # the header and one numeric field
 
 cdef const char *PUT_PATH = "/regatta.v1.KV/Put"
 cdef const char *TXN_PATH = "/regatta.v1.KV/Txn"
@@ -48,7 +48,7 @@ cdef const char *WITH_TTL_PATH = "/regatta.v1.KV/IncrementWithTtl"
 cdef bytes too_busy = TOO_BUSY.encode()
 cdef bytes too_late = DEADLINE_PASSED.encode()
 cdef bytes too_late_to_tell = DEADLINE_PASSED_IN_WRITE.encode()
-cdef const char *NO_MEMORY = "no memory for the answer: the write has taken effect"
+cdef const char *NO_MEMORY = "out of memory for the response: the write has taken effect"
 cdef int OK = Code.OK
 cdef int CANCELLED = Code.CANCELLED
 cdef int DEADLINE_EXCEEDED = Code.DEADLINE_EXCEEDED
@@ -62,7 +62,7 @@ cdef int64_t timeout_ns_default = int(limits.write_timeout_s * 1e9)
 cdef uint64_t held_ttl_ms_min = limits.renewal_held_ttl_ms_min
 cdef int64_t held_timeout_ns_min = int(10 * limits.renewal_hold_s_max * 1e9)
 cdef int64_t timeout_ns_max = 1 << 60       # keeps deadlines from overflowing
-# A buffer for responses, shared by all calls, since each is sent before the next is built.
+# Response buffer shared by all requests: each response is sent before the next is built.
 cdef Buffer made
 
 
@@ -90,7 +90,7 @@ cdef int64_t write_work_us(const Write *write) noexcept nogil:
 
 
 cdef uint64_t deleted_pairs(bytes result) noexcept:
-    """Return the number of deleted pairs in a CommandResult."""
+    """Return the number of deleted keys in a CommandResult."""
     cdef Slice rest, answer, deletion
     cdef Field field
     rest.data, rest.size = <const uint8_t *>PyBytes_AS_STRING(result), len(result)
@@ -102,7 +102,7 @@ cdef uint64_t deleted_pairs(bytes result) noexcept:
 
 
 cdef uint64_t number_in(bytes result) noexcept:
-    """Return the number of touched pairs, or the sum, in a CommandResult."""
+    """Return the number in a CommandResult: the count of touched keys, or a counter's new value."""
     cdef Slice rest
     cdef Field field
     rest.data, rest.size = <const uint8_t *>PyBytes_AS_STRING(result), len(result)
@@ -113,9 +113,9 @@ cdef uint64_t number_in(bytes result) noexcept:
 
 
 cdef int append_responses(bytes result) noexcept:
-    """Append the responses of a CommandResult to *made*, as those of a TxnResponse.
+    """Append the responses of a CommandResult to *made*, as fields of a TxnResponse.
 
-    Returns -1 if there is no memory.
+    Returns -1 if memory runs out.
     """
     cdef Slice rest, response
     cdef size_t mark
@@ -130,15 +130,15 @@ cdef int append_responses(bytes result) noexcept:
 
 @cython.final
 cdef class SessionWrite(PendingWrite):
-    """A write that waits for its response. The stub describes its members."""
+    """A write that waits for its response. See the .pyi stub for documentation."""
 
     cdef WriteHandler handler
     cdef Streams streams
-    cdef Stream *stream         # NULL once it is answered or closed
+    cdef Stream *stream         # NULL once the response is sent or the stream is closed
     cdef uint64_t group
     cdef int kind               # WRITE_*
     cdef bint counts
-    cdef bint ended             # answered or counted as cancelled
+    cdef bint ended             # the response was sent, or the write was counted as cancelled
     cdef int64_t begun_ns, deadline_ns
 
     def __dealloc__(self):
@@ -157,7 +157,7 @@ cdef class SessionWrite(PendingWrite):
         return 0
 
     cdef int write_answer(self, bint failure_branch, bytes payload) noexcept:
-        """Append the response to *made*. Returns -1 if there is no memory."""
+        """Append the response to *made*. Returns -1 if memory runs out."""
         cdef uint8_t[ANSWER_SIZE_MAX] head
         cdef Slice result = Slice(<const uint8_t *>PyBytes_AS_STRING(payload), len(payload))
         cdef uint64_t revision = result_revision(result, self.index) if result.size else self.index
@@ -203,26 +203,26 @@ cdef class SessionWrite(PendingWrite):
 
 
 cdef inline bint may_wait(const Write *write, SessionWrite kept) noexcept:
-    """Return whether a write is a renewal that has the time to wait for others."""
+    """Return whether a write is a renewal whose TTL and timeout allow holding it for batching."""
     return (write.kind == WRITE_TOUCH and write.ttl_ms >= held_ttl_ms_min
             and kept.deadline_ns - kept.begun_ns >= held_timeout_ns_min)
 
 
 @cython.final
 cdef class WriteHandler(NativeHandler):
-    """Proposes writes, and responds once they are applied. The stub describes its members."""
+    """Proposes writes, and responds once they are applied. See the .pyi stub for documentation."""
 
     cdef Backlog backlog
     cdef dict groups
     cdef frozenset read_only
     cdef set followed
     cdef object schedule, refuse_new, hold, knows_added_ttls
-    cdef Access access          # None without an access-control file
+    cdef Access access          # None without an ACL file
     cdef bytes refusal          # the last error text, borrowed by the reply
     cdef uint64_t node
     cdef Leaders leaders
     cdef object last_group      # the last group that was scheduled in this batch
-    cdef int64_t batch_begun_ns         # 0 before the batch's first call
+    cdef int64_t batch_begun_ns         # 0 before the batch's first request
     cdef size_t txn_operations_max
     cdef ClusterClock clock
     cdef NativeCalls puts
@@ -291,13 +291,13 @@ cdef class WriteHandler(NativeHandler):
         if write.operations > self.txn_operations_max:
             return FALLBACK     # the router returns the error
         if write.answers_pairs:
-            return FALLBACK     # large responses must wait for memory, which the router does
+            return FALLBACK     # the router reserves memory for large responses
         if reply.timeout_ns == 0:
             return FALLBACK     # the deadline has passed: the router returns the error
         if write.range_end.size:
             return FALLBACK     # this may take several steps, and emptying a table is logged
         if write.is_new and not self.clock.is_open:
-            return FALLBACK     # the router checks whether all nodes understand it
+            return FALLBACK     # the router checks whether all nodes support the command
         if write.has_ttl:
             write.time_ms = self.clock.now_ms()
         if self.access is not None and not self.is_allowed(&write, reply):
@@ -310,11 +310,11 @@ cdef class WriteHandler(NativeHandler):
             return self.access.allow_txn(reply, write.table, write.message)
         if write.kind >= WRITE_INCREMENT and not self.access.allow(
                 reply, READ, write.table, write.key, write.range_end):
-            return False        # the response has the new value
+            return False        # the response reveals the new value
         return self.access.allow(reply, WRITE, write.table, write.key, write.range_end)
 
     cdef int propose(self, const Write *write, Reply *reply) except -1:
-        """Add a write to its group's proposals, refuse it, or leave it to the router."""
+        """Add a write to its group's proposals, reject it, or fall back to the router."""
         cdef NativeCalls calls = self.calls_of(write.kind)
         cdef bytes name = write.table.data[:write.table.size]
         cdef object group = self.groups.get(name)
@@ -362,7 +362,7 @@ cdef class WriteHandler(NativeHandler):
 
     cdef int decline_new(self, bytes name, bint adds_data, NativeCalls calls,
                          Reply *reply) except -1:
-        """Refuse a write to a table that does not exist, or let the router create the table."""
+        """Reject a write to a table that does not exist, or let the router create the table."""
         cdef object error = None if self.refuse_new is None else self.refuse_new(name, adds_data)
         if error is None:
             return FALLBACK

@@ -1,4 +1,4 @@
-"""Decodes and checks requests to write, and converts them to commands."""
+"""Decodes and validates write requests, and converts them to commands."""
 from libc.stdint cimport int64_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
@@ -9,9 +9,9 @@ cdef enum:
     WRITE_TXN = 2
     WRITE_TOUCH = 3
     WRITE_INCREMENT = 4
-    WRITE_INCREMENT_WITH_TTL = 5    # the same request, by the method's other name
+    WRITE_INCREMENT_WITH_TTL = 5    # an IncrementRequest sent to IncrementWithTtl
 
-cdef enum Fault:                # of a request or of a part of a transaction
+cdef enum Fault:                # validation error in a request or in a part of a transaction
     SOUND
     MALFORMED
     NO_TABLE
@@ -36,10 +36,10 @@ cdef struct Write:              # a request; borrows the message's bytes
     Slice range_end
     bint answers_pairs          # prev_kv is set; for a transaction: an operation may return pairs
     bint count
-    uint64_t pairs_max          # most pairs that one step of a DeleteRange deletes; 0 for no limit
+    uint64_t pairs_max          # maximum keys per step of a DeleteRange; 0 for no limit
     bint adds_data              # may increase the size of the data
     bint reads_only             # for a transaction: all operations are ranges
-    bint serializable           # for such a transaction: it may read the node's own copy
+    bint serializable           # for a read-only transaction: it may read the local replica
     bint changes                # for a transaction: an operation writes or deletes
     uint64_t ttl_ms
     uint64_t add_ttl_ms         # for a touch
@@ -47,30 +47,30 @@ cdef struct Write:              # a request; borrows the message's bytes
     bint adds_ttl               # a touch or an increment that sets the TTL of keys without one
     int64_t by                  # for an increment
     uint64_t create_revision    # for a touch
-    uint64_t time_ms            # when times to live begin, set by the caller
-    bint has_ttl                # a TTL is set, for a transaction in any operation
-    bint is_new                 # versions without deadlines would misunderstand it
-    size_t operations           # for a transaction: their number, with comparisons
+    uint64_t time_ms            # when TTLs start; set by the caller
+    bint has_ttl                # a TTL is set; for a transaction: in any operation
+    bint is_new                 # versions without TTL support would misinterpret it
+    size_t operations           # for a transaction: number of operations and comparisons
     Slice message               # for a transaction: the whole request
     size_t txn_size             # size of the encoded Txn
-    uint64_t answer_bytes_max   # for a transaction: limit of its responses; 0 for the general one
+    uint64_t answer_bytes_max   # for a transaction: response size limit; 0 for the default
 
 # Return a slice that borrows the bytes.
 cdef Slice slice_of(bytes data) noexcept
-# Decode a request of that kind. Returns -1 if it is malformed.
+# Decode a request of the given kind. Returns -1 if it is malformed.
 cdef int write_decode(Slice message, int kind, Write *write) noexcept nogil
-# Return whether a request is a valid write, apart from the table's existence. Read-only
-# transactions are not.
+# Return whether a request is a valid write. Does not check that the table exists. Returns False for
+# read-only transactions.
 cdef bint write_is_sound(const Write *write) noexcept nogil
-# Return the first fault of a Put or a DeleteRange, or of a part of a transaction; *value* is the
-# invalid number or length, if any.
+# Return the first validation error of a single write or of a part of a transaction. *value* is set
+# to the invalid number or length, if any.
 cdef Fault fault_of_write(const Write *write, int *value) noexcept nogil
 cdef Fault fault_of_comparison(Slice message, int *value) noexcept nogil
 cdef Fault fault_of_operation(Slice message, int *value) noexcept nogil
-# Return the error for a fault.
+# Return the exception for a validation error.
 cdef object error_of(Fault fault, int value)
-# Return the Command for the log, encoded as by protobuf. Parts of a transaction are copied
-# unchanged.
+# Return the Command for the log, encoded as the protobuf library would encode it. Parts of a
+# transaction are copied unchanged.
 cdef bytes encode_command(const Write *write)
 # Return the encoded Txn of a transaction.
 cdef bytes encode_txn(const Write *write)

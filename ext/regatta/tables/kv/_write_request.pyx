@@ -1,4 +1,4 @@
-"""Decodes and checks requests to write, and converts them to commands."""
+"""Decodes and validates write requests, and converts them to commands."""
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport uint8_t, uint32_t
@@ -23,11 +23,11 @@ from regatta.base import limits
 from regatta.base.errors import InvalidArgument, too_long
 
 cdef enum:
-    TTL_FIELD = 100             # of requests
+    TTL_FIELD = 100             # fields of write requests
     KEEP_TTL_FIELD = 101
-    CREATE_REVISION_FIELD = 101     # of a touch
-    ADD_TTL_FIELD = 102         # of a touch
-    SERIALIZABLE_FIELD = 100    # of a transaction
+    CREATE_REVISION_FIELD = 101     # in TouchRequest
+    ADD_TTL_FIELD = 102         # in TouchRequest
+    SERIALIZABLE_FIELD = 100    # in TxnRequest
 
 cdef size_t value_bytes_max = limits.value_bytes_max
 cdef uint64_t ttl_ms_max = limits.ttl_ms_max
@@ -126,7 +126,7 @@ cdef void _add_comparison(Slice message, Write *write) noexcept nogil:
 
 
 cdef int _add_operation(Slice message, Write *write) noexcept nogil:
-    """Store what an operation may do, of either list."""
+    """Record in *write* what an operation of the success or failure list may do."""
     cdef Operation operation
     if operation_decode(message, &operation) < 0:
         return -1
@@ -210,7 +210,7 @@ cdef Fault fault_of_comparison(Slice message, int *value) noexcept nogil:
 
 
 cdef Fault _long_key(Slice key, Slice range_end, int *value) noexcept nogil:
-    """Return which of the two is too long."""
+    """Return LONG_KEY or LONG_RANGE_END, depending on which is too long."""
     cdef bint is_key = key.size > USER_KEY_MAX
     value[0] = <int>(key.size if is_key else range_end.size)
     return LONG_KEY if is_key else LONG_RANGE_END
@@ -259,12 +259,12 @@ cdef object error_of(Fault fault, int value):
     if fault == NO_TTL:
         return InvalidArgument("ttl_ms must be set")
     if fault == LONG_TTL:
-        return InvalidArgument(f"ttl_ms must be at most {ttl_ms_max}, which are 100 years")
+        return InvalidArgument(f"ttl_ms must be at most {ttl_ms_max} (100 years)")
     if fault == TWO_TTLS:
         return InvalidArgument("ttl_ms and keep_ttl must not be set at the same time")
     if fault == TWO_TOUCH_TTLS:
         return InvalidArgument("ttl_ms and add_ttl_ms must not be set at the same time")
-    return InvalidArgument("a part of the request can't be decoded")
+    return InvalidArgument("cannot decode a part of the request")
 
 
 cdef bytes encode_command(const Write *write):
@@ -302,7 +302,7 @@ cdef inline uint64_t txn_time(const Write *write) noexcept nogil:
 
 
 cdef uint64_t _deadline(const Write *write) noexcept nogil:
-    """Return the value of the pair's field for the deadline."""
+    """Return the value of the KeyValue's deadline_ms field (the expiry time)."""
     if write.keeps_ttl:
         return <uint64_t>-1
     return write.time_ms + (write.ttl_ms or write.add_ttl_ms) if write.has_ttl else 0
@@ -331,7 +331,7 @@ cdef size_t _single_size(const Write *write) noexcept nogil:
     cdef size_t size = message_field_size(_pair_size(write)) + number_size(write.answers_pairs)
     if write.kind == WRITE_PUT:
         return size
-    # A delete has a range_end in any case.
+    # A delete always encodes range_end, even if it is empty.
     size += message_field_size(write.range_end.size) if write.kind == WRITE_DELETE else bytes_size(
         write.range_end.size)
     return (size + number_size(_command_type(write)) + number_size(write.count)
@@ -370,7 +370,7 @@ cdef void _txn_write(uint8_t *at, Slice message) noexcept nogil:
 
 @cython.final
 cdef class SingleWrite:
-    """A request that is no transaction. The stub describes its members."""
+    """A write request other than a transaction. See the .pyi stub for documentation."""
 
     cdef bytes message
     cdef Write write

@@ -1,7 +1,7 @@
-"""The messages for the watchers of a table: encoded once for all that selected the same keys.
+"""Feeds: watch messages that are encoded once for all watchers of the same keys in a table.
 
-A feed has the messages that some of its watchers are yet to get. A watcher is a position in them, so
-that it needs no queue.
+A feed holds the messages that some of its watchers have not received yet. Each watcher is a
+position in its feed, so it needs no queue of its own.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -14,53 +14,54 @@ from regatta.storage._record cimport USER_KEY_MAX
 from regatta.tables.history._changes cimport Selection
 
 cdef struct Feed:
-    Selection selection         # its bytes follow this struct
+    Selection selection         # its keys are stored right after this struct
     uint32_t hash
-    uint32_t count              # of watchers
+    uint32_t count              # number of watchers
     bint is_prefix              # selects all keys that begin with selection.key
-    Feed *next                  # in its bucket
-    Feed *matched               # the next one that selects the same key, see feeds_match
+    Feed *next                  # next feed in the hash bucket
+    Feed *matched               # next feed that selects the same key; see feeds_match
     Link ranges                 # in Feeds.ranges, if it selects neither one key nor a prefix
     Link open                   # in Feeds.open, while a message is being written
-    Link pending                # in Feeds.pending, while watchers are yet to get messages
-    Link watchers               # those that have all messages come last
-    Buffer messages             # with their prefixes
-    uint64_t begin              # the position of the first one, in bytes since the feed was made
-    size_t open_at              # where the message that is being written begins
-    uint64_t revision           # of the last change in it
-    uint64_t change_count       # of that revision so far, in this message and earlier ones
+    Link pending                # in Feeds.pending, while it has undelivered messages
+    Link watchers               # watchers that have received all messages come last
+    Buffer messages             # including their gRPC length prefixes
+    uint64_t begin              # position of the first message, in bytes since the feed was created
+    size_t open_at              # offset of the message being written
+    uint64_t revision           # revision of the last change in that message
+    uint64_t change_count       # changes of that revision so far, including earlier messages
     uint64_t before             # everything up to this revision was sent before the first message
 
-cdef struct Feeds:              # of a table; all zeroes but for the heads, see feeds_init
+cdef struct Feeds:              # the feeds of one table; initialize with feeds_init
     Feed **buckets
     size_t bucket_count         # a power of two, or 0
     size_t count
-    uint32_t[USER_KEY_MAX + 1] prefixes     # feeds with a prefix of each length
-    size_t prefix_max           # no prefix was longer
+    uint32_t[USER_KEY_MAX + 1] prefixes     # number of prefix feeds, by prefix length
+    size_t prefix_max           # length of the longest prefix seen
     Link ranges
     Link open
     Link pending
-    uint8_t[INCARNATION_SIZE] incarnation   # of the table, for resume tokens
+    uint8_t[INCARNATION_SIZE] incarnation   # the table's incarnation, for resume tokens
 
 cdef void feeds_init(Feeds *feeds) noexcept nogil
-# Return the feed of a selection, and make it if there is none. NULL if there is no memory.
+# Return the feed of a selection, creating it if necessary. Returns NULL if memory runs out.
 cdef Feed *feeds_get(Feeds *feeds, const Selection *selection) noexcept nogil
 # Free a feed without watchers.
 cdef void feeds_remove(Feeds *feeds, Feed *feed) noexcept nogil
 # Free the buckets once all feeds are removed.
 cdef void feeds_free(Feeds *feeds) noexcept nogil
-# Return the first feed that selects a key; the others follow by *matched*.
+# Return the first feed that selects a key; the others are linked through *matched*.
 cdef Feed *feeds_match(Feeds *feeds, Slice key) noexcept nogil
 
-# Return the position behind the last complete message.
+# Return the position after the last complete message.
 cdef inline uint64_t feed_end(const Feed *feed) noexcept nogil:
     return feed.begin + feed.messages.size
 
-# Begin a message unless one is being written. It may get a change of *size* bytes; *before* is the
-# last revision before that of the change. Returns -1 if there is no memory.
+# Prepare for a change of *size* bytes: begin a message unless one is being written. *before* is the
+# revision that precedes the change's *revision*. Returns -1 if memory runs out.
 cdef int feed_begin(Feeds *feeds, Feed *feed, size_t size, uint64_t revision,
                     uint64_t before) noexcept nogil
-# Complete the message, which has all changes up to *revision*, unless *more* of that one follow.
+# Finish the message. It has all changes up to *revision*, unless *more* changes of *revision*
+# follow.
 cdef int feed_end_message(const Feeds *feeds, Feed *feed, uint64_t revision, bint more) noexcept nogil
-# Forget the messages, which all watchers have.
+# Discard the messages once all watchers have received them.
 cdef void feed_clear(Feed *feed) noexcept nogil

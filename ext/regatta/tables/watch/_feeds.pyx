@@ -32,7 +32,7 @@ cdef bint equal(Slice a, Slice b) noexcept nogil:
 
 
 cdef bint selects_prefix(const Selection *selection) noexcept nogil:
-    """Return whether range_end is the first key behind all that begin with the key."""
+    """Return whether the selection is exactly the keys that have its key as a prefix."""
     cdef Slice key = selection.key, end = selection.range_end
     while key.size and key.data[key.size - 1] == 0xFF:
         key.size -= 1
@@ -97,7 +97,7 @@ cdef inline void put_into_bucket(Feeds *feeds, Feed *feed) noexcept nogil:
 
 
 cdef int feeds_grow(Feeds *feeds) noexcept nogil:
-    """Double the number of buckets. Returns -1 if there is no memory."""
+    """Double the number of buckets. Returns -1 if memory runs out."""
     cdef Feeds grown = feeds[0]
     cdef Feed *feed
     cdef Feed *next
@@ -150,7 +150,7 @@ cdef Feed *feeds_match(Feeds *feeds, Slice key) noexcept nogil:
 
 cdef inline Feed *match_hashed(const Feeds *feeds, Slice key, bint is_prefix,
                                Feed *found) noexcept nogil:
-    """Put the feeds for a key or a prefix before those that were *found*."""
+    """Prepend the feeds for a key or a prefix to the list *found*."""
     cdef Feed *feed = first_in_bucket(feeds, hash_of(key, is_prefix))
     while feed != NULL:
         if (feed.is_prefix == is_prefix and (is_prefix or feed.selection.range_end.size == 0)

@@ -1,10 +1,11 @@
-"""Sends the changes of a table to the watchers that have everything so far, without Python objects.
+"""Sends the changes of a table to watchers that have caught up, without creating Python objects.
 
-A watcher is a few bytes in C: its stream, its feed and its position there. One that doesn't read, or
-for which the feed can't wait, is given back to Python, which continues from the log.
+A watcher is a small C struct: its stream, its feed and its position in the feed. A watcher that
+stops reading, or lags too far behind its feed, is handed back to Python, which continues from the
+log.
 
-Calls that stay in Python, such as server-sent events, wait here as sleepers: only a change of their
-own keys wakes them.
+Watches that stay in Python, such as server-sent events, wait here as sleepers. A sleeper is woken
+only by a change to its own keys.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -49,12 +50,12 @@ from regatta.base import limits
 from regatta.base.errors import Code
 
 cdef enum:
-    TABLE_REPLACED = -17        # distinct from LMDB's codes: Python must look what there is now
-    LAG_TAG = 0x40              # of WatchResponse.lag_ms, which is written even if it is 0
-    CLOCK_TAG = 0x50            # of clock_ms, likewise
+    TABLE_REPLACED = -17        # distinct from LMDB's codes; Python must reload the table's state
+    LAG_TAG = 0x40              # tag of WatchResponse.lag_ms, which is written even if it is 0
+    CLOCK_TAG = 0x50            # tag of clock_ms, which is also always written
     PROGRESS_BYTES_MAX = ENDING_BYTES_MAX + 32
-    INTERVALS = 16              # lists of watchers that are told the progress
-    INTERVAL_MS_MIN = 100       # of the first list; each has twice that of the one before
+    INTERVALS = 16              # number of watcher lists, one per progress interval
+    INTERVAL_MS_MIN = 100       # interval of the first list; it doubles with each further list
 
 cdef int CANCELLED = Code.CANCELLED
 cdef size_t unsent_bytes_max = limits.watcher_unsent_bytes_max
@@ -63,20 +64,20 @@ cdef size_t deliveries_max = limits.watch_deliveries_max
 
 cdef struct Watcher:
     Source source
-    Link link                   # in its feed's watchers, or in a list of those that are behind
-    Link progress               # in the list of its interval
-    void *streams               # the stream's Streams, borrowed: they outlive it
+    Link link                   # in its feed's watchers, or in a list of lagging watchers
+    Link progress               # in the list for its progress interval
+    void *streams               # the stream's Streams, borrowed: they outlive the watcher
     void *owner                 # the Watchers, borrowed
-    Feed *feed                  # NULL if it is behind
-    PyObject *selected          # if it is behind, its key and range_end; else NULL
-    PyObject *options           # what else its call asked for, borrowed from Watchers.options
-    uint64_t position           # in its feed
-    uint64_t revision           # everything up to it is sent, see also Feed.before
-    int64_t begun_ns            # when its call began
-    int64_t told_ns             # when it was last told the progress
-    bint has_news               # changes were sent since then
+    Feed *feed                  # NULL if the watcher is lagging
+    PyObject *selected          # key and range_end of a lagging watcher; otherwise NULL
+    PyObject *options           # the request's other options, borrowed from Watchers.options
+    uint64_t position           # position in its feed
+    uint64_t revision           # everything up to this revision was sent; see also Feed.before
+    int64_t begun_ns            # when its RPC began
+    int64_t told_ns             # when the last progress response was sent
+    bint has_news               # changes were sent since told_ns
 
-cdef struct Delivery:           # of the changes of some entries to feeds
+cdef struct Delivery:           # state for distributing the changes of log entries to feeds
     Sink sink
     Feeds *feeds
     Feeds *sleeping
@@ -95,7 +96,7 @@ cdef inline bytes bytes_of(Slice content):
 
 @cython.final
 cdef class Sleeper:
-    """A call that waits in Python for a change of its keys."""
+    """A watch that waits in Python for a change to its keys."""
 
     cdef Link link              # in its feed's watchers, which own a reference to it
     cdef Feed *feed             # NULL once it is awake
@@ -104,23 +105,23 @@ cdef class Sleeper:
 
 @cython.final
 cdef class Watchers:
-    """The watchers of a table that wait for its next changes. The stub describes its members."""
+    """The watchers waiting for a table's next changes. See the .pyi stub for documentation."""
 
     cdef Feeds feeds
-    cdef Feeds sleeping         # of sleepers; these have no messages, and are pending once they match
-    cdef Link late              # watchers that are behind, while they have unsent messages
-    cdef Link ready             # the others that are behind
+    cdef Feeds sleeping         # feeds of sleepers: no messages; pending once they match
+    cdef Link late              # lagging watchers that still have unsent messages
+    cdef Link ready             # lagging watchers that are ready to continue in Python
     cdef Link[INTERVALS] intervals
     cdef Environment data
     cdef object on_work
-    cdef object counts          # of the method's calls and messages
+    cdef object counts          # the method's request and message counters
     cdef bint is_notified       # on_work was called, and there is still work
     cdef dict options
     cdef uint64_t group
     cdef uint64_t table_id
     cdef uint64_t revision_offset
     cdef bint is_followed
-    cdef uint64_t index         # of the last entry, while watchers or sleepers wait
+    cdef uint64_t index         # index of the last entry; valid while watchers or sleepers wait
     cdef readonly uint64_t revision
     cdef readonly size_t count
 
@@ -146,7 +147,7 @@ cdef class Watchers:
             self.on_work()
         return 0
 
-    # Watchers come and go.
+    # Adding and removing watchers.
 
     def move_to(self, table not None, uint64_t index, uint64_t revision, bint is_followed):
         cdef bytes incarnation = table.incarnation
@@ -192,7 +193,7 @@ cdef class Watchers:
         return True
 
     cdef void remove(self, Watcher *watcher) noexcept:
-        """Free a watcher, whose stream is closed or taken from it."""
+        """Free a watcher whose stream was closed or detached."""
         self.leave_feed(watcher)
         link_remove(&watcher.progress)
         Py_XDECREF(watcher.selected)
@@ -225,7 +226,7 @@ cdef class Watchers:
         self.remove(watcher)
         if stream != NULL and is_read:
             failed = send_grpc_error(streams, stream, 200, code, PyBytes_AS_STRING(text))
-        elif stream != NULL:        # a client that doesn't read would never get to the error
+        elif stream != NULL:        # a client that is not reading would never see the error
             failed = streams.reset(stream, NGHTTP2_REFUSED_STREAM)
         if failed < 0:
             streams.broken = streams.output_due = True
@@ -259,15 +260,15 @@ cdef class Watchers:
         sleeper.on_wake(self.index, self.revision)
 
     cdef int wake_first(self, Feed *feed) except -1:
-        """Wake one sleeper of a feed, which is removed with its last one."""
+        """Wake one sleeper of a feed. The feed is removed with its last sleeper."""
         cdef Sleeper sleeper = <Sleeper>feed.watchers.after.owner
         self.wake(sleeper)
         return 0
 
-    # Those that are behind.
+    # Lagging watchers.
 
     cdef int fall_behind(self, Watcher *watcher) except -1:
-        """Have Python continue with a watcher, once its messages so far are sent."""
+        """Hand a watcher back to Python once its queued messages are sent."""
         cdef Feed *feed = watcher.feed
         cdef tuple selected = (bytes_of(feed.selection.key), bytes_of(feed.selection.range_end))
         Py_INCREF(selected)
@@ -312,7 +313,7 @@ cdef class Watchers:
     def take(self, list entries not None, results=None):
         if self.feeds.count == 0 and self.sleeping.count == 0:
             return
-        # Without entries, all data may have changed. Watchers continue after the last revision.
+        # Without entries, all data may have changed. Watchers resume after the last revision.
         if not entries or not self.encode(entries):
             self.release()
         self.deliver()
@@ -334,7 +335,7 @@ cdef class Watchers:
             code = add_entry(&delivery, &outcomes, entry, self.is_followed, self.revision_offset)
         outcomes_end(&outcomes)
         snapshot.end()
-        # Sleepers read these entries themselves, so they wake before the position moves.
+        # Sleepers read these entries themselves, so wake them before the position advances.
         while not link_alone(&self.sleeping.pending):
             self.wake_first(<Feed *>self.sleeping.pending.after.owner)
         if not self.end_messages(delivery.sink.before, code == 0):
@@ -343,7 +344,7 @@ cdef class Watchers:
         return True
 
     cdef bint end_messages(self, uint64_t revision, bint are_good) noexcept:
-        """Complete the messages that are being written, or remove them."""
+        """Finish the messages being written, or discard them unless *are_good* is set."""
         cdef Feed *feed
         while not link_alone(&self.feeds.open):
             feed = <Feed *>self.feeds.open.after.owner
@@ -358,7 +359,7 @@ cdef class Watchers:
         return are_good
 
     cdef int drop_laggards(self) except -1:
-        """Let those watchers fall behind for which feeds have become too long."""
+        """Detach the lagging watchers of feeds that have grown too large."""
         cdef Link *link = self.feeds.pending.after
         cdef Feed *feed
         cdef uint64_t end
@@ -377,7 +378,7 @@ cdef class Watchers:
         self.deliver()
 
     cdef int deliver(self) except -1:
-        """Send pending messages. If there are too many for now, on_work is called."""
+        """Send pending messages. Calls on_work if there are too many to send at once."""
         cdef size_t left = deliveries_max
         self.deliver_some(&left)
         if left < deliveries_max:
@@ -406,7 +407,7 @@ cdef class Watchers:
         return 0
 
     cdef bint send(self, Watcher *watcher, Feed *feed, uint64_t end) noexcept:
-        """Send a watcher all that it lacks, unless too much is unsent."""
+        """Send a watcher its missing messages. Returns False if too much is still unsent."""
         cdef Streams streams = <Streams>watcher.streams
         cdef size_t offset = watcher.position - feed.begin
         cdef size_t size = feed.messages.size - offset
@@ -451,7 +452,7 @@ cdef class Watchers:
                 if not self.flush(watcher):
                     self.fall_behind(watcher)   # Python sends the progress after the changes
                     continue
-                # Progress responses must not pile up for a client that doesn't read.
+                # Progress responses must not pile up for a client that is not reading.
                 if watcher.has_news or unsent_bytes(&watcher.source) == 0:
                     (<Streams>watcher.streams).push(&watcher.source, message, size)
                     self.counts.sent += 1
@@ -460,7 +461,7 @@ cdef class Watchers:
                 link_append(&self.intervals[i], &watcher.progress)
 
     cdef bint flush(self, Watcher *watcher) except -1:
-        """Send a watcher its pending messages out of turn. Returns whether it has all of them."""
+        """Send a watcher its pending messages out of turn. Returns whether it has caught up."""
         cdef uint64_t end = feed_end(watcher.feed)
         if watcher.position != end and self.send(watcher, watcher.feed, end):
             self.counts.sent += 1
@@ -468,7 +469,7 @@ cdef class Watchers:
 
 
 cdef inline size_t unsent_bytes(const Source *source) noexcept nogil:
-    """Return the size of the messages that the client hasn't taken."""
+    """Return the size of the messages that the client has not read yet."""
     return 0 if source.stream == NULL else source.stream.answer.size - source.stream.sent
 
 
@@ -494,7 +495,7 @@ cdef inline int64_t interval_ns(int number) noexcept nogil:
 
 
 cdef bint replaces_table(Slice message) noexcept nogil:
-    """Return whether a command may give the table another incarnation, or other revisions."""
+    """Return whether a command may change the table's incarnation or revision numbering."""
     cdef Command command
     if command_decode(message, &command) < 0:
         return False
@@ -503,7 +504,7 @@ cdef bint replaces_table(Slice message) noexcept nogil:
             or (command.type == COMMAND_DELETE and command.kv.value.size == INCARNATION_SIZE))
 
 
-# What the entries changed.
+# Distributing changes to feeds.
 
 cdef int add_entry(Delivery *delivery, OutcomeReader *outcomes, Entry entry,
                    bint is_followed, uint64_t revision_offset) except? -1:
@@ -567,7 +568,7 @@ cdef int append_delete(Delivery *delivery, Feed *feed, Slice key, Slice range_en
 
 
 cdef void match_sleepers(Feeds *sleeping, Slice key, Slice range_end) noexcept nogil:
-    """Mark the feeds of sleepers as pending that select a changed key, or a part of a range."""
+    """Mark as pending every sleeper feed that selects a changed key or overlaps a deleted range."""
     cdef Slice selected_key, selected_end
     cdef Feed *feed
     cdef size_t i
@@ -589,7 +590,7 @@ cdef void match_sleepers(Feeds *sleeping, Slice key, Slice range_end) noexcept n
 
 
 cdef void read_pair(const Delivery *delivery, Slice key, Record *record) noexcept nogil:
-    """Read the pair that has a key now, or zeroes if there is none."""
+    """Read the current record of a key, or zeroes if the key does not exist."""
     cdef uint8_t[STORED_KEY_MAX] room
     cdef MDB_val stored, value
     stored_key(room, delivery.table_id, key, &stored)
@@ -597,7 +598,7 @@ cdef void read_pair(const Delivery *delivery, Slice key, Record *record) noexcep
         memset(record, 0, sizeof(record[0]))
 
 
-# Events of streams.
+# Stream callbacks.
 
 cdef void on_closed(Source *source) noexcept nogil:
     cdef Watcher *watcher = <Watcher *>source
