@@ -1,1 +1,1 @@
-"""Building blocks that know nothing of tables or clusters: errors, limits, time, encodings."""
+"""Building blocks independent of tables and clusters: errors, limits, time, encodings."""

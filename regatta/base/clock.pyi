@@ -5,13 +5,13 @@ def monotonic_ns() -> int:
     """Return the monotonic time in nanoseconds."""
 
 def boottime_ns() -> int:
-    """Return the time since the machine was started, also while it was suspended."""
+    """Return the nanoseconds since boot, including time spent in suspend."""
 
 def unix_time() -> float:
-    """Return the time of day in seconds since 1970. An operator may set it back or forward."""
+    """Return the wall-clock time in seconds since 1970. An operator may set it back or forward."""
 
 def set_virtual(time_ns: int) -> None:
-    """Stop the monotonic time of this process at *time_ns*, or return to the real time for 0.
+    """Freeze this process's monotonic clock at *time_ns*; 0 restores the real clock.
 
     Tests call it through testing.virtual_time. The other clocks advance with the monotonic one.
     """

@@ -1,4 +1,4 @@
-"""Every error that clients can get, with its gRPC code and HTTP status.
+"""Every error that clients can receive, with its gRPC code and HTTP status.
 
 Modules raise a RegattaError; `regatta.server.api` turns it into a response.
 """
@@ -10,10 +10,10 @@ from regatta.base import limits
 # Error texts used by more than one module. Clients compare some of them.
 TABLE_NOT_FOUND = "table not found"
 NO_DEADLINES = (
-    "some nodes of the cluster never ran or have an older version, without times to live, "
-    "increments and conditions on revisions: start or upgrade them first"
+    "some members run an older version without TTLs, increments and revision conditions, or have "
+    "never run: start or upgrade them first"
 )
-NO_FOLLOWING = "a node of the cluster has a version that knows no followers, or has never run"
+NO_FOLLOWING = "some members run a version without follower clusters, or have never run"
 NO_TABLE_META = (
     "some members run a version that lacks this command, or have never run: start or upgrade all "
     "nodes, then retry"
@@ -67,18 +67,18 @@ HTTP_STATUS = {
 }
 
 
-# Errors of plain HTTP requests that are refused before they are routed, by HTTP status.
+# Errors for plain HTTP requests that are rejected before routing, by HTTP status.
 HTTP_FAULTS = {
-    400: (Code.INVALID_ARGUMENT, "this is no valid HTTP request, or one of its lines is too long"),
-    408: (Code.DEADLINE_EXCEEDED, "the request came too slowly"),
+    400: (Code.INVALID_ARGUMENT, "invalid HTTP request, or one of its lines is too long"),
+    408: (Code.DEADLINE_EXCEEDED, "timed out reading the request"),
     413: (
         Code.RESOURCE_EXHAUSTED,
-        f"the request body has more than {limits.rest_body_bytes_max // limits.MIB} MiB",
+        f"the request body exceeds {limits.rest_body_bytes_max // limits.MIB} MiB",
     ),
-    417: (Code.INVALID_ARGUMENT, "the header Expect may only ask for 100-continue"),
+    417: (Code.INVALID_ARGUMENT, "invalid Expect header: only 100-continue is supported"),
     431: (
         Code.RESOURCE_EXHAUSTED,
-        f"the request headers have more than {limits.header_list_bytes_max // limits.KIB} KiB",
+        f"the request headers exceed {limits.header_list_bytes_max // limits.KIB} KiB",
     ),
     500: (Code.INTERNAL, "internal error"),
 }
@@ -86,14 +86,14 @@ HTTP_FAULTS = {
 
 def as_json(code: Code, text: str) -> bytes:
     """Return the JSON body of an error response over REST."""
-    import json  # commands start sooner without it
+    import json  # imported here so that commands start faster
 
     body = {"error": text, "code": int(code), "message": text}
     return json.dumps(body, separators=(",", ":")).encode()
 
 
 class RegattaError(Exception):
-    """Base of all errors that are sent to clients; str() is the text of the response."""
+    """Base class of all errors that are sent to clients; str() is the response's message."""
 
     code = Code.UNKNOWN
 
@@ -104,13 +104,13 @@ class RegattaError(Exception):
 
 
 class InvalidArgument(RegattaError):
-    """The request is invalid, whatever the state of the database."""
+    """The request is invalid, regardless of the state of the database."""
 
     code = Code.INVALID_ARGUMENT
 
 
 class DeadlineExceeded(RegattaError):
-    """The call's time ran out; a write may still take effect, and the text says so."""
+    """The request timed out; a write may still take effect, and the message says so."""
 
     code = Code.DEADLINE_EXCEEDED
 
@@ -122,37 +122,37 @@ class NotFound(RegattaError):
 
 
 class ResourceExhausted(RegattaError):
-    """A limit was exceeded, or there is no room for more."""
+    """A limit was exceeded, or there is not enough memory or disk space."""
 
     code = Code.RESOURCE_EXHAUSTED
 
 
 class Unauthenticated(RegattaError):
-    """The call has no credentials, or wrong ones."""
+    """The request has missing or invalid credentials."""
 
     code = Code.UNAUTHENTICATED
 
 
 class PermissionDenied(RegattaError):
-    """The caller is authenticated, but not authorized to make this call."""
+    """The caller is authenticated, but not authorized to make this request."""
 
     code = Code.PERMISSION_DENIED
 
 
 class FailedPrecondition(RegattaError):
-    """The request can't be done in the database's present state."""
+    """The request cannot be executed in the database's current state."""
 
     code = Code.FAILED_PRECONDITION
 
 
 class Aborted(RegattaError):
-    """Another write came first: read the data again before repeating the call."""
+    """A concurrent write came first: read the data again before retrying."""
 
     code = Code.ABORTED
 
 
 class OutOfRange(RegattaError):
-    """The changes that the request asks for are no longer known."""
+    """The requested changes are no longer available."""
 
     code = Code.OUT_OF_RANGE
 
@@ -170,7 +170,7 @@ class Internal(RegattaError):
 
 
 class Unavailable(RegattaError):
-    """The node can't do this now; the text says whether a write may still take effect."""
+    """Temporary failure; the message says whether a write may still take effect."""
 
     code = Code.UNAVAILABLE
 
@@ -182,17 +182,17 @@ class DataLoss(RegattaError):
 
 
 class StartError(Exception):
-    """The node can't start. str() is one line; *remedy* says what to do, and may be empty."""
+    """The node cannot start. str() is one line; *remedy* says what to do, and may be empty."""
 
     def __init__(self, problem: str, remedy: str = "", *, usage: bool = False) -> None:
         super().__init__(problem)
         self.remedy = remedy
-        # True if the command line was wrong: the exit code is then 2, not 1.
+        # True if the command line was invalid: the exit code is then 2, not 1.
         self.usage = usage
 
 
 def too_long(field: str, size: int) -> FailedPrecondition:
-    """Return the error for a key, range_end or value of *size* bytes, which is above the limit."""
+    """Return the error for a key, range_end or value whose *size* in bytes exceeds the limit."""
     kind = "value" if field == "value" else "key"
     bytes_max = limits.value_bytes_max if kind == "value" else limits.key_bytes_max
     return FailedPrecondition(

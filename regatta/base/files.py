@@ -1,8 +1,8 @@
 """Checks that only the node's user, root or a trusted group can change the node's files.
 
 Another user who can replace a file that the node opens could read the data that the node writes, or
-make it overwrite some other file. So the node refuses files and directories that such a user could
-have created or replaced, and only warns if an administrator must have set them up that way.
+make it overwrite some other file. So the node rejects files and directories that such a user could
+have created or replaced. It only warns if an administrator must have set them up that way.
 """
 
 import errno
@@ -17,21 +17,21 @@ from regatta.base.errors import StartError
 Stamp = tuple[int, int, int, int, int]
 
 file_mode = 0o600
-# File system types in /proc/self/mountinfo. 9p is left out: sandboxes use it for local disks.
+# File system types in /proc/self/mountinfo. 9p is omitted: sandboxes use it for local disks.
 network_types = {
     *("nfs", "nfs4", "cifs", "smb3", "smbfs", "afs", "ceph", "lustre", "glusterfs", "beegfs"),
     *("fuse.sshfs", "fuse.glusterfs", "fuse.ceph", "fuse.s3fs", "fuse.rclone"),
 }
-links_max = 40  # links to follow on one path; with more there is probably a cycle
+links_max = 40  # symbolic links to follow in one path; more probably means a cycle
 
 log = logging.getLogger("regatta.files")
 
 
 def check_directory(directory: Path) -> None:
-    """Refuse a directory of the node that another user created or linked, or that all can write to.
+    """Reject a directory that another user created or linked, or that is world-writable.
 
     Only log a warning if it belongs to another user, or another group can write to it: only an
-    administrator can have set that up. Raises StartError, or OSError if it can't be read.
+    administrator can have set that up. Raises StartError, or OSError if it cannot be read.
     """
     status, parent = directory.lstat(), directory.parent.stat()
     check_creator(directory, status, parent)
@@ -41,47 +41,45 @@ def check_directory(directory: Path) -> None:
         check_directory(target)
         return
     if not stat.S_ISDIR(status.st_mode):
-        raise StartError(f"{directory} is no directory", "Name another one.")
+        raise StartError(f"{directory} is not a directory", "Specify another path.")
     if is_foreign(status):
-        log.warning(
-            "%s belongs to user %d, who can replace what is in it", directory, status.st_uid
-        )
+        log.warning("%s belongs to user %d, who can replace its contents", directory, status.st_uid)
     if not is_open_to_others(status):
         return
     if status.st_mode & stat.S_IWOTH and status.st_dev == parent.st_dev:
         raise StartError(
-            f"{directory} can be written by other users (mode {stat.S_IMODE(status.st_mode):o})",
-            f"Look whether its files are as they should be, then: chmod go-w {directory}",
+            f"{directory} is writable by other users (mode {stat.S_IMODE(status.st_mode):o})",
+            f"Check that its files have not been tampered with, then run: chmod go-w {directory}",
         )
-    log.warning("other users can replace what is in %s", directory)
+    log.warning("other users can replace the contents of %s", directory)
 
 
 def check_parents(directory: Path) -> None:
-    """Refuse a path to *directory* on which another user could have put a different directory.
+    """Reject a path to *directory* in which another user could have substituted a directory.
 
     Only log a warning where an administrator must have set it up. Raises StartError, or OSError.
     """
     for part, status, parent in path_parts(directory):
         check_creator(part, status, parent)
         if is_foreign(status):
-            log.warning("%s belongs to user %d, who can replace what is in it", part, status.st_uid)
+            log.warning("%s belongs to user %d, who can replace its contents", part, status.st_uid)
         if stat.S_ISLNK(status.st_mode) or status.st_mode & stat.S_ISVTX:
             continue  # in a sticky directory users can only replace their own files
         if not is_open_to_others(status):
             continue
-        # Container volumes are often writable by all, since the container's user is not known.
+        # Container volumes are often world-writable, since the container's user is not known.
         is_volume = parent is None or parent.st_dev != status.st_dev
         if status.st_mode & stat.S_IWOTH and not is_volume:
             raise StartError(
-                f"{part} can be written by everybody (mode {stat.S_IMODE(status.st_mode):o}), "
-                f"who could put another directory in place of {directory}",
-                f"chmod o-w {part}, or give a directory elsewhere.",
+                f"{part} is world-writable (mode {stat.S_IMODE(status.st_mode):o}), "
+                f"so any user could replace {directory} with another directory",
+                f"Run chmod o-w {part}, or choose a directory elsewhere.",
             )
-        log.warning("other users can replace what is in %s", part)
+        log.warning("other users can replace the contents of %s", part)
 
 
 def check_creators(path: Path) -> None:
-    """Refuse a path on which another user created a part, in a directory that all can write to.
+    """Reject a path with a component that another user created in a world-writable directory.
 
     Raises StartError, or OSError.
     """
@@ -90,7 +88,7 @@ def check_creators(path: Path) -> None:
 
 
 def check_creator(part: Path, status: os.stat_result, parent: os.stat_result | None) -> None:
-    """Refuse another user's link, or another user's file if all can write to its *parent*."""
+    """Reject another user's link, or another user's file if its *parent* is world-writable."""
     anybody_made_it = parent is not None and bool(parent.st_mode & stat.S_IWOTH)
     if is_foreign(status) and (anybody_made_it or stat.S_ISLNK(status.st_mode)):
         raise foreign_file_error(part, status)
@@ -101,7 +99,7 @@ def path_parts(
 ) -> Iterator[tuple[Path, os.stat_result, os.stat_result | None]]:
     """Yield each directory and link above *directory*, with its status and that of its parent.
 
-    Directories that don't exist yet are left out.
+    Directories that do not exist yet are skipped.
     """
     waiting, seen = [directory.absolute().parent], set[Path]()
     link_count = 0
@@ -122,10 +120,10 @@ def path_parts(
 
 
 def check_file(path: Path) -> None:
-    """Refuse a path that is no regular file, or that other users own or can write to.
+    """Reject a path that is not a regular file, or that other users own or can write to.
 
-    A missing file is accepted. If all users can read a file of the node's own user, this takes
-    their rights away. Raises StartError, or OSError.
+    A missing file is accepted. If a file of the node's own user is accessible to all users, their
+    permissions are removed. Raises StartError, or OSError.
     """
     try:
         status = path.lstat()
@@ -133,7 +131,7 @@ def check_file(path: Path) -> None:
         return
     check_status(path, status)
     if status.st_uid == os.geteuid() and status.st_mode & 0o007:
-        log.warning("%s could be read by all users: it can't be any more", path)
+        log.warning("%s was world-readable: removing the permissions of other users", path)
         path.chmod(stat.S_IMODE(status.st_mode) & ~0o007)
 
 
@@ -144,29 +142,32 @@ def check_status(path: Path, status: os.stat_result) -> None:
     """
     if stat.S_ISLNK(status.st_mode):
         raise StartError(
-            f"{path} is a link", "Look who made it and why; then put the file itself there."
+            f"{path} is a symbolic link",
+            "Find out who created it and why; then replace it with the file itself.",
         )
     if not stat.S_ISREG(status.st_mode):
-        raise StartError(f"{path} is no file", "Look who made it and why; then move it away.")
+        raise StartError(
+            f"{path} is not a regular file", "Find out who created it and why; then move it away."
+        )
     # The owner of the directory could replace the file anyway; check_directory warns of that.
     if is_foreign(status) and status.st_uid != path.parent.stat().st_uid:
         raise foreign_file_error(path, status)
     if status.st_mode & stat.S_IWOTH:
         raise StartError(
-            f"{path} can be written by other users (mode {stat.S_IMODE(status.st_mode):o})",
-            f"Look whether it is as it should be, then: chmod go-w {path}",
+            f"{path} is writable by other users (mode {stat.S_IMODE(status.st_mode):o})",
+            f"Check that it has not been tampered with, then run: chmod go-w {path}",
         )
 
 
 def check_files(directory: Path, prefixes: tuple[str, ...]) -> None:
-    """Call check_file for each file of *directory* whose name has one of *prefixes*."""
+    """Call check_file for each file in *directory* whose name starts with one of *prefixes*."""
     for name in os.listdir(directory):
         if name.startswith(prefixes):
             check_file(directory / name)
 
 
 def open_own(path: str | Path, flags: int) -> int:
-    """Open or create a file that only we can change, and return its descriptor.
+    """Open or create a file that other users cannot change, and return its descriptor.
 
     open() accepts this function as its opener. Raises OSError, also if another user could have put
     the file there.
@@ -188,18 +189,18 @@ def open_own(path: str | Path, flags: int) -> int:
 
 
 def warn_if_network_disk(directory: Path, mounts: Path = Path("/proc/self/mountinfo")) -> None:
-    """Log a warning if *directory* is on a network disk; *mounts* lists all mounts."""
+    """Log a warning if *directory* is on a network file system; *mounts* lists all mounts."""
     kind = file_system_type(directory, mounts)
     if kind in network_types:
         log.warning(
-            "%s is on a network disk (%s), where locks and mapped files may fail: data can be "
-            "damaged. Choose a local disk, or a volume that only this machine mounts",
+            "%s is on a network file system (%s), where locks and mapped files may fail and damage "
+            "data. Use a local disk, or a volume that only this machine mounts",
             *(directory, kind),
         )
 
 
 def file_system_type(directory: Path, mounts: Path) -> str:
-    """Return the type of the file system that has *directory*, "" if it is unknown."""
+    """Return the type of the file system that contains *directory*, or "" if it is unknown."""
     device = directory.stat().st_dev
     wanted = f"{os.major(device)}:{os.minor(device)}"
     try:
@@ -214,13 +215,13 @@ def file_system_type(directory: Path, mounts: Path) -> str:
 
 
 def warn_if_exposed(path: Path, what: str) -> None:
-    """Log a warning if other users can read or replace the file of a secret; *what* names it."""
+    """Log a warning if other users can read or replace a secret file; *what* names the secret."""
     try:
         status = path.stat()
     except OSError:
         return  # the code that reads the secret reports this
     if status.st_mode & stat.S_IROTH:
-        log.warning("%s can be read by all users of this machine: %s", what, path)
+        log.warning("%s is readable by all users of this machine: %s", what, path)
     elif is_foreign(status) or is_open_to_others(status):
         log.warning("%s can be replaced by another user: %s", what, path)
 
@@ -231,7 +232,7 @@ def is_foreign(status: os.stat_result) -> bool:
 
 
 def is_open_to_others(status: os.stat_result) -> bool:
-    """Return whether all users can write to a file, or a group that is not trusted.
+    """Return whether a file is writable by all users, or by an untrusted group.
 
     Root's group and those of the process are trusted: Kubernetes volumes use one (fsGroup).
     """
@@ -244,8 +245,8 @@ def is_open_to_others(status: os.stat_result) -> bool:
 def foreign_file_error(path: Path, status: os.stat_result) -> StartError:
     """Return the error for a file that belongs to another user."""
     return StartError(
-        f"{path} belongs to user {status.st_uid}, and this is user {os.geteuid()}",
-        f"Name another directory, start as its owner, or, if it is yours: chown -R {os.geteuid()} "
+        f"{path} belongs to user {status.st_uid}, but this process runs as user {os.geteuid()}",
+        f"Use another directory, run as its owner, or, if it is yours: chown -R {os.geteuid()} "
         f"{path}",
     )
 
@@ -261,13 +262,11 @@ def sync_directory(path: Path) -> None:
 
 def hint_on_missing(path: str | Path) -> str:
     """Return a hint for the error that *path* is missing, or "" if there is none."""
-    return (
-        f", but there is {path}.txt, as Notepad names it" if os.path.exists(f"{path}.txt") else ""
-    )
+    return f", but {path}.txt exists (Notepad adds .txt)" if os.path.exists(f"{path}.txt") else ""
 
 
 def stamp(path: Path) -> Stamp | None:
-    """Return the version of the file at *path*, following links; None if it can't be read."""
+    """Return the version of the file at *path*, following links; None if it cannot be read."""
     try:
         found = os.stat(path)
     except OSError:

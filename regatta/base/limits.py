@@ -5,257 +5,257 @@ MIB = 1024 * KIB
 
 table_name_bytes_max = 255
 member_name_max = 255  # characters in the name of a node or a cluster
-# Defaults of flags. A table takes 6 KB of memory and adds 0.2 ms to each start. Applications use
+# Flag defaults. A table takes 7 KB of memory and adds up to 0.2 ms to each start. Applications use
 # tens or hundreds of tables, and create them all at once.
 tables_max = 10_000
 tables_made_per_second_max = 100
-tables_made_burst_s = 10.0  # seconds without new tables whose allowance can be used at once
-tables_made_together_max = 16  # created at a time, each in some 0.2 ms of the event loop
+tables_made_burst_s = 10.0  # seconds of unused allowance that can be spent in one burst
+tables_made_together_max = 16  # created at a time, each in about 0.2 ms of the event loop
 key_bytes_max = 1024
 value_bytes_max = 2 * MIB
-ttl_ms_max = 100 * 365 * 86_400_000  # the time to live of a pair
+ttl_ms_max = 100 * 365 * 86_400_000  # the TTL of a key
 
 request_bytes_max = 4 * MIB  # one gRPC message from a client
 rest_body_bytes_max = 8 * MIB
-# The JSON parser holds the GIL until it has read the whole body. These limits keep that to some
+# The JSON parser holds the GIL until it has read the whole body. These limits keep that to about
 # 5 ms. Valid requests have a dozen values, and at most 120,000 escapes: 2 MiB in base64 with every
 # slash and line break escaped.
 json_on_loop_bytes_max = 4 * KIB  # parsed in the event loop in 0.4 ms; longer ones in a thread
 json_depth_max = 32  # nested objects and arrays
 json_values_max = 10_000
 json_number_bytes_max = 1000
-json_converted_max = 200_000  # escapes, and bytes of characters beyond ASCII
-# Fields of a protobuf message, the operations of a transaction excepted. Valid requests have about
+json_converted_max = 200_000  # escapes, and bytes of non-ASCII characters
+# Fields of a protobuf message, excluding a transaction's operations. Valid requests have about
 # ten; unknown fields are skipped each time that a request is parsed.
 request_fields_max = 10_000
 short_request_bytes_max = 4 * KIB  # for methods whose requests have at most a name or a number
 
-# To which a table's revision can be raised on request, and by a restore or recovery. Clients that
-# hold numbers as doubles are exact up to 2**53, which is about 9 * 10**15.
+# The highest revision to which a table can be raised on request, and by a restore or recovery.
+# Clients that hold numbers as doubles are exact up to 2**53, which is about 9 * 10**15.
 raised_revision_max = 5 * 10**15
 revision_floor_max = 8 * 10**15
-# That a node is assumed to lack at most. A promotion or recovery skips more revisions than that.
+# The most writes that a node is assumed to miss. A promotion or recovery skips more revisions.
 lost_writes_max = 10**10
 
-# A page of a range ends before the pair that would make it larger than this.
+# A page of a range ends before the key-value pair that would make it larger than this.
 page_bytes_max = 4 * MIB - KIB
-# The default of a flag: comparisons and operations of both branches of a transaction. Checking so
-# many takes 2 ms of the event loop, running them 40 ms of the data thread.
+# Flag default: comparisons and operations in both branches of a transaction. Checking this many
+# takes 2 ms of the event loop, executing them 40 ms of the data thread.
 txn_operations_max = 10_000
-# The response to a transaction. One that would need more is refused and changes nothing.
+# The response to a transaction. A transaction that would exceed it is rejected and changes nothing.
 txn_answer_bytes_max = 16 * MIB
-# What the ranges and comparisons of a read-only transaction may read; above it is refused.
+# A read-only transaction is rejected if its ranges and comparisons read more than this.
 txn_pairs_max = 1_000_000
 txn_read_bytes_max = 256 * MIB  # of records whose values are read, not only counted
-# Pairs that one step of a range delete deletes, or returns as previous pairs: some 15 ms of the
-# data thread, or 40 ms with the response. An error text of the state machine has this number, too.
+# Keys that one step of a range delete deletes, or returns as previous values: about 15 ms of the
+# data thread, or 40 ms with the response. An error message of the state machine repeats the number.
 delete_step_pairs_max = 150_000
-touch_step_pairs_max = 10_000  # pairs of a range that one step renews: some 30 ms
-expiry_step_pairs_max = 1000  # pairs whose deadlines have passed, deleted by one entry
-expiry_step_bytes_max = 64 * KIB  # of their keys
-expiry_pairs_per_s = 10_000  # while clients write, and one more for each new deadline
-renewal_hold_s_max = 0.05  # that a renewal waits for others, while many arrive
-renewal_held_ttl_ms_min = 4000  # those with less time to live don't wait
-# A deleted range is told to watchers as its keys if it has at most so many. The bytes are those of
-# all ranges that one entry deletes, and are stored as long as the entry is in the log.
+touch_step_pairs_max = 10_000  # keys of a range that one step renews: about 30 ms
+expiry_step_pairs_max = 1000  # expired keys that one entry deletes
+expiry_step_bytes_max = 64 * KIB  # total size of these keys
+expiry_pairs_per_s = 10_000  # while clients write, plus one for each new expiry time
+renewal_hold_s_max = 0.05  # how long a renewal waits to be batched with others, under load
+renewal_held_ttl_ms_min = 4000  # renewals with a shorter TTL do not wait
+# Watchers get a deleted range as a list of keys if it has at most this many. The byte limit covers
+# all ranges that one entry deletes; the keys are stored as long as the entry is in the log.
 deleted_keys_max = 1000
 deleted_keys_bytes_max = 64 * KIB
-# Transactions that write block all other writes. These limits keep one to 50 ms.
+# A write transaction blocks all other writes. These limits keep it to 50 ms.
 txn_compare_pairs_max = 10_000  # read by its comparisons
 txn_write_pairs_max = 100_000  # read or written by its operations
-txn_operation_pairs = 5  # what each operation adds to that count, beside the pairs of its range
+txn_operation_pairs = 5  # added to that count for each operation, besides the keys of its range
 txn_write_read_bytes_max = 64 * MIB
 write_freed_bytes_max = 1024 * MIB  # of records that are deleted or replaced
 
 # Share of the memory of the machine, or of the process's cgroup, for the requests and responses of
 # all connections. The rest is for the data, queued writes and Python.
 memory_share = 0.25
-memory_bytes_min = 32 * MIB  # the limit is never below this
-# Requests of one connection that are incomplete or unanswered, and among them those above the
-# 64 KiB that each stream may send before the node grants it more.
+memory_bytes_min = 32 * MIB  # lower bound of the memory limit
+# Requests of one connection that are incomplete or await a response. The second limit covers only
+# requests above the 64 KiB that each stream may send before the node grants it more.
 connection_received_bytes_max = 32 * MIB
 connection_large_bytes_max = 16 * MIB
-# Responses of one connection that are complete but not sent. Further calls wait once there are so
-# many bytes; a response is never cut at the limit. A page that the client does not read does not
-# delay its other calls, but while much is unsent on all connections, that only holds for clients
-# that have read much lately. The last limit is for clients that read nothing at the moment.
+# Responses of one connection that are complete but not sent. Further calls wait once the limit is
+# reached; a response is never cut at the limit. The first limit is above one page, so an unread
+# page does not delay the client's other calls. While much is unsent on all connections, the second
+# applies, unless the client has read much recently. The third is for clients that are not reading.
 connection_unsent_bytes_max = 4 * MIB + 256 * KIB
 connection_unsent_busy_bytes_max = MIB
 connection_stalled_bytes_max = 256 * KIB
 connection_making_bytes_max = 4 * MIB  # responses being built: a page, or those of one transaction
 connection_waiting_bytes_max = 16 * MIB  # requests that wait for memory for their responses
 header_list_bytes_max = 16 * KIB
-authorization_bytes_max = KIB  # of the header with a token; each connection caches one
+authorization_bytes_max = KIB  # of the authorization header; each connection caches one
 access_file_bytes_max = MIB
-access_grants_max = 100  # of a subject; each of a transaction's operations is checked against all
-access_check_interval_s = 1.0  # between checks whether the access-control file has changed
-denied_lines_max = 10  # log lines about denied calls in the time that follows
+access_grants_max = 100  # per subject; each operation of a transaction is checked against all
+access_check_interval_s = 1.0  # between checks whether the ACL file has changed
+denied_lines_max = 10  # log lines about denied requests per denied_lines_s
 denied_lines_s = 10.0
 header_list_abuse_bytes = 4 * header_list_bytes_max  # closes the connection
-header_lists_refused_max = 100  # header lists above the limit, before the connection is closed
+header_lists_refused_max = 100  # oversized header lists before the connection is closed
 
-# The default for connections of all clients. It is lower if they would need more than an eighth of
-# the memory, at 64 KiB each with TLS, or more file descriptors than there are.
+# Default limit for the connections of all clients. It is lowered if they would need more than an
+# eighth of the memory, at 64 KiB each with TLS, or more file descriptors than are available.
 connections_max = 10_000
 connections_memory_share = 0.125
 connection_bytes = 64 * KIB
 connections_min = 16
-descriptors_reserved = 320  # for the store, Kafka, logs, and 256 connections of operators
-operators_descriptors = 24  # of these, reserved for operators whatever else needs descriptors
+descriptors_reserved = 320  # for storage, Kafka, logs, and 256 connections to the admin port
+operators_descriptors = 24  # of these, always kept free for the admin port
 streams_max = 1_000  # open streams of a connection
 streams_flag_max = 100_000  # the highest value that the flag accepts
-handshakes_max = 256  # at once, each some 0.7 ms of the event loop; a new one ends the oldest
+handshakes_max = 256  # at once, each about 0.7 ms of the event loop; a new one ends the oldest
 slots_examined_max = 64  # connections examined to find one to close
 
-# Requests and responses without progress for so long are cancelled. Progress is at least a
+# Requests and responses that make no progress for this long are cancelled. Progress is at least a
 # sixteenth of the bytes that the node holds for them.
-headers_s_max = 10.0  # for a block of headers from beginning to end
+headers_s_max = 10.0  # to receive a whole header block
 request_idle_s_max = 30.0
 answer_idle_s_max = 60.0
-answer_idle_tight_s_max = 10.0  # while memory is short
-queue_s_max = 600.0  # that a call waits for other calls of its connection
+answer_idle_tight_s_max = 10.0  # under memory pressure
+queue_s_max = 600.0  # how long a call may be queued after other calls of its connection
 socket_unsent_bytes_max = 256 * KIB  # in the kernel's send buffer of a connection
 sweep_interval_s = 1.0  # between checks of connections with unfinished requests and responses
 sweep_streams_max = 5_000  # checked in one iteration of the event loop; the rest in the next ones
 evicted_bytes_min = 64 * KIB  # connections that hold less are not closed to free memory
-body_progress_bytes_min = 16 * KIB  # of an HTTP/1.1 request in request_idle_s_max, or its end
+body_progress_bytes_min = 16 * KIB  # of an HTTP/1.1 body per request_idle_s_max, unless it ends
 body_s_max = 600.0  # for the whole body
 http1_idle_s_max = 600.0  # between requests
 # Clients may send a keepalive PING every 30 s, less some tolerance for timers and the network, and
 # one after each response.
 ping_interval_s_min = 27.0
 early_pings_max = 2  # then the connection is closed
-call_s_max = 600.0  # longer deadlines of clients are cut to this
+call_s_max = 600.0  # longer client deadlines are capped at this
 
 read_timeout_s = 5.0  # for calls without a deadline of their own
 write_timeout_s = 60.0
-# How long a read that accepts old data waits for the leader to say whether a new table exists.
+# How long a read that accepts stale data waits for the leader to say whether a new table exists.
 learn_tables_s_max = 1.0
 scan_idle_s_max = 60.0  # IterateRange without progress
-scan_total_s_max = 600.0  # IterateRange in all
-stop_grace_s = 30.0  # for calls in flight at a stop
-health_watch_stop_s = 0.1  # after that, to send the stop to clients that watch the node's health
+scan_total_s_max = 600.0  # IterateRange in total
+stop_grace_s = 30.0  # for calls in flight at shutdown
+health_watch_stop_s = 0.1  # to notify health watchers of the shutdown before their streams end
 
 # How long another Python thread may keep the GIL once the event loop wants it. A batch of reads may
 # have to wait for it several times.
 switch_interval_s = 0.0005
-# Snapshots for reads that take more than one slice. Each takes one of LMDB's 4,096 reader slots,
-# and keeps pages from being reused.
+# Read snapshots for reads that need more than one slice. Each takes one of LMDB's 4,096 reader
+# slots, and keeps pages from being reused.
 snapshots_max = 256
 snapshots_per_client_max = 64  # a client is a connection
 snapshot_waiters_max = 8 * 1024  # calls that wait for a snapshot
 snapshot_wait_s_max = 4.0  # shorter than the default deadline, so that the client gets the reason
-# While clients with fewer snapshots wait, a snapshot may be closed if its client has read nothing
-# for the first time, or if it is older than the second.
+# While clients with fewer snapshots are waiting, a snapshot may be closed if its client has read
+# nothing for snapshot_idle_s_min, or if it is older than snapshot_age_s_min.
 snapshot_idle_s_min = 1.0
 snapshot_age_s_min = 10.0
-# Pages that are overwritten while a snapshot is open can't be reused, so that the file grows. A
-# snapshot is closed when it keeps more than this, and more than this share of the pages in use.
+# Pages that are overwritten while a snapshot is open cannot be reused, so the file grows. A
+# snapshot is closed when it pins more than this size, and more than this share of the pages in use.
 snapshot_kept_bytes_max = 192 * MIB
 snapshot_kept_share = 0.125
 snapshot_check_interval_s = 0.05  # between checks of these limits while snapshots are open
-reader_threads = 2  # for long reads, beside the event loop
-read_slice_s = 0.005  # that such a thread reads for one call before it turns to the next
-grpc_timeout_s_max = 365 * 86400.0  # longer timeouts of clients are cut to this
+reader_threads = 2  # for long reads, outside the event loop
+read_slice_s = 0.005  # how long a reader thread works on one call before it turns to the next
+grpc_timeout_s_max = 365 * 86400.0  # longer client timeouts are capped at this
 
 # Calls that a reader process forwards to the node. One client may have at most as many in flight as
-# are left for all others, and so many bytes queued for the node, plus one message for each call.
+# are left for all others, and this many bytes queued for the node, plus one message for each call.
 relayed_calls_max = 16_384  # of one process
 relayed_bytes_max = 4 * MIB  # of one client
 relay_connect_timeout_s = 5.0
-worker_start_timeout_s = 30.0  # until a reader process serves
-worker_start_failures_max = 5  # in a row, before the process is given up
+worker_start_timeout_s = 30.0  # for a reader process to start serving
+worker_start_failures_max = 5  # in a row, before the process is no longer restarted
 # A reader process that sends no heartbeats is killed, since new connections would wait for it.
 worker_heartbeat_interval_s = 5.0
 worker_heartbeats_missed_max = 6  # in a row
 
-lateness_interval_s = 0.02  # between timers that measure how late the event loop is
+lateness_interval_s = 0.02  # between timers that measure the event loop's lag
 lateness_idle_interval_s = 0.2  # while the loop is idle
 
-# What the event loop reads for one call before it turns to others.
+# How much the event loop reads for one call before it turns to others.
 slice_pairs_max = 1000
 slice_bytes_max = 64 * KIB
 answer_piece_bytes = MIB  # of a JSON response, copied in a fraction of a millisecond
-# What native reads do for one batch of requests. A range may read native_call_bytes_max of stored
-# records, and all ranges of the batch native_batch_bytes_max, some 0.5 ms of work. Python handlers
+# Work limits for native reads. A range may read native_call_bytes_max of stored records, and all
+# ranges of one batch of requests native_batch_bytes_max, about 0.5 ms of work. Python handlers
 # take larger ranges, and read them in slices.
 native_call_bytes_max = 256 * KIB
 native_batch_pairs_max = 8 * slice_pairs_max
 native_batch_bytes_max = 2 * MIB
 
-# Python calls of all connections that begin in one iteration of the event loop. Each takes some
+# Python calls of all connections that begin in one iteration of the event loop. Each takes about
 # 0.3 ms, and as much again in later iterations.
 calls_begun_together_max = 8
 
-# Calls of one connection that Python handles at the same time; others wait undecoded. Endless calls
-# such as a health watch don't count. It is above snapshots_per_client_max.
+# Calls of one connection that Python handles at the same time; others wait undecoded. Long-lived
+# streams such as a health watch do not count. The limit is above snapshots_per_client_max.
 connection_busy_calls_max = 128
 
-# New and emptied tables that a reader adds to its cache at a time, some 0.5 ms of work. While there
+# New and emptied tables that a reader adds to its cache at a time, about 0.5 ms of work. If there
 # are more, it looks tables up in the catalogue.
 view_tables_max = 1_000
 
-# After so many new tables gc.freeze() excludes them: checking 100 takes the collector 2 ms.
+# gc.freeze() is called after this many new tables: scanning 100 takes the garbage collector 2 ms.
 tables_frozen_together = 100
 
-emptied_lines_max = 20  # log lines about emptied tables in the time that follows
+emptied_lines_max = 20  # log lines about emptied tables per emptied_lines_s
 emptied_lines_s = 10.0
 reset_tables_together_max = 64  # entries of one Reset in the log at once; others write in between
-# Groups that one iteration of the event loop handles, in some 20 us each, so that writes to very
+# Groups that one iteration of the event loop handles, in about 20 us each, so that writes to very
 # many tables don't block it.
 slice_groups_max = 64
 
-commit_batch_bytes_max = 64 * MIB  # that a storage thread writes in one transaction
+commit_batch_bytes_max = 64 * MIB  # written by a storage thread in one transaction
 # How long a storage thread adds to a transaction; the commit takes about as long again.
 commit_batch_fill_s_max = 0.02
 # Long work, such as a range delete, only begins in a transaction that is younger than this.
 commit_batch_fill_s_light = 0.004
-journal_bytes = 64 * MIB  # a smaller part of a small disk
+journal_bytes = 64 * MIB  # less on a small disk
 # How far LMDB's copy of the log may be behind the journal. Many journal batches are written to LMDB
 # in one transaction, which costs little more than one batch. The journal waits meanwhile.
 log_late_s_max = 0.05
 log_late_bytes_max = 128 * KIB
 log_batch_fill_s_max = 0.001
-# An environment gets a checkpoint after this time, or after so many bytes of new pages. A start
+# An environment is checkpointed after this time, or after this many bytes of new pages. A start
 # replays what came after the checkpoint, and the file and the page cache grow by as much.
 checkpoint_interval_s = 0.25
 checkpoint_bytes_max = 32 * MIB
-# A checkpoint that takes so much CPU time, as under heavy writes, also delays the journal. The next
-# one then comes after so many intervals.
+# A checkpoint that takes this much CPU time, as under heavy writes, also delays the journal. The
+# next checkpoint then comes after this many intervals.
 checkpoint_costly_s = 0.01
 checkpoint_costly_intervals = 4
-# Space reserved behind the end of each data.mdb, or a 32nd of a small disk, so that the journal can
+# Space reserved after the end of each data.mdb, or a 32nd of a small disk, so that the journal can
 # be copied to LMDB even after other programs have filled the disk.
 file_room_bytes = 8 * MIB
-# The scrub of the data's pages. A slice is some 0.5 ms of work; 16 MiB/s are 1 % of a core, and
+# The scrub of the data pages. A slice is about 0.5 ms of work; 16 MiB/s is 1 % of a core, and
 # 100 GiB in less than two hours.
-scrub_bytes_per_second = 16 * MIB  # the default of a flag
+scrub_bytes_per_second = 16 * MIB  # flag default
 scrub_slice_bytes = 256 * KIB
-scrub_round_s_min = 10.0  # between the beginnings of two rounds
+scrub_round_s_min = 10.0  # between the starts of two rounds
 scrub_findings_max = 1_000  # kinds of damage logged only once; further ones are logged every time
-# Queued writes; more are refused. One table may use as much as all tables together leave free.
+# Queued writes; more are rejected. One table may use as much as all tables together leave free.
 queue_bytes_max = 128 * MIB
 queue_work_us_max = 4_000_000  # estimated time of the data thread
 
-# A node refuses new data when the free space is below the lesser of the two.
+# A node rejects new data when the free space is below the lesser of these two.
 disk_reserve_bytes_max = 256 * MIB
 disk_reserve_share = 0.05  # of the file system
 
-log_recent_bytes_max = 64 * KIB  # of a group's newest entries in memory, beside the last write
+log_recent_bytes_max = 64 * KIB  # of a group's newest entries in memory, besides the last write
 log_recent_total_bytes_max = 4 * MIB  # of all groups; with many groups, each may have less
-# How much of the logs a node keeps for nodes that are behind; the defaults of flags. 5,000 entries
-# are 50 ms of writes at the highest rate. 256 MiB are some 15 s of small ones, or minutes at usual
-# rates.
+# Flag defaults: how much of the logs a node keeps for lagging nodes. 5,000 entries are 50 ms of
+# writes at the highest rate. 256 MiB is about 15 s of small writes at that rate, or minutes at
+# usual rates.
 log_kept_bytes = 256 * MIB  # the newest, of all tables together
 log_bytes_max = 1024 * MIB  # above this, the two limits below don't apply
 log_entries_min = 10_000  # of a table, before any are removed
 log_entries_kept = 5_000
 log_kept_share = 0.0625  # of the file system, if that is less than log_kept_bytes
-log_sweep_interval_s = 1.0  # between removals from all logs while the log is short of space
-storage_timeout_s = 60.0  # that a start or a stop waits for a disk
-close_timeout_s = 5.0  # that a stop waits for writes to be committed
+log_sweep_interval_s = 1.0  # between compactions of all logs while the log is short of space
+storage_timeout_s = 60.0  # how long startup and shutdown wait for a disk
+close_timeout_s = 5.0  # how long shutdown waits for writes to be committed
 
-metrics_tables_max = 1_000  # tables with metrics of their own, the oldest
+metrics_tables_max = 1_000  # only this many tables, the oldest, have their own metrics
 metrics_slice_tables = 20  # between pauses for the event loop, a fifth of a millisecond
 
 # Connections between nodes. A frame has messages of all groups. It is larger than the first limit
@@ -263,78 +263,78 @@ metrics_slice_tables = 20  # between pauses for the event loop, a fifth of a mil
 peer_frame_bytes = MIB
 peer_frame_bytes_max = 16 * MIB
 peer_handshake_bytes_max = 4 * KIB
-peer_answer_bytes_max = 256 * KIB  # the response to a handshake, which has all members
+peer_answer_bytes_max = 256 * KIB  # the response to a handshake, which lists all members
 peer_handshake_s_max = 5.0  # until a connecting node has identified itself
-peer_queue_bytes_max = 32 * MIB  # for one peer; more is dropped, and Raft sends it again
-peer_urgent_max = 50_000  # heartbeats and votes for one peer, which don't count towards that
+peer_queue_bytes_max = 32 * MIB  # for one peer; the excess is dropped, and Raft resends it
+peer_urgent_max = 50_000  # heartbeats and votes for one peer, exempt from the limit above
 peer_inflight_bytes_max = 8 * MIB  # of one group, sent to one peer and not acknowledged
-revision_wait_s_max = 5.0  # that a read waits for a revision that another node has
-catch_up_s_max = 10.0  # that a start waits to catch up, before the node serves clients
-promotion_lag_entries_max = 1_000  # of a table, that a learner may lack when it gets its vote
-ready_lag_entries_max = 10_000  # of a table, that a ready node may lack
-# Watchers that wait for changes get them from memory; others are continued from the log.
+revision_wait_s_max = 5.0  # how long a read waits for a revision that another node has
+catch_up_s_max = 10.0  # how long a starting node waits to catch up before it serves clients
+promotion_lag_entries_max = 1_000  # per table, that a learner may lag when it becomes a voter
+ready_lag_entries_max = 10_000  # per table, that a ready node may lag
+# Waiting watchers get changes from memory; lagging watchers resume from the log.
 watcher_unsent_bytes_max = 16 * KIB  # of messages that a waiting watcher hasn't read
-feed_bytes_max = 256 * KIB  # of messages that some watchers of the same keys are yet to get
+feed_bytes_max = 256 * KIB  # of messages not yet delivered to all watchers of the same keys
 watch_deliveries_max = 4096  # messages to watchers in one iteration of the event loop
-watchers_continued_max = 64  # at once, of each table
+watchers_continued_max = 64  # watchers per table that resume from the log at once
 watch_entries_bytes_max = MIB  # of log entries read at once for a watcher that is behind
 watch_newest_entries_bytes_max = 32 * MIB  # the same with newest_only, unless a response is full
-watch_progress_wait_s = 1.0  # for the leader to confirm that a watcher has everything
-watch_confirmation_s_max = 3.0  # for a watcher to reach a confirmed entry; later it gets no lag
+watch_progress_wait_s = 1.0  # for the leader to confirm that a watcher is up to date
+watch_confirmation_s_max = 3.0  # for a watcher to reach a confirmed entry; then no lag is reported
 watch_resume_wait_s = 4.0  # for the position of a watch; clients leave a silent node after 6 s
-copy_entries_bytes_max = 4 * MIB  # of log entries sent with one chunk of a table copy
-copy_bytes_per_second = 128 * MIB  # of all tables that a node sends to others
-copies_at_once_max = 2  # tables that a node copies from others
+copy_entries_bytes_max = 4 * MIB  # of log entries sent with one chunk of a snapshot transfer
+copy_bytes_per_second = 128 * MIB  # of all snapshot transfers that a node sends
+copies_at_once_max = 2  # snapshot transfers that a node receives at once
 copy_answer_s_max = 30.0  # for one chunk
-copy_offer_s = 1.0  # between offers of a copy to a member that is behind
-copy_retry_s_max = 2.0  # until a failed copy continues
-compared_part_bytes = 8 * MIB  # of a table, which all nodes read as of one entry: some 6 ms
+copy_offer_s = 1.0  # between offers of a snapshot to a lagging member
+copy_retry_s_max = 2.0  # until a failed snapshot transfer resumes
+compared_part_bytes = 8 * MIB  # of a table, which all nodes read as of one entry: about 6 ms
 compared_at_once_max = 8  # parts that wait to be read on a node
 compared_parts_max = 1_000  # of all tables, for which late results of nodes are accepted
 compare_pause_s = 2.0  # between two parts of tables that a node leads
-compare_again_s = 60.0  # from a start, or from a difference, to the next comparison
-compare_read_s_max = 4.0  # for a part, whose snapshot keeps pages from being reused
+compare_again_s = 60.0  # from startup, or from a mismatch, to the next comparison
+compare_read_s_max = 4.0  # for a part, whose read snapshot keeps pages from being reused
 compare_wait_s = 5.0  # for the results of all nodes
-copy_hold_s_max = 2.0  # that entries wait while a copy replaces a table
-hand_over_s_max = 0.3  # at a stop, for other nodes to take over the groups that this one leads
+copy_hold_s_max = 2.0  # how long entries wait while a snapshot replaces a table
+hand_over_s_max = 0.3  # at shutdown, for other nodes to take over the groups that this node leads
 log_stall_s_max = 20.0  # without a completed sync, before a node of a cluster stops
-peer_silence_s = 10.0  # without an acknowledgement of a peer, before the connection is closed
-# Clusters that follow others.
-followers_max = 256  # nodes that follow one node
-follower_copies_max = 4  # of tables, that a node sends to followers at once
-follower_batch_bytes = 256 * KIB  # of log entries in one response: some 10 ms of the data thread
-follower_piece_bytes = MIB  # of pairs, and of log entries, in a piece of a copy
+peer_silence_s = 10.0  # without an acknowledgement from a peer, before the connection is closed
+# Follower clusters. Below, "follower" and "leader" mean a node of a follower or leader cluster.
+followers_max = 256  # followers connected to one node
+follower_copies_max = 4  # full copies of tables that a node sends to followers at once
+follower_batch_bytes = 256 * KIB  # of log entries in one response: about 10 ms of the data thread
+follower_piece_bytes = MIB  # of records, and of log entries, in one chunk of a full copy
 follower_pending_bytes_max = 8 * MIB  # of changes, or of one copy, that a follower has yet to apply
-follower_slice_tables = 200  # that are looked at in one iteration of the event loop
-follower_pause_s = 0.025  # between two responses, while many writes come
+follower_slice_tables = 200  # tables examined in one iteration of the event loop
+follower_pause_s = 0.025  # between two responses, under heavy writes
 follower_beat_s = 0.5  # between two lists of the tables that have changed
-follower_look_s = 1.0  # between two looks for the tables that a follower's node has begun to lead
-follower_report_s = 2.0  # between two reports of a follower's node to its leader
-follower_report_kept_s = 600.0  # that the status shows a node that reports no more
+follower_look_s = 1.0  # between a follower's checks for tables whose Raft leader it has become
+follower_report_s = 2.0  # between a follower's reports to its leader
+follower_report_kept_s = 600.0  # how long the status lists a follower that has stopped reporting
 follower_report_bytes_max = 64 * KIB
-follower_lines_max = 400  # for the nodes below one, in its status and its reports
+follower_lines_max = 400  # lines about downstream nodes, in a node's status and reports
 follower_compare_pause_s = 0.02  # between two ranges of a table that is compared with the leader's
-follower_retry_s = 1.0  # at most, after a call or a copy has failed
-leader_silence_s_max = 10.0  # until a follower calls another node; also for data that is so old
-leader_quiet_s = 1.0  # until it probes a silent node; as long again until it probes the others
-leader_wait_s = 2.0  # that a write waits for a connection to the leader's cluster
-original_slice_entries = 256  # that are converted at once, for or from the original Regatta
-original_entry_bytes_max = 5 * MIB  # its log takes 6 MiB: a larger change comes with a snapshot
-original_poll_s, original_poll_s_max = 0.01, 1.0  # after a change of its table; while that is idle
-original_skipped_keys_max = 1_000  # remembered for each table: keys of it that can't be stored
+follower_retry_s = 1.0  # longest pause after a request or a full copy has failed
+leader_silence_s_max = 10.0  # of silence, or of staleness, before a follower tries another leader
+leader_quiet_s = 1.0  # until a follower probes a silent leader; as long again for the other leaders
+leader_wait_s = 2.0  # how long a write waits for a connection to the leader cluster
+original_slice_entries = 256  # entries converted at once, to or from Go Regatta's format
+original_entry_bytes_max = 5 * MIB  # Go Regatta's log takes 6 MiB; larger changes need a snapshot
+original_poll_s, original_poll_s_max = 0.01, 1.0  # after a table has changed; while it is idle
+original_skipped_keys_max = 1_000  # remembered per table: Go Regatta's keys that cannot be stored
 original_polls_max = 8  # at once; a response has up to 4 MiB
-original_reading_s_max = 60.0  # that its followers may take to read a response
-original_snapshot_s_max = 3600.0  # for a whole copy; it is silent until it has that in a file
-gone_table_kept_s = 86_400.0  # that a follower keeps a table that its leader no longer has
+original_reading_s_max = 60.0  # for a Go Regatta follower to read a response
+original_snapshot_s_max = 3600.0  # for a whole copy; Go Regatta first writes it to a file, silently
+gone_table_kept_s = 86_400.0  # how long a follower keeps a table that its leader no longer has
 # Backups and restores of tables.
-backups_at_once_max = 4  # that a node sends or receives; each takes some MiB of memory
-# Copying a piece takes some 0.1 ms of the event loop, and each piece is copied several times.
+backups_at_once_max = 4  # that a node sends or receives; each takes a few MiB of memory
+# Copying a chunk takes about 0.1 ms of the event loop, and each chunk is copied several times.
 backup_piece_bytes = MIB
-backup_pieces_together = 8  # from one snapshot, some 0.25 s; a new snapshot waits for the log
+backup_pieces_together = 8  # from one read snapshot, about 0.25 s; a new one waits for the log
 backup_bytes_per_second = 32 * MIB  # of one table, so that other calls have most of the time
 backup_chunk_bytes = 256 * KIB
-backup_timeout_s = 10.0  # for the next piece, while it can't be read
-restore_command_bytes = 256 * KIB  # of pairs in one entry: some 3 ms of the data thread
+backup_timeout_s = 10.0  # for the next chunk, while it cannot be read
+restore_command_bytes = 256 * KIB  # of records in one entry: about 3 ms of the data thread
 restore_commands_max = 8  # in the log at once
 restore_timeout_s = 30.0  # without progress
-restore_idle_s_max = 60.0  # without progress, while another node needs a copy of the table
+restore_idle_s_max = 60.0  # without progress, while another node needs a snapshot of the table

@@ -1,7 +1,7 @@
 """Log lines on standard error: JSON by default, tab-separated text in dev mode.
 
-A line has level, ts, logger, caller and msg, and from the level error up a stack trace. Of equal
-lines, the first 100 in a second are written, then every 100th. A thread writes the lines, so that a
+A line has level, ts, logger, caller and msg; errors also have a stack trace. Of identical lines,
+the first 100 in a second are written, then every 100th. A thread writes the lines, so that a
 blocked reader of standard error loses lines but never delays the node. Control characters are
 escaped, since messages may contain names that clients chose.
 """
@@ -24,9 +24,9 @@ LEVELS = {
     "WARN": logging.WARNING,
     "ERROR": logging.ERROR,
 }
-NAMES = {logging.WARNING: "warn", logging.CRITICAL: "error"}  # that differ from logging's
+NAMES = {logging.WARNING: "warn", logging.CRITICAL: "error"}  # where they differ from logging's
 
-equal_lines_max = 100  # in one second; of further ones, one in this many is written
+equal_lines_max = 100  # identical lines per second; after that, one in this many is written
 waiting_lines_max = 10_000  # lines in the writer's queue; more are dropped
 flush_timeout_s = 1.0  # for the lines in the queue when the process ends
 
@@ -34,8 +34,8 @@ flush_timeout_s = 1.0  # for the lines in the queue when the process ends
 def configure(level: str, *, dev_mode: bool) -> logging.Logger:
     """Send the whole process's log to standard error and return the daemon's root logger.
 
-    *level* is a key of LEVELS and applies to Regatta's own loggers. Of libraries, only warnings and
-    errors are logged.
+    *level* is a key of LEVELS and applies to Regatta's own loggers. Libraries log only warnings and
+    errors.
     """
     handler = LineHandler(DevelopmentFormatter() if dev_mode else JsonFormatter())
     libraries = logging.getLogger()
@@ -48,7 +48,7 @@ def configure(level: str, *, dev_mode: bool) -> logging.Logger:
 
 
 class JsonFormatter(logging.Formatter):
-    """One JSON object a line."""
+    """Formats each record as one line of JSON."""
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the record's line, without a newline."""
@@ -65,7 +65,7 @@ class JsonFormatter(logging.Formatter):
 
 
 class DevelopmentFormatter(logging.Formatter):
-    """The same fields, separated by tabs; a stack trace follows on further lines."""
+    """Formats the fields separated by tabs; a stack trace follows on further lines."""
 
     def format(self, record: logging.LogRecord) -> str:
         """Return the record's lines, without a final newline."""
@@ -94,12 +94,12 @@ def logger_name(record: logging.LogRecord) -> str:
 
 
 def caller(record: logging.LogRecord) -> str:
-    """Return folder/file:line of the call that logged."""
+    """Return directory/file:line of the logging call."""
     return f"{'/'.join(Path(record.pathname).parts[-2:])}:{record.lineno}"
 
 
 def stack_trace(record: logging.LogRecord) -> str:
-    """Return the trace of the exception, or without one the stack of the call that logged."""
+    """Return the exception's traceback or, if there is none, the stack of the logging call."""
     if record.exc_info and record.exc_info[0]:
         return "".join(traceback.format_exception(*record.exc_info)).rstrip()
     frames = traceback.extract_stack()
@@ -109,7 +109,7 @@ def stack_trace(record: logging.LogRecord) -> str:
 
 
 class Sampler:
-    """Of equal lines in one second, selects the first 100 and then every 100th."""
+    """Passes the first 100 identical lines in each second, and then every 100th."""
 
     def __init__(self) -> None:
         self.second = 0
@@ -125,7 +125,7 @@ class Sampler:
 
 
 class LineHandler(logging.Handler):
-    """Formats records in the calling thread, and has a LineWriter write them."""
+    """Formats records in the calling thread, and passes them to a LineWriter."""
 
     def __init__(self, formatter: logging.Formatter, descriptor: int = 2) -> None:
         super().__init__()
@@ -142,7 +142,7 @@ class LineHandler(logging.Handler):
             self.handleError(record)
 
     def flush(self) -> None:
-        """Wait until all queued lines are written, but not for long."""
+        """Wait until all queued lines are written, for at most flush_timeout_s."""
         self.writer.flush()
 
 
@@ -156,7 +156,7 @@ class LineWriter:
 
     def put(self, line: str) -> None:
         """Queue a line, or drop it if the queue is full."""
-        # A lone surrogate is written as the escape that JSON has for it.
+        # A lone surrogate is written as its JSON escape.
         data = line.encode(errors="backslashreplace") + b"\n"
         with contextlib.suppress(queue.Full):
             self.waiting.put_nowait(data)

@@ -17,7 +17,7 @@ UNSAFE_IN_LINES = re.compile(UNSAFE.pattern.replace("\x00-\x1f", "\x00-\x08\x0b-
 def printable(text: str, *, lines: bool = False) -> str:
     """Return *text* with all UNSAFE characters replaced by \\u escapes, as in JSON.
 
-    With *lines*, tabs and newlines stay.
+    With *lines*, tabs and newlines are kept.
     """
     return (UNSAFE_IN_LINES if lines else UNSAFE).sub(escape, text)
 
@@ -28,7 +28,7 @@ def client_name(peer: str) -> str:
 
 
 def table_name(name: bytes) -> str:
-    """Return a printable form of a table's name, which may have any bytes."""
+    """Return a printable form of a table name, which may contain any bytes."""
     return printable(name.decode("utf-8", "backslashreplace"))
 
 

@@ -9,7 +9,7 @@ cdef extern from "<time.h>" nogil:
     enum: CLOCK_BOOTTIME
     enum: CLOCK_MONOTONIC_COARSE
 
-cdef int64_t virtual_ns         # 0 while the time is real
+cdef int64_t virtual_ns         # 0 while the real clock is used
 
 cdef inline int64_t system_ns(int clock_id) noexcept nogil:
     cdef timespec at
@@ -25,7 +25,7 @@ cdef inline int64_t coarse_ns() noexcept nogil:
     return virtual_ns or system_ns(CLOCK_MONOTONIC_COARSE)
 
 cdef inline int64_t boot_ns() noexcept nogil:
-    """Return the time since the machine was started, also while it was suspended."""
+    """Return the time since boot, including time spent in suspend."""
     return virtual_ns or system_ns(CLOCK_BOOTTIME)
 
 cdef int64_t unix_ns() noexcept nogil

@@ -1,7 +1,7 @@
 from posix.time cimport CLOCK_REALTIME
 
 cdef int64_t virtual_ns = 0
-cdef int64_t unix_offset_ns = 0     # of the time of day to the virtual time
+cdef int64_t unix_offset_ns = 0     # wall-clock time minus virtual time
 
 
 cdef int64_t unix_ns() noexcept nogil:

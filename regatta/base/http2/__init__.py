@@ -1,8 +1,10 @@
 """HTTP/2 and gRPC without sockets.
 
-A Session is the server's side of one connection. Its owner passes it received data, and sends what
-output() returns. A NativeHandler answers frequent calls without Python objects; all others are
+A Session is the server side of one connection. Its owner passes it received data, and sends what
+output() returns. A NativeHandler serves frequent calls without Python objects; all others are
 passed to Python as a Call.
+
+The modules are compiled; their source is in the same directory under ext/ (ext/regatta/base/http2).
 """
 
 from regatta.base.http2._budget import (

@@ -3,58 +3,58 @@ from typing import final
 
 @final
 class Call:
-    """A call that Python answers. Once it is cancelled, methods that send a response do nothing."""
+    """A call that Python handles. Once it is cancelled, methods that send a response do nothing."""
 
     path: bytes
     method: bytes
     is_grpc: bool
     headers: list[tuple[bytes, bytes]]
-    """The request's headers in their order, without pseudo headers, with lower-case names."""
+    """The request's headers in order, without pseudo-headers, with lower-case names."""
     authority: bytes
     """The host and port in the request, or b""."""
     needs_check: bool
     """Whether the origin or the host of the request must be checked."""
     timeout_ns: int | None
-    """From grpc-timeout; always None for plain HTTP."""
+    """The value of grpc-timeout; always None for plain HTTP."""
     encoding: str
     """The compression of the request's messages, "identity" for none."""
     answer_encoding: str
-    """The compression for responses: the same if the client accepts it, or "identity"."""
+    """The compression for responses: *encoding* if the client accepts it, else "identity"."""
     listener: Callable[[], None] | None
-    """Called after a message, the end or a cancellation was received, or *writable* may be True."""
+    """Called on a message, end of request or cancellation, and when *writable* may be True."""
 
     @property
     def connection(self) -> object:
-        """What its owner handles the connection's calls with, None once the connection is gone."""
+        """The owner's handler for the calls of this connection; None once it is closed."""
     @property
     def ended(self) -> bool:
-        """Whether the request is complete, and no message waits to be decompressed."""
+        """Whether the request is complete, and no message is waiting to be decompressed."""
     @property
     def cancelled(self) -> bool:
         """Whether the peer has reset the call or disconnected, or the session has sent an error."""
     @property
     def writable(self) -> bool:
-        """Whether the last part of the response is sent, so that the next one may be built."""
+        """Whether the previous part of the response was sent, so that the next may be built."""
     @property
     def buffer_full(self) -> bool:
-        """Whether the output limit is reached; if so, the listener is called when it is not."""
+        """Whether the output limit is reached; the listener is called when that ends."""
     @property
     def has_second_message(self) -> bool:
         """Whether there is a second gRPC message, or a part of one."""
     @property
     def unread_bytes(self) -> int:
-        """The size of the received data that was not taken."""
+        """The size of the received data that has not been taken yet."""
     def trust_authority(self) -> None:
         """Mark the call's host as verified for all further calls of the connection."""
     def allow_silence(self) -> None:
-        """Set no time limit for the pauses between the peer's messages."""
+        """Remove the time limit for pauses between the peer's messages."""
     def set_endless(self) -> None:
-        """Don't count the call towards busy_calls_max, since it may last for ever."""
+        """Exempt the call from busy_calls_max, since it is a long-lived stream."""
     def next_message(self) -> bytes | None:
         """Take and decompress the next complete gRPC message; return None if there is none yet.
 
-        Raises ResourceExhausted if it is too large after decompression, and Internal if it can't be
-        decompressed.
+        Raises ResourceExhausted if it is too large after decompression, and Internal if it cannot
+        be decompressed.
         """
     @property
     def next_is_compressed(self) -> bool:
@@ -66,18 +66,18 @@ class Call:
     def take_body(self) -> bytes:
         """Take the whole body of a plain HTTP request, once it has ended."""
     def send_data(self, data: bytes, *, encoded: bool) -> None:
-        """Send a part of the response: encoded gRPC messages with their prefixes, or of a body.
+        """Send a part of the response: gRPC messages with their prefixes, or a part of a body.
 
         *encoded* says that messages may be compressed.
         """
     def send_head(self, status: int, headers: Sequence[tuple[bytes, bytes]]) -> None:
         """Begin the response to a plain HTTP request, which send_data() continues."""
     def end_response(self, *, complete: bool = True) -> None:
-        """End such a response; if it is not *complete*, reset the stream."""
+        """End a response begun by send_head(); if it is not *complete*, reset the stream."""
     def send_message(self, message: bytes, *, compressed: bool = False) -> None:
         """Send a gRPC message, and the headers before the first one.
 
-        Messages from 4 KiB on are compressed if that saves enough, up to 512 KiB in one iteration
+        Messages of 4 KiB or more are compressed if that saves enough, up to 512 KiB per iteration
         of the event loop. Callers can compress longer ones in a thread with compress(), and pass
         the result with *compressed*.
         """

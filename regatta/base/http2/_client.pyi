@@ -8,19 +8,19 @@ class ClientRequest:
     """A request of a Client, and its response. Created by Client.ask()."""
 
     headers: _Pairs | None
-    """The response's headers with pseudo headers; None until they are received."""
+    """The response's headers, including pseudo-headers; None until they are received."""
     trailers: _Pairs | None
     """The response's trailers; None until they are received."""
     ended: bool
-    """Whether the response is complete; its body may not be taken yet."""
+    """Whether the response is complete; its body may not have been taken yet."""
     failed: bool
     """Whether the response was cut off: the peer has reset it, or the connection is lost."""
     listener: Callable[[], None] | None
-    """Called when any of these has changed, data was received, or the request's data was sent."""
+    """Called when one of these attributes changes, data is received, or request data is sent."""
 
     @property
     def pending_bytes(self) -> int:
-        """The size of the request's data that waits for the peer's window."""
+        """The size of the request data that is waiting for the peer's flow-control window."""
     def send(self, data: bytes) -> None:
         """Append to the request's body."""
     def end(self) -> None:
@@ -34,7 +34,7 @@ class ClientRequest:
 
 @final
 class Client:
-    """The client's side of an HTTP/2 connection, without socket and clock.
+    """The client side of an HTTP/2 connection, without a socket or a clock.
 
     *on_output* is called when there is new output outside receive() and output(), and not again
     before the next output().
@@ -43,16 +43,16 @@ class Client:
     leaving: bool
     """Whether this connection accepts no more requests."""
     pending_bytes: int
-    """The size of the data of all requests that waits for the peer's window."""
+    """The size of all request data that is waiting for the peer's flow-control window."""
 
     def __new__(cls, on_output: Callable[[], None]) -> Self: ...
     @property
     def finished(self) -> bool:
         """Whether nothing is left to read or write, so that the transport can be closed."""
     def ask(self, headers: _Pairs, listener: Callable[[], None] | None) -> ClientRequest:
-        """Begin a request, with pseudo headers first, and a body, which may be empty."""
+        """Begin a request; pseudo-headers come first. It has a body, which may be empty."""
     def receive(self, data: bytes) -> bool:
-        """Process received data; return False if the connection can't be used any more."""
+        """Process received data; return False if the connection is no longer usable."""
     def output(self, bytes_max: int) -> bytes:
         """Return the next data to send, about *bytes_max* bytes at most, or b""."""
     def close(self) -> None:

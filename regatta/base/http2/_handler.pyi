@@ -2,4 +2,4 @@ from typing_extensions import disjoint_base
 
 @disjoint_base
 class NativeHandler:
-    """Answers calls natively; the methods are C-level and described in _handler.pxd."""
+    """Serves calls natively; the methods are C-level and described in _handler.pxd."""

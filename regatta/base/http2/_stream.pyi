@@ -2,4 +2,4 @@ def live_streams() -> int:
     """Return the number of streams that exist in the whole process; 0 when nothing leaks."""
 
 def empty_pool() -> None:
-    """Free all streams in the pool, so that the next ones have no buffers of earlier calls."""
+    """Free all pooled streams, so that new streams inherit no buffers from earlier calls."""

@@ -1,7 +1,9 @@
 """Counters and histograms that the parts of a node update.
 
-They have no locks and no names, so that counting is cheap. `admin.metrics` exports them under the
-names of metrics.
+They have no locks and no names, so that counting is cheap. `admin.metrics` exports them as named
+metrics.
+
+The source of the compiled modules is in the same directory under ext/ (ext/regatta/base/measure).
 """
 
 from regatta.base.measure._histogram import Histogram

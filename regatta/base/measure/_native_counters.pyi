@@ -6,10 +6,10 @@ from regatta.base.measure._histogram import Histogram
 
 @final
 class NativeCalls:
-    """Counts of the calls of one method that a native handler has answered."""
+    """Counts of the calls of one method that a native handler has served."""
 
     def __new__(cls, memory: Buffer | None = None) -> Self:
-        """Keep the counts in *memory*, if given: unsigned 64-bit numbers, for other processes."""
+        """Keep the counts in shared *memory*, if given, as unsigned 64-bit integers."""
     @property
     def handled(self) -> list[int]:
         """The number of finished calls, by gRPC code."""
@@ -20,6 +20,6 @@ class NativeCalls:
     def time(self) -> Histogram:
         """The durations of calls. Each call counts with the duration of its whole batch.
 
-        Only some batches are timed. Calls of the others count with the duration of the next timed
-        one.
+        Only some batches are timed. Calls in the other batches count with the duration of the next
+        timed batch.
         """

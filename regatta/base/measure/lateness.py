@@ -8,7 +8,7 @@ from regatta.base.measure._histogram import Histogram
 
 # Timers of an idle loop are up to a millisecond late.
 late_bounds_s = (0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0)
-busy_share = 0.05  # of the thread's time; with more CPU time the loop is not idle
+busy_share = 0.05  # share of CPU time above which the loop's thread counts as busy
 
 
 class Lateness:
@@ -25,13 +25,13 @@ class Lateness:
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
-        """Begin to measure the running loop."""
+        """Start measuring the running loop."""
         self._worked_s = time.thread_time()
         self._due_s = time.monotonic() + self._interval_s
         self._timer = asyncio.get_running_loop().call_later(self._interval_s, self._measure)
 
     def stop(self) -> None:
-        """End the measurement."""
+        """Stop measuring."""
         if self._timer is not None:
             self._timer.cancel()
 

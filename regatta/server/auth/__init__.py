@@ -1,1 +1,1 @@
-"""Authorization: tokens for whole services, and an access-control file with rights on tables."""
+"""Authorization: tokens for whole services, and an ACL file with permissions on tables."""

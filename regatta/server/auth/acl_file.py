@@ -1,4 +1,4 @@
-"""Reads the access-control file, and again when it changes; an invalid file changes nothing."""
+"""Loads the ACL file, and reloads it when it changes; an invalid file changes nothing."""
 
 import asyncio
 import logging
@@ -16,31 +16,31 @@ from regatta.config.file_formats import FormatError
 from regatta.server.auth.subjects import Subjects, subjects_in
 from regatta.tables.kv._permissions import RIGHTS, Access, Rights
 
-reader_process = "a reader process"  # as a subject
+reader_process = "a reader process"  # subject name of the node's reader processes
 
 log = logging.getLogger("regatta.access")
 
 
 class AccessFile:
-    """The access-control file and the rights that it grants."""
+    """The ACL file and the permissions that it grants."""
 
     def __init__(self, path: Path) -> None:
-        """Grant no rights until read() is called."""
+        """Grant no permissions until read() is called."""
         self.access = Access()
         # The token of this node's reader processes, which act for clients that they have
         # authorized.
         self.own_token = secrets.token_urlsafe()
-        self.listeners: list[Callable[[], None]] = []  # called after new rights apply
+        self.listeners: list[Callable[[], None]] = []  # called after new permissions apply
         self._path = path
         # Taken before the file is read, so that watch() notices a change made meanwhile.
         self._stamp = stamp(path)
 
     def read(self) -> None:
-        """Read the file and adopt its rights. Raises StartError."""
+        """Read the file and apply its permissions. Raises StartError."""
         self._take(read_subjects(self._path))
 
     async def watch(self) -> None:
-        """Read the file again whenever it has changed; never returns."""
+        """Reload the file whenever it changes; never returns."""
         while True:
             await asyncio.sleep(limits.access_check_interval_s)
             found = stamp(self._path)
@@ -52,10 +52,10 @@ class AccessFile:
         try:
             # In a thread: a large file takes a while.
             self._take(await asyncio.to_thread(read_subjects, self._path))
-        except Exception as error:  # whatever is wrong, the old rights stay
-            log.warning("the old rights stay: %s", error)
+        except Exception as error:  # on any error, the previous permissions stay in force
+            log.warning("keeping the previous permissions: %s", error)
         else:
-            log.info("rights read anew from %s", self._path)
+            log.info("reloaded permissions from %s", self._path)
             for listener in self.listeners:
                 listener()
 
@@ -74,17 +74,17 @@ def read_subjects(path: Path) -> Subjects:
             found = os.fstat(file.fileno())
             data = file.read(limits.access_file_bytes_max + 1)
     except OSError as error:
-        remedy = "Name a file that can be read with --api.access-filename."
+        remedy = "Specify a readable file with --api.access-filename."
         raise StartError(
-            f"can't read the file of rights {path}: {error.strerror}{hint_on_missing(path)}", remedy
+            f"cannot read the ACL file {path}: {error.strerror}{hint_on_missing(path)}", remedy
         ) from None
     if is_foreign(found) or is_open_to_others(found):
-        remedy = f"Look whether it is as it should be, then: chown root {path}; chmod go-w {path}"
-        raise StartError(f"another user can write to the file of rights {path}", remedy)
+        remedy = f"Check its contents, then run: chown root {path}; chmod go-w {path}"
+        raise StartError(f"another user can write to the ACL file {path}", remedy)
     if len(data) > limits.access_file_bytes_max:
-        raise StartError(f"the file of rights {path} is larger than 1 MiB", "Join some grants.")
+        raise StartError(f"the ACL file {path} is larger than 1 MiB", "Merge some grants.")
     try:
         return subjects_in(decode(data))
     except (FormatError, NotText) as error:
         remedy = "docs/security.md describes this file."
-        raise StartError(f"the file of rights {path} is wrong: {error}", remedy) from None
+        raise StartError(f"invalid ACL file {path}: {error}", remedy) from None

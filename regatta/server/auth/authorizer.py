@@ -1,6 +1,6 @@
-"""Checks the token and the rights of each call before its method runs.
+"""Checks the token and the permissions of each request before its method runs.
 
-It logs every administrative call, and a limited number of denied ones.
+It logs every administrative request, and a limited number of denied ones.
 """
 
 import hmac
@@ -35,9 +35,9 @@ def call_unchanged(method: Method, request: Any, context: Context) -> Any:
 
 
 class Rule(NamedTuple):
-    """The rights that a method requires."""
+    """The permissions that a method requires."""
 
-    allows: Callable[[Rights, Any], bool]  # takes the caller's rights and the request
+    allows: Callable[[Rights, Any], bool]  # takes the caller's permissions and the request
     what: str  # what the caller may not do, for the error text
     is_act: bool = False  # administrative, so that each call is logged
     # Calls the method, and withholds what the caller may not learn from the response.
@@ -50,19 +50,19 @@ def may_read(rights: Rights, request: Any) -> bool:
 
 
 def may_put(rights: Rights, request: Any) -> bool:
-    """Check a Put, which with prev_kv also returns the previous pair."""
+    """Check a Put, which with prev_kv also returns the previous value."""
     allowed = rights.allows(WRITE, request.table, request.key)
     return allowed and (not request.prev_kv or rights.allows(READ, request.table, request.key))
 
 
 def may_delete(rights: Rights, request: Any) -> bool:
-    """Check a DeleteRange, which with prev_kv also returns the previous pairs."""
+    """Check a DeleteRange, which with prev_kv also returns the previous values."""
     allowed = rights.allows(WRITE, request.table, request.key, request.range_end)
     return allowed and (not request.prev_kv or may_read(rights, request))
 
 
 def may_touch(rights: Rights, request: Any) -> bool:
-    """Check a Touch. Adding a TTL needs no more than deleting the keys does."""
+    """Check a Touch. Adding a TTL needs the same permission as deleting the keys."""
     return rights.allows(WRITE, request.table, request.key, request.range_end)
 
 
@@ -83,7 +83,7 @@ def may_administer(rights: Rights, request: Any) -> bool:
 
 
 def may_watch(rights: Rights, request: Any) -> bool:
-    """Check a Watch, which needs the rights of a Range over the same keys."""
+    """Check a Watch, which needs the same permissions as a Range over its keys."""
     return rights.allows(READ, request.table, *selected(request))
 
 
@@ -98,7 +98,7 @@ def is_known(rights: Rights, request: Any) -> bool:
 
 
 def may_follow(rights: Rights, request: Any) -> bool:
-    """Check a call that only a follower has a reason to make."""
+    """Check a request that only a follower cluster has a reason to make."""
     return rights.allows_any_table(READ)
 
 
@@ -121,7 +121,7 @@ def call_delete(method: Method, request: Any, context: Context) -> Any:
 
 async def call_touch(method: Method, request: Any, context: Context) -> Any:
     """Call Touch, and withhold the count of an unreadable range."""
-    is_withheld = is_unreadable_range(request, context)  # first: the handler changes the request
+    is_withheld = is_unreadable_range(request, context)  # before the handler changes the request
     response = await method.handler(request, context)
     if is_withheld:
         response.touched = 0
@@ -144,28 +144,28 @@ WHOLE_AT_POSITION = Rule(
     lambda rights, request: may_back_up(rights, request.position), "read the whole table"
 )
 KNOWN = Rule(is_known, "do this")
-FOLLOWER = Rule(may_follow, "follow, which needs read permission on a whole table")
+FOLLOWER = Rule(may_follow, "follow this cluster, which needs read permission on a whole table")
 TABLES = Rule(may_administer, "administer this table", is_act=True)
 NODE = Rule(lambda rights, _: rights.allows_all(ADMIN), "administer the node", is_act=True)
 
-# By the method's path. All other methods have the rule NODE. docs/security.md lists them all.
+# Rules by method path. All other methods have the rule NODE. docs/security.md lists them all.
 RULES = {
     "/regatta.v1.KV/Range": READS,
     "/regatta.v1.KV/IterateRange": READS,
-    "/regatta.v1.KV/Put": Rule(may_put, "write this key, or not with prev_kv"),
+    "/regatta.v1.KV/Put": Rule(may_put, "write this key, or read it with prev_kv"),
     "/regatta.v1.KV/DeleteRange": Rule(
-        may_delete, "delete these keys, or not with prev_kv", call=call_delete
+        may_delete, "delete these keys, or read them with prev_kv", call=call_delete
     ),
     "/regatta.v1.KV/Touch": Rule(may_touch, "write these keys", call=call_touch),
     "/regatta.v1.KV/Increment": INCREMENTS,
     "/regatta.v1.KV/IncrementWithTtl": INCREMENTS,
     "/regatta.v1.KV/Txn": Rule(
-        may_run, "read or write all that the transaction does", call=call_txn
+        may_run, "perform all reads and writes of this transaction", call=call_txn
     ),
     "/regatta.v1.Watch/Watch": Rule(may_watch, "read these keys"),
     "/regatta.v1.Tables/Create": TABLES,
     "/regatta.v1.Tables/Delete": TABLES,
-    # Their responses leave out tables on which the caller has no rights.
+    # Their responses omit tables on which the caller has no permissions.
     "/regatta.v1.Tables/List": KNOWN,
     "/regatta.v1.Cluster/Status": KNOWN,
     "/replication.v1.Metadata/Get": KNOWN,
@@ -188,19 +188,19 @@ RULES = {
 
 
 class Authorizer:
-    """Wraps the methods of a node so that they refuse calls without the necessary rights."""
+    """Wraps the methods of a node so that they reject requests without the required permissions."""
 
     def __init__(self, access: Access | None, tokens: Mapping[str, str]) -> None:
-        """*access* has the rights of all subjects, or is None if all calls are allowed.
+        """*access* holds the permissions of all subjects, or is None if all requests are allowed.
 
-        *tokens* are by service.
+        *tokens* maps service names to their tokens.
         """
         self._access = access
         self._tokens = {service: token for service, token in tokens.items() if token}
         self._denials = PacedLog(log, limits.denied_lines_max, limits.denied_lines_s)
 
     def guarded(self, methods: Mapping[str, Method]) -> dict[str, Method]:
-        """Return *methods* with handlers that check the caller's rights first."""
+        """Return *methods* with handlers that check the caller's permissions first."""
         return {path: self._guarded(method) for path, method in methods.items()}
 
     def _guarded(self, method: Method) -> Method:
@@ -221,7 +221,7 @@ class Authorizer:
                 raise
 
         async def checked(answers: Any, request: Any, context: Context) -> AsyncGenerator[Any]:
-            """Check the rights again before each answer, since they may be withdrawn meanwhile."""
+            """Check the permissions again before each response, since they may be revoked."""
             async with aclosing(answers):
                 async for answer in answers:
                     check(request, context)
@@ -244,20 +244,20 @@ class Authorizer:
             context.rights = self._authorize(rule, request, context)
 
     def _authorize(self, rule: Rule, request: Any, context: Context) -> Rights:
-        """Return the caller's rights, or raise the error if they don't allow the call."""
+        """Return the caller's permissions; raise an error if they do not allow the request."""
         assert self._access is not None
         header = context.metadata("authorization") or ""
         rights = self._access.find(context.peer.common_name.encode(), header.encode("latin-1"))
         if rights is None:
             if context.peer.common_name and not header:
                 raise PermissionDenied(
-                    f"no rights are granted to the certificate's name {context.peer.common_name}"
+                    f"no permissions are granted to the certificate name {context.peer.common_name}"
                 )
             token_in(header)
             raise Unauthenticated("Invalid token")
         if not rule.allows(rights, request):
             raise PermissionDenied(
-                f"{rights.subject} may not {rule.what}: the node's file of rights doesn't grant it"
+                f"{rights.subject} may not {rule.what}: the node's ACL file does not grant it"
             )
         return rights
 
@@ -280,7 +280,7 @@ def token_in(header: str) -> str:
 
 
 def table_in(request: Any) -> str:
-    """Return the table of a request for the log, which must not have keys."""
+    """Return the table of a request for the log, which must never contain keys."""
     name = getattr(request, "table", b"") or getattr(request, "name", b"")
     data = name.encode() if isinstance(name, str) else name
     return f" on table {table_name(data[: limits.table_name_bytes_max])}" if data else ""

@@ -1,4 +1,4 @@
-"""Parses the access-control file: subjects, their certificates and tokens, and their grants."""
+"""Parses the ACL file: subjects, their certificates and tokens, and their grants."""
 
 import re
 from base64 import b64decode
@@ -18,11 +18,11 @@ NO_TOKEN = sha256(b"").digest()
 SUBJECT_KEYS = ("cn", "token-sha256", "grants")
 GRANT_KEYS = ("rights", "table", "table-prefix", "key-prefix", "key-prefix-base64")
 
-Grant = tuple[int, bytes, bool, bytes]  # as Rights takes it
+Grant = tuple[int, bytes, bool, bytes]  # in the form that Rights accepts
 
 
 class Subjects(NamedTuple):
-    """The rights of all subjects, by certificate name and by token."""
+    """The permissions of all subjects, by certificate name and by token."""
 
     names: dict[bytes, Rights]  # by the name in their certificates
     tokens: dict[bytes, Rights]  # by the SHA-256 of their tokens
@@ -30,13 +30,13 @@ class Subjects(NamedTuple):
 
 
 def subjects_in(text: str) -> Subjects:
-    """Parse the text of a file. Raises FormatError, which names the fault and its where."""
+    """Parse the text of an ACL file. Raises FormatError, which names the error and its location."""
     found = Subjects({}, {}, [])
     for subject, entry in parse("yaml", text).items():
         fields = checked(entry, SUBJECT_KEYS, subject)
         names, hashes = texts(fields, "cn", subject), texts(fields, "token-sha256", subject)
         if not names and not hashes:
-            raise FormatError(f"{subject}: cn or token-sha256 must say how it is known")
+            raise FormatError(f"{subject}: missing cn or token-sha256 to identify the subject")
         rights = Rights(subject, grants_of(fields, subject))
         for name in names:
             add(found.names, name_of(name, subject), rights, f"cn {quoted(name)}")
@@ -44,7 +44,7 @@ def subjects_in(text: str) -> Subjects:
             add(found.tokens, hash_of(one, subject), rights, f"token-sha256 {one}")
         found.warnings.extend(warnings_about(fields, subject))
     if not found.names and not found.tokens:
-        raise FormatError("it names nobody")  # the file may be half written
+        raise FormatError("it defines no subjects")  # the file may be partially written
     return found
 
 
@@ -64,43 +64,43 @@ def warning_about(key: str, text: str) -> str:
     stem = text.rstrip("*")
     if "*" not in text:
         slip = slip_in(text)
-        return f"{key} {quoted(text)} is taken as it is, and has {slip}" if slip else ""
-    hint = "name each"
+        return f"{key} {quoted(text)} is matched literally, and has {slip}" if slip else ""
+    hint = "list each name"
     if key != "cn" and "*" not in stem:
         prefix = key if key.endswith("-prefix") else f"{key}-prefix"
-        hint = f"write {prefix}: {stem}" if stem else f"leave out {key} for all"
-    return f"{key} {quoted(text)} stands for that very text, star included: {hint}"
+        hint = f"write {prefix}: {stem}" if stem else f"omit {key} to match all"
+    return f"{key} {quoted(text)} is matched literally, * is not a wildcard: {hint}"
 
 
 def checked(entry: Any, known: Sequence[str], where: str) -> Mapping[str, Any]:
-    """Return *entry*, which must be a map with no other keys than *known*, and no empty values."""
+    """Return *entry*, which must be a map with only *known* keys, and no empty values."""
     if not isinstance(entry, Mapping):
         reason = slip_on(entry) if isinstance(entry, str) else ""
-        problem = f"{where}: there must be a map of {', '.join(known)}"
+        problem = f"{where}: expected a map of {', '.join(known)}"
         raise FormatError(f"{problem}: {reason}" if reason else problem)
     for key, value in entry.items():
         if key not in known:
             near = nearest(key, known)
-            hint = f"did you mean {near}?" if near else f"there are {', '.join(known)}"
-            raise FormatError(f"{where}: {quoted(key)} is unknown: {hint}")
+            hint = f"did you mean {near}?" if near else f"valid keys are {', '.join(known)}"
+            raise FormatError(f"{where}: unknown key {quoted(key)}: {hint}")
         if value in (None, ""):  # an empty prefix would match everything
             raise FormatError(f"{where}: {key} must not be empty")
     return entry
 
 
 def texts(fields: Mapping[str, Any], key: str, where: str) -> list[str]:
-    """Return the value of *key* as a list of texts; it is a text, a list of texts, or missing."""
+    """Return the value of *key* as a list; it must be a string, a list of strings, or missing."""
     value = fields.get(key, [])
     found = value if isinstance(value, list) else [value]
     if not all(isinstance(text, str) and text for text in found):
-        raise FormatError(f"{where}: {key} must be a text or a list of texts")
+        raise FormatError(f"{where}: {key} must be a string or a list of strings")
     return found
 
 
 def name_of(name: str, subject: str) -> bytes:
     """Return a certificate's common name as bytes, which must not be too long."""
     if len(name.encode()) > name_bytes_max:
-        raise FormatError(f"{subject}: cn has more than {name_bytes_max} bytes")
+        raise FormatError(f"{subject}: cn is longer than {name_bytes_max} bytes")
     return name.encode()
 
 
@@ -110,14 +110,14 @@ def hash_of(text: str, subject: str) -> bytes:
     if not found:
         raise FormatError(f"{subject}: token-sha256 must be 64 hexadecimal digits")
     if bytes.fromhex(found[1]) == NO_TOKEN:
-        raise FormatError(f"{subject}: token-sha256 is the hash of nothing, not of a token")
+        raise FormatError(f"{subject}: token-sha256 is the hash of an empty string, not of a token")
     return bytes.fromhex(found[1])
 
 
 def add(known: dict[bytes, Rights], key: bytes, rights: Rights, what: str) -> None:
-    """Store the rights of a name or hash, which must not belong to another subject already."""
+    """Store the permissions of a name or hash, which must not belong to another subject."""
     if key in known:
-        raise FormatError(f"{what} belongs to {known[key].subject} and {rights.subject}")
+        raise FormatError(f"{what} belongs to both {known[key].subject} and {rights.subject}")
     known[key] = rights
 
 
@@ -128,23 +128,24 @@ def grants_of(fields: Mapping[str, Any], subject: str) -> list[Grant]:
         raise FormatError(f"{subject}: grants must be a list")
     if len(grants) > limits.access_grants_max:
         raise FormatError(
-            f"{subject} has more than {limits.access_grants_max} grants: table-prefix may join some"
+            f"{subject} has more than {limits.access_grants_max} grants: "
+            "merge some with table-prefix"
         )
     return [grant_of(one, f"{subject}, grant {number}") for number, one in enumerate(grants, 1)]
 
 
 def grant_of(entry: Any, where: str) -> Grant:
-    """Parse one grant. Without a table it is for all tables, without a key prefix for all keys."""
+    """Parse one grant. With no table it covers all tables; with no key prefix, all keys."""
     fields = checked(entry, GRANT_KEYS, where)
     names = [name for text in texts(fields, "rights", where) for name in split_list(text)]
     if not names or not RIGHTS.keys() >= set(names):
-        raise FormatError(f"{where}: rights must be some of {', '.join(RIGHTS)}")
+        raise FormatError(f"{where}: rights must be one or more of {', '.join(RIGHTS)}")
     for one, other in (("table", "table-prefix"), ("key-prefix", "key-prefix-base64")):
         if one in fields and other in fields:
-            raise FormatError(f"{where}: only one of {one} and {other} can be there")
+            raise FormatError(f"{where}: {one} and {other} are mutually exclusive")
     key_prefix = key_prefix_of(fields, where)
     if key_prefix and "admin" in names:
-        raise FormatError(f"{where}: the right admin is for whole tables, without a key's prefix")
+        raise FormatError(f"{where}: admin applies to whole tables, and cannot have a key prefix")
     table = text_of(fields, "table", where) or text_of(fields, "table-prefix", where)
     return sum(RIGHTS[name] for name in set(names)), table, "table" not in fields, key_prefix
 
@@ -155,12 +156,12 @@ def key_prefix_of(fields: Mapping[str, Any], where: str) -> bytes:
     try:
         return b64decode(encoded, validate=True) or text_of(fields, "key-prefix", where)
     except ValueError:
-        raise FormatError(f"{where}: key-prefix-base64 is not base64") from None
+        raise FormatError(f"{where}: key-prefix-base64 is not valid base64") from None
 
 
 def text_of(fields: Mapping[str, Any], key: str, where: str) -> bytes:
-    """Return the value of *key*, which must be a text, or "" if it is missing."""
+    """Return the value of *key*, which must be a string, or "" if it is missing."""
     text = fields.get(key, "")
     if not isinstance(text, str):
-        raise FormatError(f"{where}: {key} must be a text")
+        raise FormatError(f"{where}: {key} must be a string")
     return text.encode()

@@ -35,13 +35,13 @@ class Connection(Swept, asyncio.BufferedProtocol):
 
     @property
     def idle(self) -> bool:
-        """Whether all complete requests are answered."""
+        """Whether all complete requests have been responded to."""
     def displace(self) -> None:
         """Close it in favour of another connection, over HTTP/2 with a GOAWAY."""
     def start_drain(self) -> None:
         """Ask the peer to use another connection, and close this one after the last response."""
     def report_drained(self, task: object = None) -> None:
-        """Report to the listener that all requests are answered."""
+        """Report to the listener that all responses have been sent."""
     def abort(self) -> None:
         """Close at once, and discard unsent data."""
     def close_if_silent(self) -> None:

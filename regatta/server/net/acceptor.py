@@ -38,9 +38,9 @@ class Acceptor:
         make_connection: Callable[[Slot], asyncio.BaseProtocol],
         descriptors_left: int = limits.operators_descriptors,
     ) -> None:
-        """Accept at once, and call *make_connection* after each TLS handshake.
+        """Start accepting, and call *make_connection* after each TLS handshake.
 
-        Connections are refused while fewer than *descriptors_left* file descriptors are free.
+        No connections are accepted while fewer than *descriptors_left* file descriptors are free.
         """
         self.socket = listening
         self._tls = tls
@@ -78,14 +78,14 @@ class Acceptor:
             except OSError as error:
                 if error.errno not in shortages:
                     continue  # the peer has disconnected
-                if count == 0:  # with connections accepted, the queue may just be empty
+                if count == 0:  # after a successful accept, the queue may simply be empty
                     self._pause(error)
                 return
             self._receive(accepted, peer)
 
     def _pause(self, error: OSError) -> None:
         """Accept nothing for pause_s, since the kernel would report the same connections again."""
-        self._shortage_log.warning("can't accept connections for now: %s", error.strerror)
+        self._shortage_log.warning("temporarily cannot accept connections: %s", error.strerror)
         self._slots.displace_idle()
         self._loop.remove_reader(self.socket)
         self._resuming = self._loop.call_later(pause_s, self._resume)

@@ -14,7 +14,7 @@ class Carried(Protocol):
         """Whether there is nothing more to read or write."""
 
     def receive(self, data: bytes) -> bool:
-        """Process received data; return False if the connection can't be used any more."""
+        """Process received data; return False if the connection is no longer usable."""
 
     def output(self, bytes_max: int) -> bytes:
         """Return the next data to send, or b""."""
@@ -40,7 +40,7 @@ class Carrier(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the requests made before the connection was open."""
-        self._transport = cast(asyncio.Transport, transport)  # uvloop's has no such type
+        self._transport = cast(asyncio.Transport, transport)  # uvloop's is not a subclass
         self.flush()
 
     def data_received(self, data: bytes) -> None:

@@ -10,7 +10,7 @@ from regatta.base import clock
 from regatta.server.net import Validity, validity
 
 DAY_S = 86400.0
-warning_before_s = 30 * DAY_S  # expiry
+warning_before_s = 30 * DAY_S  # how long before expiry the warnings begin
 check_interval_s = 3600.0  # between checks
 
 
@@ -26,13 +26,13 @@ class Expiry:
     ) -> None:
         """*context* is the port's TLS context, *cert_file* the file of its certificate.
 
-        *readers* names those who verify it, for log lines.
+        *readers* says who verifies the certificate, for log lines.
         """
         self._context = context
         self._cert_file = cert_file
         self._log = log
         self._readers = readers
-        self.end_s: float | None = None  # since 1970; None if it is unknown
+        self.end_s: float | None = None  # Unix time of expiry; None if it is unknown
 
     async def watch(self) -> None:
         """Keep *end_s* up to date, and warn of a problem now and once a day."""
@@ -50,7 +50,7 @@ class Expiry:
             found = validity(self._context)
         except ssl.SSLError as error:
             self.end_s = None
-            return f"can't be looked at: {error.reason}"
+            return f"cannot be inspected: {error.reason}"
         self.end_s = found.end_s
         return problem_of(found, now_s, self._readers)
 
@@ -59,12 +59,12 @@ def problem_of(found: Validity, now_s: float, readers: str) -> str:
     """Return the problem as the end of a sentence that begins with "the certificate", or ""."""
     if now_s < found.begin_s:
         return (
-            f"is not valid before {moment(found.begin_s)}, and {readers} refuse it until then: "
-            "replace it, or set the clock"
+            f"is not valid before {moment(found.begin_s)}, and {readers} reject it until then: "
+            "replace it, or correct the clock"
         )
-    replace_it = "replace its file and its key's, which takes no restart"
+    replace_it = "replace the certificate and key files; no restart is needed"
     if now_s >= found.end_s:
-        return f"has expired on {moment(found.end_s)}, and {readers} refuse it: {replace_it}"
+        return f"expired on {moment(found.end_s)}, and {readers} reject it: {replace_it}"
     if now_s >= found.end_s - warning_before_s:
         days = int((found.end_s - now_s) / DAY_S)
         return f"expires on {moment(found.end_s)}, in {days} days: {replace_it}"
@@ -72,5 +72,5 @@ def problem_of(found: Validity, now_s: float, readers: str) -> str:
 
 
 def moment(unix_s: float) -> str:
-    """Format a Unix time for people."""
+    """Format a Unix time for display."""
     return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%d %H:%M UTC")

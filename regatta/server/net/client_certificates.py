@@ -1,4 +1,4 @@
-"""Restricts which certificates of the clients' CA are accepted."""
+"""Restricts which certificates signed by the client CA are accepted."""
 
 from collections.abc import Mapping
 from ipaddress import ip_address
@@ -15,14 +15,14 @@ class RequiredNames(NamedTuple):
     hostname: str = ""
 
     def problem(self, certificate: Mapping[str, Any] | None) -> str:
-        """Return why a client with this verified certificate is refused, or ""."""
+        """Return why a client with this verified certificate is rejected, or ""."""
         shown = common_name(certificate)
         if self.common_name and shown != self.common_name:
-            return f'a certificate of "{printable(shown)}" is not what --api.allowed-cn asks for'
+            return f'the certificate of "{printable(shown)}" does not match --api.allowed-cn'
         if self.hostname and not is_for(certificate or {}, self.hostname):
             return (
-                f'a certificate of "{printable(shown)}" is not for the host that '
-                "--api.allowed-hostname asks for"
+                f'the certificate of "{printable(shown)}" is not valid for the host in '
+                "--api.allowed-hostname"
             )
         return ""
 
@@ -31,7 +31,7 @@ ANY = RequiredNames()
 
 
 def is_for(certificate: Mapping[str, Any], host: str) -> bool:
-    """Return whether a certificate is for a host name or address (RFC 6125, 6.4)."""
+    """Return whether a certificate is valid for a host name or address (RFC 6125, 6.4)."""
     host = host.lower().rstrip(".")
     found = {
         str(ip_address(name)) if kind == "IP Address" else name.lower()

@@ -19,7 +19,7 @@ class Connected(Protocol):
 
     @property
     def idle(self) -> bool:
-        """Whether all complete requests are answered; incomplete ones don't count."""
+        """Whether all complete requests have been responded to; incomplete ones do not count."""
 
     @property
     def used_s(self) -> float:
@@ -30,7 +30,7 @@ class Connected(Protocol):
 
 
 class Slot:
-    """A connection that counts towards the limit, which it does from before its handshake."""
+    """A connection's share of the limit, which it holds from before its handshake."""
 
     __slots__ = ("address", "connection", "end")
 
@@ -49,7 +49,7 @@ class Slot:
 
 
 class Slots:
-    """All slots. If none is free, a new connection replaces one of the address with the most."""
+    """All slots. If none is free, a new connection evicts one from the address with the most."""
 
     def __init__(self, slots_max: int) -> None:
         self._slots_max = slots_max

@@ -4,7 +4,7 @@ from regatta.base.errors import Code, as_json
 
 
 def last_event(code: Code, text: str) -> bytes:
-    """Return the event for the error that ends a stream: `reconnect` if that will help."""
+    """Return the event for an error that ends a stream: `reconnect` if a retry can succeed."""
     return event("reconnect" if code is Code.UNAVAILABLE else "failed", as_json(code, text))
 
 

@@ -25,13 +25,12 @@ from regatta.server.net.identify import peer_of
 from regatta.server.net.origin import Guard
 from regatta.server.net.rest_handler import RestHandler
 
-piece_bytes = 64 * limits.KIB  # of a response
-read_bytes = (
-    16 * limits.KIB
-)  # of a body in one iteration of the event loop, or a sixteenth as many chunks
+piece_bytes = 64 * limits.KIB  # size of the chunks in which a response is written
+# Bytes of a body that are parsed in one iteration of the event loop, or a sixteenth as many chunks.
+read_bytes = 16 * limits.KIB
 last_request_s = 1.0  # for a peer to send a last request before a drained connection is closed
 fault_lines = 10, 10.0  # log lines about malformed requests, and the interval in seconds
-connection_ends = "the node closes this connection: open another one"
+connection_ends = "the node is closing this connection: reconnect"
 MALFORMED = web.RequestKey("malformed", bool)  # the HTTP version is not supported
 
 logger = logging.getLogger("server")
@@ -58,7 +57,7 @@ class ClientFaults(logging.LoggerAdapter[logging.Logger]):
 
 
 class Http1Protocol(RequestHandler):
-    """A connection. It is closed after a malformed request, which the response does not quote."""
+    """An HTTP/1.1 connection. It is closed after a malformed request, which is not echoed."""
 
     peer = Peer()
     unsent_bytes = 0  # of a large response that is being sent
@@ -73,7 +72,7 @@ class Http1Protocol(RequestHandler):
 
     def __init__(self, server: web.Server, loop: asyncio.AbstractEventLoop, **options: Any) -> None:
         """*options* are those of aiohttp's RequestHandler."""
-        # read_bufsize limits parsing at a time, since a body may have a chunk for each byte.
+        # read_bufsize limits how much is parsed at once, since a body may have a chunk per byte.
         # Compressed bodies are not decompressed, as over HTTP/2: that could block the loop for a
         # second.
         super().__init__(
@@ -91,7 +90,7 @@ class Http1Protocol(RequestHandler):
         super().connection_made(transport)
 
     def data_received(self, data: bytes) -> None:
-        """Parse data, and store since when headers are incomplete, for their time limit."""
+        """Parse data, and record when incomplete headers began, for their time limit."""
         if self._is_malformed:
             return
         before = self._request_count
@@ -125,7 +124,7 @@ class Http1Protocol(RequestHandler):
             self._lost.set()
 
     async def drain(self) -> None:
-        """Answer one more request with `Connection: close`, and close the connection.
+        """Respond to one more request with `Connection: close`, and close the connection.
 
         If it were closed between two requests, the client could not know whether the second one was
         processed.
@@ -142,7 +141,7 @@ class Http1Protocol(RequestHandler):
         await self.shutdown(None)
 
     def end_events(self) -> None:
-        """End a response of server-sent events, which may have no end of its own."""
+        """End a stream of server-sent events, which might otherwise never end."""
         if self.events_end is not None and not self.events_end.expired():
             self.events_end.reschedule(self._loop.time())
 
@@ -160,9 +159,9 @@ class Http1Protocol(RequestHandler):
     ) -> web.StreamResponse:
         """Respond to a request that can't be parsed."""
         fault = (message or "").partition("\n")[0]
-        self.logger.debug("a malformed request of %s: %s", client_name(self.peer), fault)
+        self.logger.debug("malformed request from %s: %s", client_name(self.peer), fault)
         if request.writer.output_size > 0:
-            raise ConnectionError("the answer has begun already")
+            raise ConnectionError("the response has already begun")
         return last_answer(status)
 
 
@@ -268,7 +267,7 @@ def protocol_of(request: web.BaseRequest) -> Http1Protocol:
 async def send_in_pieces(
     request: web.BaseRequest, response: web.StreamResponse, body: bytes
 ) -> None:
-    """Send a large body in pieces, each once the client has read enough.
+    """Send a large body in chunks, each once the client has read enough.
 
     A TLS transport would buffer the whole body at once, and hide that the client does not read.
     """
@@ -284,7 +283,7 @@ async def send_in_pieces(
 async def write_in_pieces(
     protocol: Http1Protocol, response: web.StreamResponse, data: bytes
 ) -> None:
-    """Write data, each piece once the client has read enough."""
+    """Write data in chunks, each once the client has read enough."""
     pieces = memoryview(data)
     try:
         for start in range(0, len(data), piece_bytes):
@@ -300,9 +299,9 @@ async def send_events(
     events: AsyncGenerator[bytes],
     s_max: float | None = None,
 ) -> None:
-    """Send server-sent events until they end, *s_max* is over, or the connection is drained."""
+    """Send server-sent events until they end, *s_max* has passed, or the connection is drained."""
     protocol = protocol_of(request)
-    is_whole = True  # the last event was sent to its end
+    is_whole = True  # the last event was sent completely
     s_max = 0.0 if protocol.is_draining else s_max
     with suppress(ConnectionError):
         try:
@@ -316,7 +315,7 @@ async def send_events(
         except TimeoutError:
             response.force_close()
             if protocol.writing_paused:
-                protocol.force_close()  # the client doesn't read
+                protocol.force_close()  # the client is not reading
             elif is_whole:
                 await response.prepare(request)
                 await response.write(last_event(Code.UNAVAILABLE, connection_ends))
@@ -364,7 +363,7 @@ async def read_body(content: StreamReader, note_size: Callable[[int], None]) -> 
 
 
 def check(guard: Guard, request: web.BaseRequest) -> str:
-    """Return why *guard* refuses a request, or ""."""
+    """Return why *guard* rejects a request, or ""."""
     names = ("Host", "Origin", "Sec-Fetch-Site")
     return guard.certificate_problem(request.get_extra_info("peercert")) or guard.problem(
         *(request.headers.getall(name, ()) for name in names)
@@ -372,7 +371,7 @@ def check(guard: Guard, request: web.BaseRequest) -> str:
 
 
 def refusal(problem: str) -> web.Response:
-    """Return the response to a request that a guard has refused; its body is not read."""
+    """Return the response to a request that a guard has rejected; its body is not read."""
     return closing(HTTP_STATUS[Code.PERMISSION_DENIED], Code.PERMISSION_DENIED, problem)
 
 

@@ -1,4 +1,4 @@
-"""The identity of a connection's client, also if a reader process forwards its calls."""
+"""Identifies the client of a connection, even if a reader process forwards its calls."""
 
 import asyncio
 import json
@@ -29,12 +29,12 @@ def common_name(certificate: Mapping[str, Any] | None) -> str:
 
 
 def identity_line(peer: Peer) -> bytes:
-    """Return the line with a client's identity that a reader process sends to the node first."""
+    """Return the line that identifies a client, which a reader process sends to the node first."""
     return json.dumps([peer, peer.common_name]).encode() + b"\n"
 
 
 def parse_identity(line: bytes) -> Peer:
-    """Return the client in such a line. Raises ValueError or TypeError if it is malformed.
+    """Parse a line from identity_line(). Raises ValueError or TypeError if it is malformed.
 
     The line is not authenticated: accept it only on a socket that nobody but reader processes can
     reach.

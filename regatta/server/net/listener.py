@@ -62,19 +62,18 @@ class Listener:
         self.sweeper = Sweeper(loop)  # for the connections
         self.first_bytes_timeout_s = first_bytes_timeout_s
         self.headers_s_max = limits.headers_s_max  # over HTTP/1.1
-        self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read a part of a response
+        self.answer_idle_s_max = limits.answer_idle_s_max  # for a peer to read part of a response
         self.guard: Guard | None = None  # checks the requests of its connections
-        self.is_relayed = (
-            False  # peers are reader processes, which send the identity of their clients
-        )
-        # Accepts connections on a further socket, until the acceptor is closed.
+        # True if the peers are reader processes, which send the identity of their clients.
+        self.is_relayed = False
+        # Accepts connections on an additional socket, until the acceptor is closed.
         self.accept: Callable[[socket.socket], Acceptor]
         self.slots = Slots(bounds.connections)
         self.wrong_protocol = WrongProtocol()
         self.streams_max = bounds.streams
         self._acceptors: list[Acceptor] = []
         self._socket_file: SocketFile | None = None
-        # With the timer that drains each connection, if any.
+        # Each connection with the timer that drains it, if any.
         self._connections: dict[Connection, asyncio.TimerHandle | None] = {}
         self._busy: set[Connection] = set()  # connections that are not drained
         self._stopping = False
@@ -91,13 +90,13 @@ class Listener:
 
     @property
     def connection_count(self) -> int:
-        """The number of open connections, without those in their handshake."""
+        """The number of open connections, excluding handshakes in progress."""
         return len(self._connections)
 
     @property
     def stream_count(self) -> int:
         """The number of open HTTP/2 streams of all connections."""
-        # A copy, since other threads read this.
+        # Iterate over a copy, since other threads read this property.
         return sum(connection.stream_count for connection in list(self._connections))
 
     async def stop(self, grace_s: float) -> None:
@@ -115,7 +114,7 @@ class Listener:
         if not await within(grace_s, self._all_drained):
             cut_off = sum(not connection.idle for connection in self._busy)
             if cut_off:
-                logger.warning("connections that are cut off in mid-call: %d", cut_off)
+                logger.warning("aborting connections with calls still in flight: %d", cut_off)
         # Some peers never answer close_notify; their calls have all ended.
         elif await within(close_notify_s, self._all_closed):
             return
@@ -194,10 +193,10 @@ async def listen(
     whose address is "" on a Unix socket. *rest* gets requests over HTTP/1.1. *age_s* is called for
     each connection, and returns after how many seconds it is drained.
 
-    With *hosts*, requests from pages of other sites are refused, and on loopback addresses also
-    those with another host name. *bounds* limits the connections; class Slots chooses which one is
-    closed for a new one. *required_names* are those that certificates of clients must have. Raises
-    StartError if the host is unknown or the port or path can't be used.
+    With *hosts*, cross-site requests from browsers are rejected, and on loopback addresses also
+    requests for an unknown host name. *bounds* limits the connections; class Slots chooses which
+    one is closed for a new one. *required_names* must be in the certificates of clients. Raises
+    StartError if the host is unknown or the port or path cannot be used.
     """
     sockets = [bind_unix(host)] if isinstance(host, Path) else await bind(host, port)
     listener = await serve_sockets(
@@ -227,7 +226,7 @@ async def serve_sockets(
 
     @functools.cache
     def http1() -> "Http1":
-        # Imported here: aiohttp takes as long to load as all else, and many nodes only get gRPC.
+        # Imported here: aiohttp doubles the import time, and many nodes only serve gRPC.
         from regatta.server.net.http1 import Http1
 
         return Http1(rest, listener.guard)
@@ -271,7 +270,7 @@ async def bind(host: str, port: int, *, shared: bool = False) -> list[socket.soc
             host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
         )
     except socket.gaierror as error:
-        raise StartError(f"can't resolve {host}: {error.strerror}") from None
+        raise StartError(f"cannot resolve {host}: {error.strerror}") from None
     sockets: list[socket.socket] = []
     try:
         for family, _, _, _, address in dict.fromkeys(found):
@@ -285,7 +284,7 @@ async def bind(host: str, port: int, *, shared: bool = False) -> list[socket.soc
             bound.close()
         raise
     if not sockets:
-        raise StartError(f"can't listen on {host}: none of its addresses is on this machine")
+        raise StartError(f"cannot listen on {host}: none of its addresses is on this machine")
     return sockets
 
 
@@ -311,12 +310,12 @@ def bind_one(
         if error.errno in absent and not needed:
             return None
         reason = os.strerror(error.errno) if error.errno else str(error)
-        raise StartError(f"can't listen on {address[0]}:{address[1]}: {reason}") from None
+        raise StartError(f"cannot listen on {address[0]}:{address[1]}: {reason}") from None
     return bound
 
 
 def set_keepalive(bound: socket.socket) -> None:
-    """Let the kernel close connections whose peer has vanished or reads no more.
+    """Make the kernel close connections whose peer has vanished or stopped reading.
 
     Accepted sockets inherit these options.
     """

@@ -26,7 +26,7 @@ class Loop(uvloop.Loop):
     def __init__(self) -> None:
         """Create a loop without timers."""
         super().__init__()
-        # A heap of time, number and timer: tuples are compared without calls into Python.
+        # A heap of (time, number, timer): tuples are compared without calls into Python.
         self._timers: list[tuple[float, int, asyncio.TimerHandle]] = []
         self._timer_count = 0  # created so far
         self._cancelled_count = 0  # cancelled timers in the heap
@@ -58,7 +58,7 @@ class Loop(uvloop.Loop):
         *args: object,
         context: Context | None = None,
     ) -> asyncio.TimerHandle:
-        """Call *callback* when time() is *when*."""
+        """Call *callback* when time() reaches *when*."""
         if self.is_closed():
             raise RuntimeError("the event loop is closed")
         timer = asyncio.TimerHandle(when, callback, args, self, context)
@@ -76,7 +76,7 @@ class Loop(uvloop.Loop):
             self._cancelled_count = 0
 
     def _run_due(self) -> None:
-        with suppress(BlockingIOError):  # it was set again in this iteration
+        with suppress(BlockingIOError):  # the alarm was set again in this iteration
             os.read(self._alarm, 8)
         self._alarm_at_s = 0.0
         now_s = time.monotonic()

@@ -1,11 +1,11 @@
-"""Refuses requests that browsers send for pages of other sites.
+"""Rejects cross-site requests, which browsers send on behalf of pages from other sites.
 
 A page of any site can make the browser send requests to any port that the browser reaches, some of
 them without a preflight request. Browsers name the site of the page in `Origin` (RFC 6454) and
 `Sec-Fetch-Site` (W3C Fetch Metadata); other clients send neither.
 
-With DNS rebinding, a site changes its own name to a loopback address after its page was loaded, so
-that its requests look like those of this host. So a node on a loopback address also checks the host
+With DNS rebinding, a site points its own name at a loopback address after its page was loaded, so
+that its requests appear to be same-origin. So a node on a loopback address also checks the host
 name of requests.
 """
 
@@ -49,7 +49,7 @@ class Hosts:
     def _is_certified(self, name: str) -> bool:
         if self._cert_file is None:
             return False
-        # The status is part of the cache key, since the file may be replaced.
+        # The file's status is part of the cache key, since the file may be replaced.
         try:
             found = os.stat(self._cert_file)
         except OSError:
@@ -77,7 +77,7 @@ class Guard:
         return cls(hosts if all(map(is_loopback, sockets)) else None, required_names)
 
     def certificate_problem(self, certificate: Mapping[str, Any] | None) -> str:
-        """Return why all requests of a client with this certificate are refused, or ""."""
+        """Return why all requests of a client with this certificate are rejected, or ""."""
         return self._required_names.problem(certificate)
 
     @property
@@ -88,7 +88,7 @@ class Guard:
     def problem(
         self, hosts: Iterable[str], origins: Iterable[str], fetch_sites: Iterable[str]
     ) -> str:
-        """Return why a request with these headers is refused, or ""."""
+        """Return why a request with these headers is rejected, or ""."""
         hosts = list(hosts)
         for site in fetch_sites:
             if site.strip().lower() not in own_sites:
@@ -99,13 +99,13 @@ class Guard:
         for host in hosts:
             if self._hosts is not None and host and host not in self._hosts:
                 return (
-                    f"Host: {shown(host)} is none of this node's names: call it localhost, by its "
-                    "address or by a name in its certificate, or add it to --api.allowed-hosts"
+                    f"Host: {shown(host)} is not a name of this node: use localhost, its address "
+                    "or a name in its certificate, or add the name to --api.allowed-hosts"
                 )
         return ""
 
     def checked_calls(self, on_call: Callable[[Call], None]) -> Callable[[Call], None]:
-        """Return a handler for calls over HTTP/2 that refuses them or passes them to *on_call*."""
+        """Return a handler for HTTP/2 calls that rejects them or passes them to *on_call*."""
 
         def check(call: Call) -> None:
             if call.needs_check:
@@ -125,16 +125,16 @@ class Guard:
 
 
 def refuse_all(problem: str) -> Callable[[Call], None]:
-    """Return a handler that refuses all calls of a connection."""
+    """Return a handler that rejects all calls of a connection."""
     return partial(refuse, problem=problem)
 
 
 def refusal(header: str, value: str) -> str:
-    """Return the error text for a request from a page of another site."""
+    """Return the error message for a cross-site request."""
     return (
-        f"{header}: {shown(value)} means a page of another site: browsers may send requests of "
-        "this host's own pages only. If you have followed a link, paste its address instead; "
-        "programs leave this header out"
+        f"{header}: {shown(value)} indicates a cross-site request: browsers may only send requests "
+        "from this host's own pages. If you followed a link, paste its address instead; "
+        "other clients should omit this header"
     )
 
 
@@ -149,7 +149,7 @@ def refuse(call: Call, problem: str) -> None:
 
 
 def values(call: Call, name: bytes) -> list[str]:
-    """Return the values of a call's headers *name*."""
+    """Return the values of all headers of a call that are named *name*."""
     return [value.decode("latin-1") for header, value in call.headers if header == name]
 
 
@@ -161,7 +161,7 @@ def shown(text: str) -> str:
 def is_same_host(origin: str, host: str) -> bool:
     """Return whether an origin, scheme://host[:port], has the host and port of the request.
 
-    The schemes may differ, since a proxy may have removed TLS.
+    The schemes may differ, since a proxy may have terminated TLS.
     """
     scheme, found, netloc = origin.strip().lower().partition("://")
     standard = standard_ports.get(scheme, "")

@@ -1,4 +1,4 @@
-"""The type of the function that answers REST requests."""
+"""The type of the function that handles REST requests."""
 
 from collections.abc import AsyncGenerator, Awaitable, Mapping
 from typing import Protocol
@@ -10,7 +10,7 @@ RestAnswer = tuple[int, list[tuple[str, str]], bytes | AsyncGenerator[bytes]]
 
 
 class RestHandler(Protocol):
-    """Answers one request; *path* includes the query, *peer* is the client."""
+    """Handles one request; *path* includes the query, *peer* is the client."""
 
     def __call__(
         self, method: str, path: str, headers: Mapping[str, str], body: bytes, /, *, peer: Peer

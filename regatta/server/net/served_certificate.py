@@ -1,7 +1,7 @@
-"""Finds out how long a port's certificate is valid, by a handshake in memory.
+"""Determines the validity period of a port's certificate, using an in-memory handshake.
 
-The file may already have another certificate than the port. Parsing it with `cryptography` would
-also cost each node 10 MB and 75 ms.
+The file may already hold a newer certificate than the port serves. Parsing the file with
+`cryptography` would also cost each node 10 MB and 75 ms.
 """
 
 import ssl

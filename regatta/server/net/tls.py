@@ -15,10 +15,9 @@ from regatta.base.pem import PemFile, in_memory
 from regatta.server.net._tls_records import PacedTls
 from regatta.server.net.served_certificate import NO_CHECK_TIME, shake_hands
 
-check_interval_s = 1.0  # between checks of the files, which only new connections cause
+check_interval_s = 1.0  # between checks of the files, which only new connections trigger
 BOTH = ("h2", "http/1.1")
 
-# Identifies a version of a file: device, inode, size, and the times of its last changes in ns.
 Made = TypeVar("Made")
 
 logger = logging.getLogger("regatta.cert")
@@ -30,9 +29,9 @@ def tls_context(
 ) -> ssl.SSLContext:
     """Return a server's context, which uses the current content of the files for each handshake.
 
-    With *ca_file*, clients need a certificate signed by that CA. A new certificate and key that
-    don't belong together are ignored until they do. Raises StartError, which names the file, if one
-    is missing, unreadable or no PEM file, or if the key does not belong to the certificate.
+    With *ca_file*, clients need a certificate signed by that CA. A new certificate and key are
+    ignored until they match each other. Raises StartError, which names the file, if a file is
+    missing, unreadable or not in PEM format, or if the key does not match the certificate.
     """
 
     def make() -> ssl.SSLContext:
@@ -47,11 +46,11 @@ def tls_context(
 def mutual_tls(
     cert_file: Path, key_file: Path, ca_file: Path
 ) -> tuple[Callable[[], ssl.SSLContext], ssl.SSLContext]:
-    """Return the contexts between nodes: a function for outgoing ones, and one for incoming ones.
+    """Return the peer TLS contexts: a getter for the outgoing context, and the incoming context.
 
     Each side sends its certificate, and accepts any that the CA has signed, whatever its name: only
     nodes have one. Raises StartError as tls_context() does, and for a certificate that the other
-    nodes would refuse.
+    nodes would reject.
     """
 
     def make() -> tuple[ssl.SSLContext, ssl.SSLContext]:
@@ -72,8 +71,8 @@ def mutual_tls(
 def listening(newest: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
     """Return a context for a listener that uses the *newest* context for each handshake.
 
-    A new certificate can't be loaded into the existing context: with another type of key it would
-    only be added to the old one, and a key that does not belong to it would break the context.
+    A new certificate cannot be loaded into the existing context: with another key type it would
+    only be added to the old certificate, and a mismatched key would break the context.
     """
     first = newest()
 
@@ -87,10 +86,10 @@ def listening(newest: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
 
 
 class Reloaded(Generic[Made]):
-    """An object that is created from files, and again when they have changed."""
+    """An object that is created from files, and created again when they change."""
 
     def __init__(self, make: Callable[[], Made], *files: Path | None) -> None:
-        """Call *make*, which may raise StartError. After later failures the old object stays."""
+        """Call *make*, which may raise StartError. If a reload fails, the old object is kept."""
         self._make = make
         self._files = [path for path in files if path is not None]
         self._stamps = self._read_stamps()
@@ -99,7 +98,7 @@ class Reloaded(Generic[Made]):
         self._checked_s = clock.monotonic()
 
     def newest(self) -> Made:
-        """Return the object for the files as they were within check_interval_s."""
+        """Return the object for the state of the files at most check_interval_s ago."""
         now_s = clock.monotonic()
         if now_s - self._checked_s >= check_interval_s:
             self._checked_s = now_s
@@ -118,17 +117,17 @@ class Reloaded(Generic[Made]):
             self._log_problem(str(error))
             return
         except Exception as error:
-            # Whatever is wrong, the old certificate stays in use.
+            # On any error, the old certificate stays in use.
             self._log_problem(f"{', '.join(map(str, self._files))}: {error}")
             return
         before, self._stamps, self._logged_problem = self._stamps, stamps, None
         states = zip(self._files, before, stamps, strict=True)
         changed = [path for path, old, new in states if old != new]
-        logger.info("the certificate was replaced: %s", (changed or self._files)[0])
+        logger.info("reloaded the certificate: %s", (changed or self._files)[0])
 
     def _log_problem(self, reason: str) -> None:
         if reason != self._logged_problem:
-            logger.warning("the old certificate stays in use: %s", reason)
+            logger.warning("keeping the previous certificate: %s", reason)
         self._logged_problem = reason
 
     def _read_stamps(self) -> list[Stamp | None]:
@@ -136,7 +135,7 @@ class Reloaded(Generic[Made]):
 
 
 class LoggedHandshake(ssl.SSLObject):
-    """The server side of a handshake, which logs why it refuses a client and sends it an alert."""
+    """The server side of a handshake, which logs why it rejects a client and sends it an alert."""
 
     refusal: ssl.SSLError | None = None
 
@@ -150,7 +149,7 @@ class LoggedHandshake(ssl.SSLObject):
             raise
         except ssl.SSLError as error:
             self.refusal = error
-            refusals.warning("a connection of another node is refused: %s", reason_of(error))
+            refusals.warning("rejected a connection from another node: %s", reason_of(error))
             # After this error the event loop sends the alert; after others it only closes the
             # socket.
             raise ssl.SSLWantReadError from None
@@ -159,7 +158,7 @@ class LoggedHandshake(ssl.SSLObject):
 def load(cert_file: Path, key_file: Path, protocols: Sequence[str] = BOTH) -> ssl.SSLContext:
     """Return a new server context with the certificate and key. Raises StartError."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.sslobject_class = PacedTls  # type: ignore[assignment]  # it has the methods in use
+    context.sslobject_class = PacedTls  # type: ignore[assignment]  # it has the needed methods
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols(protocols)
     load_pair(context, cert_file, key_file)
@@ -167,11 +166,11 @@ def load(cert_file: Path, key_file: Path, protocols: Sequence[str] = BOTH) -> ss
 
 
 def require_certificate(context: ssl.SSLContext, ca_file: Path) -> None:
-    """Require a certificate of the other side, signed by the CA. Raises StartError."""
+    """Require a certificate from the other side, signed by the CA. Raises StartError."""
     context.verify_mode = ssl.CERT_REQUIRED
     # Session resumption is off: it sends no certificate, so it would still work after the CA was
     # replaced.
-    context.minimum_version = ssl.TLSVersion.TLSv1_3  # TLS 1.2 can't refuse it
+    context.minimum_version = ssl.TLSVersion.TLSv1_3  # with TLS 1.2 it cannot be disabled
     if context.protocol == ssl.PROTOCOL_TLS_SERVER:
         context.num_tickets = 0
     found = read(ca_file, "certificate")
@@ -179,13 +178,13 @@ def require_certificate(context: ssl.SSLContext, ca_file: Path) -> None:
         with found.file_with(found.certificates) as file:
             context.load_verify_locations(file)
     except ssl.SSLError:
-        raise StartError(f"{ca_file} has a certificate that is damaged") from None
+        raise StartError(f"{ca_file} contains a damaged certificate") from None
 
 
 def check_own_certificate(
     outgoing: ssl.SSLContext, incoming: ssl.SSLContext, cert_file: Path, ca_file: Path
 ) -> None:
-    """Raise StartError if the node refuses its own certificate, since the others would, too."""
+    """Raise StartError if the node rejects its own certificate, since the others would, too."""
     for context in (outgoing, incoming):  # an expired certificate only causes a warning
         context.verify_flags |= NO_CHECK_TIME
     try:
@@ -193,8 +192,9 @@ def check_own_certificate(
         answering.do_handshake()
     except ssl.SSLError as error:
         raise StartError(
-            f"{ca_file} does not vouch for {cert_file}: {reason_of(error)}",
-            "Nodes need certificates of one CA, for servers and clients: see `regatta cert`.",
+            f"cannot verify {cert_file} with {ca_file}: {reason_of(error)}",
+            "All nodes need certificates from the same CA, valid for both server and client use: "
+            "see `regatta cert`.",
         ) from None
     for context in (outgoing, incoming):
         context.verify_flags &= ~NO_CHECK_TIME
@@ -206,7 +206,7 @@ def reason_of(error: ssl.SSLError) -> str:
 
 
 def load_pair(context: ssl.SSLContext, cert_file: Path, key_file: Path) -> None:
-    """Load a certificate and its key. Raises StartError, which names the wrong file."""
+    """Load a certificate and its key. Raises StartError, which names the invalid file."""
     certificates, keys = read(cert_file, "certificate"), read(key_file, "private key")
     try:
         with (
@@ -218,14 +218,14 @@ def load_pair(context: ssl.SSLContext, cert_file: Path, key_file: Path) -> None:
         raise StartError(describe(error, certificates, keys)) from None
     except EncryptedKeyError:
         raise StartError(
-            f"{key_file} is encrypted", "Give a private key without a passphrase."
+            f"{key_file} is encrypted", "Specify a private key without a passphrase."
         ) from None
 
 
 def own_first(certificates: Sequence[str], key: Path) -> list[str]:
-    """Return the certificates with that of *key* first, as clients expect."""
+    """Return the certificates, first the one that matches *key*, as clients expect."""
     for one in certificates[1:] and certificates:
-        # A new context each time, since a key that does not belong to the certificate breaks it.
+        # Use a new context each time, since a mismatched key breaks the context.
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         with suppress(ssl.SSLError), in_memory([one]) as certificate:
             context.load_cert_chain(certificate, key, password=refuse_password)
@@ -239,7 +239,7 @@ def read(path: Path, wanted: str) -> PemFile:
         found = PemFile(path)
     except OSError as error:
         hint = hint_on_missing(path)
-        raise StartError(f"can't read {path}: {error.strerror}{hint}") from None
+        raise StartError(f"cannot read {path}: {error.strerror}{hint}") from None
     if fault := found.fault(wanted):
         raise StartError(f"{path} {fault}")
     return found
@@ -250,17 +250,17 @@ class EncryptedKeyError(Exception):
 
 
 def refuse_password() -> str:
-    """Raise an error, in place of OpenSSL's prompt on the terminal."""
+    """Raise an error, so that OpenSSL does not prompt on the terminal."""
     raise EncryptedKeyError
 
 
 def describe(error: ssl.SSLError, certificates: PemFile, keys: PemFile) -> str:
-    """Return which of the two files is wrong, which OpenSSL does not report."""
+    """Return a message that names the invalid file, which OpenSSL does not report."""
     if error.reason == "KEY_VALUES_MISMATCH":
-        return f"the key {keys.path} does not belong to the certificate {certificates.path}"
+        return f"the key {keys.path} does not match the certificate {certificates.path}"
     try:
         known = "".join(certificates.certificates)
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=known)
     except ssl.SSLError:
-        return f"{certificates.path} has a certificate that is damaged"
-    return f"{keys.path} has a private key that can't be used: {error.reason or 'it is damaged'}"
+        return f"{certificates.path} contains a damaged certificate"
+    return f"{keys.path} contains an unusable private key: {error.reason or 'it is damaged'}"

@@ -1,4 +1,4 @@
-"""Listening Unix sockets, whose files are removed at the end, or replaced if their owner died."""
+"""Listening Unix sockets, whose files are removed at shutdown, or replaced if they are stale."""
 
 import errno
 import fcntl
@@ -49,13 +49,13 @@ def bind_unix(path: Path) -> socket.socket:
     except OSError as error:
         raise cannot_listen(path, f"{path.parent}: {os.strerror(error.errno or 0)}") from None
     try:
-        # With the lock, a node that starts at the same time can't mistake our new file for a dead
-        # one.
+        # With the lock, a node that starts at the same time cannot mistake our new socket file for
+        # a stale one.
         fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
         remove_dead(path)
         return bind_new(path)
     except BlockingIOError:
-        raise cannot_listen(path, "another process is doing so right now") from None
+        raise cannot_listen(path, "another process is creating a socket there") from None
     except OSError as error:
         raise cannot_listen(path, os.strerror(error.errno) if error.errno else str(error)) from None
     finally:
@@ -69,7 +69,7 @@ def remove_dead(path: Path) -> None:
     except FileNotFoundError:
         return
     if not stat.S_ISSOCK(mode):
-        raise cannot_listen(path, "there is a file that is no socket")
+        raise cannot_listen(path, "the file exists and is not a socket")
     with socket.socket(socket.AF_UNIX) as probe:
         probe.setblocking(False)  # connect() would block if the listener's queue is full
         outcome = probe.connect_ex(os.fspath(path))
@@ -102,7 +102,7 @@ def set_mode(path: Path, mode: int) -> None:
     try:
         found = os.fstat(file)
         if not stat.S_ISSOCK(found.st_mode) or found.st_uid != os.geteuid():
-            raise OSError(errno.ESTALE, "the socket was exchanged")
+            raise OSError(errno.ESTALE, "the socket file was replaced")
         os.chmod(f"/proc/self/fd/{file}", mode)
     finally:
         os.close(file)
@@ -110,4 +110,4 @@ def set_mode(path: Path, mode: int) -> None:
 
 def cannot_listen(path: Path, reason: str) -> StartError:
     """Return the error for a path that can't be used."""
-    return StartError(f"can't listen on {path}: {reason}")
+    return StartError(f"cannot listen on {path}: {reason}")

@@ -1,4 +1,4 @@
-"""Answers clients that use plain HTTP on a TLS port, or TLS on a plain one."""
+"""Responds to clients that use plain HTTP on a TLS port, or TLS on a plaintext port."""
 
 import asyncio
 import logging
@@ -13,10 +13,10 @@ from regatta.server.net.tls import reason_of
 lines_max, interval_s = 10, 10.0  # for log lines that clients can cause
 close_s = 2.0  # for a peer to close the connection
 READ_BYTES = 64 * 1024
-READS_MAX = 64  # of data that it sends meanwhile
+READS_MAX = 64  # reads of data that the peer sends meanwhile
 
-USE_HTTPS = "This port speaks HTTPS: the address has to begin with https://"
-USE_HTTP = "This port speaks plain HTTP: the address has to begin with http://"
+USE_HTTPS = "This port serves HTTPS: the address must begin with https://"
+USE_HTTP = "This port serves plain HTTP: the address must begin with http://"
 
 
 def answer(text: str) -> bytes:
@@ -39,26 +39,24 @@ class WrongProtocol:
         self._log = PacedLog(logging.getLogger("regatta.server"), lines_max, interval_s)
 
     async def answer_http(self, accepted: socket.socket, peer: str) -> bool:
-        """Tell a peer that speaks plain HTTP to use TLS; return False if it does not speak HTTP.
+        """Ask a peer that sends plain HTTP to use TLS; return False if it does not send HTTP.
 
         Called once the peer has sent something.
         """
         if not accepted.recv(1, socket.MSG_PEEK).isalpha():  # TLS begins with the byte 22
             return False
-        self._log.debug(
-            "%s speaks HTTP without TLS, to a port that speaks HTTPS", client_name(peer)
-        )
+        self._log.debug("%s sent plain HTTP to an HTTPS port", client_name(peer))
         await send_and_close(accepted, answer(USE_HTTPS))
         return True
 
     def log_tls(self, peer: str) -> None:
-        """Log a peer that speaks TLS to a plain port."""
-        self._log.debug("%s speaks TLS, to a port that speaks plain HTTP", client_name(peer))
+        """Log a peer that attempts TLS on a plaintext port."""
+        self._log.debug("%s attempted TLS on a plain HTTP port", client_name(peer))
 
     def log_failure(self, error: OSError, peer: str) -> None:
-        """Log a failed handshake, unless the peer has just disconnected."""
+        """Log a failed handshake, unless the peer simply disconnected."""
         if isinstance(error, ssl.SSLError):
-            self._log.debug("no TLS with %s: %s", client_name(peer), reason_of(error))
+            self._log.debug("TLS handshake with %s failed: %s", client_name(peer), reason_of(error))
 
 
 async def send_and_close(accepted: socket.socket, data: bytes) -> None:

@@ -1,1 +1,1 @@
-"""The node process: its start, its ports and its shutdown."""
+"""The node process: startup, ports and shutdown."""

@@ -1,4 +1,4 @@
-"""The operators' port: bound first, and served together with clients or after 0.3 s."""
+"""The admin port: bound first, and served once the API port is, or after 0.3 s."""
 
 import asyncio
 import importlib
@@ -28,11 +28,11 @@ quick_start_s = 0.3
 
 
 class OperatorsPort:
-    """Answers operators from early in the node's start until after it has stopped serving.
+    """Serves the admin port from early in startup until after the API port has closed.
 
     aiohttp takes as long to load as the rest of a node. So it is loaded once clients are served, or
-    if the start takes longer than `quick_start_s`. Until then connections wait in the socket's
-    queue.
+    if startup takes longer than `quick_start_s`. Until then connections wait in the socket's
+    backlog.
     """
 
     def __init__(self, settings: Settings, view: NodeStatus) -> None:
@@ -48,8 +48,8 @@ class OperatorsPort:
     async def bind(self, log: logging.Logger) -> Address | None:
         """Bind the port and return its address, None if there is none.
 
-        If the default port is taken, the node runs without. Raises StartError if a configured one
-        can't be bound.
+        If the default port is in use, the node runs without an admin port. Raises StartError if a
+        configured address cannot be bound.
         """
         address = self._settings.operators.address
         example = "--rest.address=http://127.0.0.1:9079"
@@ -82,7 +82,7 @@ class OperatorsPort:
         return admin
 
     async def _answer_console(self, request: "web.BaseRequest") -> "web.StreamResponse":
-        """Answer a request for the console, which is loaded by the first one."""
+        """Handle a request for the console, which is loaded on first use."""
         if self._console is None:
             self._console = asyncio.create_task(asyncio.to_thread(self._load_console))
         console = await asyncio.shield(self._console)
@@ -99,13 +99,13 @@ class OperatorsPort:
         return Site(self._view, self._settings, admission)
 
     async def answer(self) -> None:
-        """Note that clients are served, and wait until operators are, too."""
+        """Record that the API port is serving, and wait until the admin port is, too."""
         self._clients_are_served.set()
         if self._opening is not None:
             await self._opening
 
     async def close(self) -> None:
-        """Take no more requests and end those under way."""
+        """Stop accepting requests, and end the requests in progress."""
         if self._opening is None:
             return
         if self._opening.done():
@@ -117,7 +117,7 @@ class OperatorsPort:
 
 
 def operators_tls(settings: Settings) -> ssl.SSLContext | None:
-    """Return the TLS settings of the operators' port, None if it speaks plain text."""
+    """Return the TLS context of the admin port, or None if it uses plaintext."""
     api, operators = settings.api, settings.operators
     if not operators.encrypted:
         return None
@@ -125,5 +125,5 @@ def operators_tls(settings: Settings) -> ssl.SSLContext | None:
 
 
 def operators_url(settings: Settings, address: Address) -> str:
-    """Return the URL of the operators' port, without a path."""
+    """Return the URL of the admin port, without a path."""
     return str(Endpoint(address, settings.operators.encrypted))

@@ -1,4 +1,4 @@
-"""Reports that a node is ready: in dev mode with a summary to read, else with log lines."""
+"""Announces that a node is ready: with a banner in dev mode, otherwise with log lines."""
 
 import logging
 import shlex
@@ -24,7 +24,7 @@ def announce(
 
     *endpoint* is the address that it listens on, and *hosts* are the IP addresses of its host.
     """
-    is_open = settings.api.ca_filename is None  # to those without a certificate
+    is_open = settings.api.ca_filename is None  # to clients without a certificate
     if is_open and not all(ip_address(host).is_loopback for host in hosts):
         warn_of_open_access(endpoint, log, is_guarded=settings.api.access_filename is not None)
     if settings.dev_mode:
@@ -40,24 +40,24 @@ def announce(
 
 
 def warn_of_open_access(endpoint: Endpoint, log: logging.Logger, *, is_guarded: bool) -> None:
-    """Warn if clients need no authorization, or if tokens are sent in plain text."""
+    """Warn if clients need no authorization, or if tokens are sent in plaintext."""
     if not is_guarded:
-        missing = "" if endpoint.encrypted else ", and no TLS here"
+        missing = "" if endpoint.encrypted else ", and TLS is off"
         log.warning(
-            "whoever reaches %s can read, change and delete all data: there is no "
-            "--api.access-filename%s. Keep the port to a network that you trust",
+            "anyone who can reach %s can read, change and delete all data: "
+            "--api.access-filename is not set%s. Restrict the port to a trusted network",
             *(endpoint, missing),
         )
     elif not endpoint.encrypted:
         log.warning(
-            "whoever sees what is sent to %s can use the tokens in it: there is no TLS here. Keep "
-            "the port to a network that you trust",
+            "anyone who can see the traffic to %s can steal its tokens: TLS is off. Restrict "
+            "the port to a trusted network",
             endpoint,
         )
 
 
 def reboot_risk(settings: Settings) -> str:
-    """Return a warning if a reboot may delete the node's data, else an empty text."""
+    """Return a warning if a reboot may delete the node's data, otherwise ""."""
     directories = {
         "--raft.state-machine-dir": settings.raft.data_dir,
         settings.raft.log_flag: settings.raft.log_dir,
@@ -66,10 +66,10 @@ def reboot_risk(settings: Settings) -> str:
     if not volatile:
         return ""
     kept = [path for flag, path in directories.items() if flag not in volatile]
-    useless = f", and without it {kept[0]} is of no use" if kept else ""
+    useless = f", without which {kept[0]} is unusable" if kept else ""
     return (
         f"a reboot may delete {' and '.join(map(str, volatile.values()))}{useless}; "
-        f"choose a lasting place with {' and '.join(volatile)}"
+        f"choose a persistent location with {' and '.join(volatile)}"
     )
 
 
@@ -79,7 +79,7 @@ def is_volatile(directory: Path) -> bool:
 
 
 def banner(settings: Settings, endpoint: Endpoint) -> str:
-    """Return the summary for dev mode."""
+    """Return the banner for dev mode."""
     facts = {"data": str(settings.raft.data_dir), "Raft log": str(settings.raft.log_dir)}
     if endpoint.encrypted:
         facts["certificate"] = str(settings.api.cert_filename)
@@ -102,13 +102,13 @@ def banner(settings: Settings, endpoint: Endpoint) -> str:
 def examples(settings: Settings, endpoint: Endpoint) -> dict[str, str]:
     """Return commands that work on this node, each with what it does."""
     found = {}
-    if settings.kafka.topics:  # clients can't write to their tables
+    if settings.kafka.topics:  # clients cannot write to tables that topics fill
         topic = settings.kafka.topics[0]
-        found[read_command(endpoint, topic)] = f"reads the first ten pairs of {topic}"
+        found[read_command(endpoint, topic)] = f"reads the first ten keys of {topic}"
     else:
         found[write_command(endpoint)] = "writes key_1 = table_1value_1 to table_1"
         if example_client.exists() and settings.api.ca_filename is None:
-            found[client_command(settings, endpoint)] = "writes four pairs and reads them"
+            found[client_command(settings, endpoint)] = "writes four keys and reads them"
     if settings.api.reflection_api:
         found[grpcurl_command(endpoint)] = "lists the gRPC services"
     return found
@@ -123,13 +123,13 @@ def with_certificate(command: str, settings: Settings) -> str:
 
 
 def write_command(endpoint: Endpoint) -> str:
-    """Return a command that writes a pair."""
+    """Return a command that writes a key."""
     body = '{"table_text":"table_1","key_text":"key_1","value_text":"table_1value_1"}'
     return curl_command(endpoint, "put", body)
 
 
 def read_command(endpoint: Endpoint, table: str) -> str:
-    """Return a command that reads the first pairs of *table*."""
+    """Return a command that reads the first keys of *table*."""
     body = f'{{"table_text":"{table}","key":"AA==","range_end":"AA==","limit":"10"}}'
     return curl_command(endpoint, "range", body)
 
@@ -165,7 +165,7 @@ def grpcurl_command(endpoint: Endpoint) -> str:
 
 
 def reachable(endpoint: Endpoint) -> str:
-    """Return the host and port for a client on this machine; any host does for a Unix socket."""
+    """Return the host and port for a local client; any host name works for a Unix socket."""
     if isinstance(endpoint.where, Path):
         return "localhost"
     host, port = endpoint.where

@@ -1,4 +1,4 @@
-"""Checks that the server has a certificate, and makes one for development."""
+"""Checks that the server has a certificate, and creates one for development."""
 
 import fcntl
 import logging
@@ -11,14 +11,14 @@ from regatta.config import ApiSettings, default_cert_filename, default_key_filen
 
 # Hosts of a development certificate; 0.0.0.0 since people copy it from the log.
 names = ("localhost", "127.0.0.1", "::1", "0.0.0.0")
-validity_days = 825  # the longest that macOS accepts of a certificate
+validity_days = 825  # the longest validity that macOS accepts
 
 
 def prepare(settings: ApiSettings, log: logging.Logger, *, dev_mode: bool) -> None:
     """Check that the certificate and its key exist.
 
-    In dev mode a self-signed pair is made if both have their default paths and neither exists. In
-    all other cases StartError names the missing file and the remedy.
+    In dev mode a self-signed pair is created if both have their default paths and neither exists.
+    In all other cases StartError names the missing file and the remedy.
     """
     certificate, key = settings.cert_filename, settings.key_filename
     defaults = Path(default_cert_filename), Path(default_key_filename)
@@ -27,25 +27,25 @@ def prepare(settings: ApiSettings, log: logging.Logger, *, dev_mode: bool) -> No
     for missing, other in ((certificate, key), (key, certificate)):
         if not os.path.exists(missing):
             what_to_do = remedy(other, dev_mode=dev_mode)
-            raise StartError(f"there is no file {missing}{hint_on_missing(missing)}", what_to_do)
+            raise StartError(f"{missing} does not exist{hint_on_missing(missing)}", what_to_do)
     warn_if_exposed(key, "the private key")
 
 
 def remedy(other: Path, *, dev_mode: bool) -> str:
-    """Return what to do about one missing file of the pair, *other* being the other one."""
-    name_them = "ame both files with --api.cert-filename and --api.key-filename"
+    """Return the remedy for a missing certificate or key; *other* is the pair's other file."""
+    both_files = "both files with --api.cert-filename and --api.key-filename"
     if dev_mode and os.path.exists(other):
-        return f"Delete {other} too to have a new pair made, or n{name_them}."
+        return f"Delete {other} too, to generate a new pair, or specify {both_files}."
     if dev_mode:
-        return f"N{name_them}, or leave out both flags to have a pair made."
-    return f"N{name_them}, or pass --dev-mode to have a self-signed pair made."
+        return f"Specify {both_files}, or omit both flags to generate a pair."
+    return f"Specify {both_files}, or pass --dev-mode to generate a self-signed pair."
 
 
 def make_if_absent(certificate: Path, key: Path, log: logging.Logger) -> None:
-    """Make the pair if neither file is there; nodes that start together make one pair, not two."""
+    """Create the pair if neither file exists; nodes that start together create only one pair."""
     try:
         certificate.parent.mkdir(parents=True, exist_ok=True)
-        check_creators(certificate)  # whoever made the directory can read the key in it
+        check_creators(certificate)  # the directory's creator could read the key in it
         if certificate.exists() and key.exists():
             return  # without the lock, which any reader of the directory could hold
         directory = os.open(certificate.parent, os.O_RDONLY)
@@ -55,13 +55,13 @@ def make_if_absent(certificate: Path, key: Path, log: logging.Logger) -> None:
                 certificate_pem, key_pem = self_signed_pair()
                 write_whole(key, key_pem, mode=0o600)
                 write_whole(certificate, certificate_pem, mode=0o644)
-                log.info("made a self-signed development certificate: %s", certificate)
+                log.info("created a self-signed development certificate: %s", certificate)
         finally:
             os.close(directory)
     except OSError as error:
         raise StartError(
-            f"can't make a development certificate at {certificate}: {error.strerror}",
-            "Start in a directory that can be written, or name existing files with "
+            f"cannot create a development certificate at {certificate}: {error.strerror}",
+            "Start in a writable directory, or specify existing files with "
             "--api.cert-filename and --api.key-filename.",
         ) from None
 
@@ -79,7 +79,7 @@ def write_whole(path: Path, data: bytes, *, mode: int) -> None:
 
 
 def self_signed_pair() -> tuple[bytes, bytes]:
-    """Return a fresh certificate for this machine and its key, both PEM."""
+    """Return a new certificate for this machine and its key, both in PEM format."""
     # Imported here: a node with a certificate of its own never needs it.
     from regatta.server.node.certificate_authority import FOR_SERVERS, issue
 

@@ -1,4 +1,4 @@
-"""Makes CAs and certificates: X.509 with ECDSA keys on P-256, which all clients support."""
+"""Creates CAs and certificates: X.509 with ECDSA keys on P-256, which all clients support."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,9 +16,8 @@ from regatta.base.errors import StartError
 from regatta.base.pem import PemFile
 
 FOR_SERVERS, FOR_CLIENTS = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
-clock_skew_max = timedelta(
-    days=1
-)  # certificates begin so much earlier, for clients with slow clocks
+# Certificates are backdated by this much, for clients with slow clocks.
+clock_skew_max = timedelta(days=1)
 
 
 @dataclass(frozen=True)
@@ -32,21 +31,23 @@ class Issued:
     def read(cls, cert_file: Path, key_file: Path) -> Self:
         """Read the certificate and key of a CA. Raises StartError."""
         try:
-            # A file without a certificate gives an empty text, which the parser refuses.
+            # A file without a certificate yields an empty string, which the parser rejects.
             certificate = x509.load_pem_x509_certificate(
                 "".join(PemFile(cert_file).certificates).encode()
             )
             key = serialization.load_pem_private_key("".join(PemFile(key_file).keys).encode(), None)
         except OSError as error:
-            remedy = "`regatta cert ca` makes a CA; --directory says where it is."
-            raise StartError(f"can't read {error.filename}: {error.strerror}", remedy) from None
+            remedy = "Create a CA with `regatta cert ca`, or give its location with --directory."
+            raise StartError(f"cannot read {error.filename}: {error.strerror}", remedy) from None
         except (ValueError, TypeError):
-            problem = f"{cert_file} and {key_file} are no certificate and key without passphrase"
-            raise StartError(problem, "Give those that `regatta cert ca` has made.") from None
+            problem = f"{cert_file} and {key_file} are not a certificate and an unencrypted key"
+            raise StartError(problem, "Use the files that `regatta cert ca` created.") from None
         if not isinstance(key, ec.EllipticCurvePrivateKey):
-            raise StartError(f"{key_file} is no ECDSA key", "Make a CA with `regatta cert ca`.")
+            raise StartError(
+                f"{key_file} is not an ECDSA key", "Create a CA with `regatta cert ca`."
+            )
         if certificate.public_key() != key.public_key():
-            raise StartError(f"the key {key_file} does not belong to the certificate {cert_file}")
+            raise StartError(f"the key {key_file} does not match the certificate {cert_file}")
         return cls(certificate, key)
 
     @property
@@ -65,7 +66,7 @@ class Issued:
 
 
 def make_authority(common_name: str, days: int) -> Issued:
-    """Return a new CA, whose certificates can't be used to sign others."""
+    """Return a new CA. The certificates that it issues cannot sign other certificates."""
     key = ec.generate_private_key(ec.SECP256R1())
     builder = new_builder(common_name, days, key, None)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
@@ -80,9 +81,9 @@ def issue(
     days: int,
     authority: Issued | None,
 ) -> Issued:
-    """Return a new certificate for *hosts*, names or addresses; without an authority, self-signed.
+    """Return a new certificate for *hosts* (names or addresses), self-signed if there is no CA.
 
-    It expires with its authority at the latest. Raises ValueError for an invalid host name.
+    It expires no later than its CA. Raises ValueError for an invalid host name.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     builder = new_builder(common_name, days, key, authority)
@@ -100,7 +101,7 @@ def issue(
 def new_builder(
     common_name: str, days: int, key: ec.EllipticCurvePrivateKey, authority: Issued | None
 ) -> x509.CertificateBuilder:
-    """Return a builder with what all certificates have: names, keys and validity."""
+    """Return a builder with the fields common to all certificates: names, keys and validity."""
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
     signer = authority.key.public_key() if authority else key.public_key()
     now = datetime.now(UTC)
@@ -136,7 +137,7 @@ def key_usage(*, signs: bool) -> x509.KeyUsage:
 
 
 def host_name(text: str) -> x509.GeneralName:
-    """Return a host's name or address as certificates have it. Raises ValueError."""
+    """Return a host name or address as an X.509 name. Raises ValueError."""
     try:
         return x509.IPAddress(ip_address(text))
     except ValueError:

@@ -1,4 +1,4 @@
-"""Creates and deletes the tables that the settings name when a node starts."""
+"""Creates and deletes the tables listed in the settings when a node starts."""
 
 import asyncio
 import logging
@@ -18,21 +18,21 @@ from regatta.tables.engine import Engine, check_table_name
 
 logger = logging.getLogger("regatta.tables")
 
-quick_s = 1.0  # that the start waits for it: usually enough, so that clients find the tables
+quick_s = 1.0  # how long startup waits for this: usually enough for clients to find the tables
 retry_s = 0.5
 
 
 async def begin(engine: Engine, tables: TablesSettings) -> asyncio.Task[None]:
-    """Start to create and delete tables; the task continues until there is a leader.
+    """Start creating and deleting tables; the task keeps retrying until there is a leader.
 
-    Raises StartError for a name that no table can have.
+    Raises StartError for an invalid table name.
     """
     for flag, names in (("tables.names", tables.names), ("tables.delete", tables.delete)):
         for name in names:
             try:
                 check_table_name(name.encode())
             except InvalidArgument as error:
-                raise StartError(f"{flag}: {error}", "Name another one.", usage=True) from None
+                raise StartError(f"{flag}: {error}", "Choose another name.", usage=True) from None
     task = asyncio.create_task(arrange(engine, tables))
     await asyncio.wait([task], timeout=quick_s)
     return task
@@ -57,16 +57,16 @@ async def retry(change: Callable[[], Awaitable[object]]) -> None:
             await change()
             return
         except NotFound:
-            return  # it was deleted before
+            return  # the table was already deleted
         except Unavailable:
             pass
         except ResourceExhausted as error:
             if str(error) != logged:
                 logged = str(error)
                 logger.warning(
-                    "what tables.names and tables.delete want has yet to wait: %s", logged
+                    "cannot apply tables.names and tables.delete yet, retrying: %s", logged
                 )
         except RegattaError as error:
-            logger.error("a table is not as tables.names and tables.delete want it: %s", error)
+            logger.error("cannot apply tables.names or tables.delete to a table: %s", error)
             return
         await asyncio.sleep(retry_s)

@@ -1,4 +1,4 @@
-"""Connects a node to its cluster, after asking the other nodes whether it may take part."""
+"""Connects a node to its cluster, after asking the other nodes whether it may join."""
 
 import asyncio
 import secrets
@@ -33,16 +33,16 @@ class Joining:
     configured_addresses: dict[int, Address]  # of the other nodes, from the flags
     sockets: list[socket]  # that other nodes connect to
     runs: OwnRuns
-    joins: bool = False  # an existing cluster: the node must not bootstrap one
+    joins: bool = False  # the cluster already exists, so the node must not bootstrap one
 
 
 async def wait_for_permission(
     settings: Settings, stores: Stores, tls: PeerTls | None, report: Callable[[str], None]
 ) -> Joining:
-    """Return once this node may take part in its cluster; *report* is called with obstacles.
+    """Wait until this node may join its cluster; *report* is called with the reasons for waiting.
 
-    Raises StartError if the port is taken, or if a file about this node or its peers can't be read
-    or written.
+    Raises StartError if the port is in use, or if a file about this node or its peers cannot be
+    read or written.
     """
     raft, said = settings.raft, own_member(settings, stores)
     with suggesting_address("--raft.address=<this host>:5022"):
@@ -64,7 +64,7 @@ async def wait_for_permission(
         await asyncio.to_thread(runs.begin, own.boot_id)
     except OSError as error:
         raise StartError(
-            f"can't write to {raft.log_dir}: {error.strerror}", "Make room on the disk."
+            f"cannot write to {raft.log_dir}: {error.strerror}", "Free some disk space."
         ) from None
     return joining
 
@@ -72,7 +72,7 @@ async def wait_for_permission(
 async def ask_for_permission(
     joining: Joining, stores: Stores, tls: PeerTls | None, report: Callable[[str], None]
 ) -> None:
-    """Ask the other nodes whether this one may take part, and whether the cluster exists."""
+    """Ask the other nodes whether this node may join, and whether the cluster exists."""
     with ReadSnapshot(stores.data) as snapshot:
         is_empty = not snapshot.groups()
         record = Record()
@@ -96,7 +96,7 @@ async def ask_for_permission(
 
 @asynccontextmanager
 async def answering(own: Identity, joining: Joining, tls: PeerTls | None) -> AsyncIterator[None]:
-    """Answer the same question of other nodes meanwhile: all may start at the same time."""
+    """Respond to the join checks of other nodes meanwhile, since all may start at once."""
     transport = Transport(own, {}, joining.known, InactiveReceiver(), tls)
     await transport.listen([bound.dup() for bound in joining.sockets])
     try:
@@ -126,7 +126,7 @@ async def join_cluster(
 
 
 def member_addresses(joining: Joining) -> dict[int, list[tuple[str, int]]]:
-    """Return the addresses of the other members; those in the flags while they are unknown."""
+    """Return the addresses of the other members, or those in the flags until members are known."""
     members = joining.known.members.members
     if not members:
         return flag_addresses(joining)
@@ -140,8 +140,8 @@ def member_addresses(joining: Joining) -> dict[int, list[tuple[str, int]]]:
 def addresses_to_ask(joining: Joining) -> dict[int, list[tuple[str, int]]]:
     """Return the addresses of all nodes that may know the current members.
 
-    While a node is down for long, all members that it knows may be replaced: the flags can name new
-    ones.
+    During a long outage of this node, all members that it knows may have been replaced, so the
+    flags can name new ones.
     """
     found, removed = member_addresses(joining), joining.known.removed
     named = {

@@ -1,4 +1,4 @@
-"""How a node ends its service when it is taken out of its cluster."""
+"""Ends a node's service when it is removed from its cluster."""
 
 import asyncio
 
@@ -6,7 +6,7 @@ from regatta.tables.engine import Engine
 
 
 async def until_released(engine: Engine) -> None:
-    """Wait until the cluster is about to remove this node; for ever if it is alone."""
+    """Wait until the cluster is about to remove this node; a standalone node waits forever."""
     if engine.peers.reconciler is None:
         await asyncio.Event().wait()
     else:
@@ -14,6 +14,6 @@ async def until_released(engine: Engine) -> None:
 
 
 def end_service(engine: Engine) -> None:
-    """Tell the cluster that this node no longer serves clients."""
+    """Notify the cluster that this node no longer serves clients."""
     if engine.peers.reconciler is not None:
         engine.peers.reconciler.end_service()

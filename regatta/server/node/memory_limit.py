@@ -1,4 +1,4 @@
-"""Finds how much memory this process may use: the machine's, or less if there are limits."""
+"""Determines how much memory this process may use: the machine's, or less if there are limits."""
 
 import os
 import resource
@@ -9,7 +9,7 @@ from regatta.base import limits
 
 CGROUPS = Path("/sys/fs/cgroup")
 OWN_CGROUPS = Path("/proc/self/cgroup")
-# Names of the files with a limit, by directory: of version 2, and of version 1.
+# Names of the limit files, by directory: for cgroup v2, and for cgroup v1.
 LIMIT_FILES = {"": ("memory.max", "memory.high"), "memory": ("memory.limit_in_bytes",)}
 
 
@@ -31,7 +31,7 @@ def memory_bytes() -> int:
 
 
 def cgroup_limits(root: Path, own: Path) -> Iterator[int]:
-    """Return every limit on memory that the control groups of this process have, or their parents.
+    """Yield every memory limit of this process's cgroups and of their parents.
 
     *own* lists them, as `number:controllers:path` with no controllers for version 2. In a container
     the path may exist only on the host: then the limits at *root* apply.
@@ -53,7 +53,7 @@ def cgroup_limits(root: Path, own: Path) -> Iterator[int]:
 
 
 def read_limit(path: Path) -> Iterator[int]:
-    """Return the number in a file; nothing if there is no limit, or no such file."""
+    """Yield the number in a file, or nothing if there is no limit or no such file."""
     try:
         text = path.read_text().strip()
     except OSError:

@@ -15,7 +15,7 @@ from regatta.storage.opening import Stores
 
 
 def peer_tls(raft: RaftSettings) -> PeerTls | None:
-    """Return the TLS settings between nodes, None for plain text. Raises StartError."""
+    """Return the TLS settings between nodes, or None for plaintext. Raises StartError."""
     files = raft.tls
     if files is None:
         return None
@@ -36,7 +36,7 @@ def cluster_config(raft: RaftSettings) -> ClusterConfig:
 
 
 def own_member(settings: Settings, stores: Stores) -> Member:
-    """Return what this node announces of itself."""
+    """Return the member record that this node announces."""
     return Member(
         id=settings.raft.node_id,
         address=str(settings.raft.address),
@@ -60,7 +60,7 @@ def addresses(member: Member, configured_addresses: Mapping[int, Address]) -> li
 
 
 def client_url(settings: Settings) -> str:
-    """Return the URL for clients. If the node listens on all hosts, it has the one for nodes."""
+    """Return the URL for clients. If the node listens on all addresses, use its Raft host."""
     if settings.api.advertise_address is not None:
         return str(settings.api.advertise_address)
     endpoint = settings.api.address

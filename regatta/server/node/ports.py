@@ -38,13 +38,13 @@ if TYPE_CHECKING:
 
 @contextmanager
 def suggesting_address(example: str) -> Iterator[None]:
-    """Add the flag for another address to the error of a port that can't be bound."""
+    """Add a remedy that suggests another address to the error of a failed bind."""
     try:
         yield
     except StartError as error:
         cause = error.__context__
         is_taken = isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE
-        first = "Free it, or choose" if is_taken else "Choose"
+        first = "Free the port, or choose" if is_taken else "Choose"
         remedy = error.remedy or f"{first} another address, such as {example}"
         raise StartError(str(error), remedy, usage=error.usage) from None
 
@@ -56,7 +56,7 @@ class PortHandlers(NamedTuple):
     connect: Callable[[Peer], Callable[[Call], None]]
     rest: RestFunction
     methods: tuple[str, ...]  # gRPC paths that are served
-    token: str  # authenticates reader processes, with an access-control file
+    token: str  # authenticates reader processes if there is an ACL file
 
 
 async def open_ports(
@@ -66,7 +66,7 @@ async def open_ports(
     handlers: PortHandlers,
     engine: Engine,
 ) -> tuple[Listener, "WorkerSupervisor | None"]:
-    """Open the clients' port, for the node and its reader processes, if it has any."""
+    """Open the API port, for the node and its reader processes, if it has any."""
     age_s = connection_age(settings.api.max_connection_age_s, random.Random())
     where, hosts = bind_address(settings.api.address), own_hosts(settings.api)
     handler, connect, rest, *_ = handlers
@@ -92,8 +92,8 @@ async def start_workers(
     listener: Listener,
     engine: Engine,
 ) -> "WorkerSupervisor":
-    """Start a reader process for each share of the clients' port, and supervise them."""
-    # It takes a while to load, and only these nodes need it.
+    """Start a reader process for each share of the API port, and supervise them."""
+    # Imported here: these modules are slow to load, and only nodes with workers need them.
     from regatta.server.workers.process import WorkerConfig
     from regatta.server.workers.shared_memory import SharedMemory
     from regatta.server.workers.supervisor import WorkerSupervisor
@@ -127,7 +127,7 @@ async def start_workers(
         log_level=settings.log_level,
         dev_mode=settings.dev_mode,
     )
-    # Each client of a reader process has one connection to the node of its own.
+    # Each client of a reader process has its own connection to the node.
     relayed = Bounds(bounds.connections * len(sockets), bounds.streams)
     node_port = await listen(
         node_socket, 0, None, handlers.handler, handlers.connect, handlers.rest, bounds=relayed
@@ -145,14 +145,14 @@ def own_hosts(api: ApiSettings) -> Hosts:
 
 
 def api_tls(api: ApiSettings) -> ssl.SSLContext | None:
-    """Return the TLS settings of the clients' port, None if it speaks plain text."""
+    """Return the TLS context of the API port, or None if it uses plaintext."""
     if not api.address.encrypted:
         return None
     return tls_context(api.cert_filename, api.key_filename, api.ca_filename)
 
 
 def required_names_of(api: ApiSettings) -> RequiredNames:
-    """Return what the certificates of clients must contain."""
+    """Return the names that client certificates must contain."""
     return RequiredNames(api.allowed_cn, api.allowed_hostname)
 
 
@@ -179,16 +179,16 @@ def connection_age(mean_s: float, chance: random.Random) -> Callable[[], float] 
 
 
 def raise_descriptor_limit() -> int:
-    """Allow as many open files as the system lets this user have, and return how many."""
+    """Raise the limit on open files to the hard limit, and return it."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     return hard
 
 
 def connection_bounds(api: ApiSettings, descriptors: int) -> Bounds:
-    """Return how many connections each process of the node may have, and streams each of them.
+    """Return the limits on connections per process, and on streams per connection.
 
-    Raises StartError if there are no descriptors for as many as are asked for.
+    Raises StartError if there are too few file descriptors for the configured connections.
     """
     room = max(descriptors - limits.descriptors_reserved, limits.connections_min)
     connections = api.max_concurrent_connections or min(
@@ -199,8 +199,8 @@ def connection_bounds(api: ApiSettings, descriptors: int) -> Bounds:
     if connections > room:
         needed = connections + limits.descriptors_reserved
         raise StartError(
-            f"--api.max-concurrent-connections={connections} takes {needed} open files, and this "
-            f"process may have {descriptors}",
+            f"--api.max-concurrent-connections={connections} needs {needed} open files, but this "
+            f"process is limited to {descriptors}",
             "Raise that limit (ulimit -Hn, or LimitNOFILE= in systemd), or lower the flag.",
         )
     share = -(-connections // (1 + api.workers))

@@ -10,7 +10,7 @@ BEGIN, END = 45, 46  # arg_start and arg_end in /proc/self/stat, counted after t
 
 
 def hide(secrets: Sequence[str]) -> None:
-    """Overwrite secrets with stars where they are arguments or values of flags.
+    """Overwrite secrets with asterisks where they are arguments or values of flags.
 
     Raises StartError if the system doesn't allow that.
     """
@@ -26,13 +26,13 @@ def hide(secrets: Sequence[str]) -> None:
             memory.write(starred(kept, [os.fsencode(text) for text in secrets if text]))
     except OSError as error:
         raise StartError(
-            f"can't hide the secrets among the arguments: {error.strerror}",
-            "Put them into the environment or the configuration file.",
+            f"cannot hide the secrets in the command line: {error.strerror}",
+            "Pass them in the environment or the configuration file instead.",
         ) from None
 
 
 def starred(arguments: bytes, secrets: Sequence[bytes]) -> bytes:
-    """Return zero-terminated arguments with stars in place of the secrets."""
+    """Return zero-terminated arguments with asterisks in place of the secrets."""
     shown = arguments.split(b"\0")
     for number, argument in enumerate(shown):
         for secret in secrets:

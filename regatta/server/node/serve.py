@@ -85,7 +85,7 @@ class Node:
         """Read the files that *settings* name, before anything is opened. Raises StartError."""
         self._settings, self._log = settings, log
         self._bounds = connection_bounds(settings.api, raise_descriptor_limit())
-        # A certificate that can't be read is the commonest mistake.
+        # An unreadable certificate is the most common mistake.
         self._clients_tls, self._nodes_tls = api_tls(settings.api), peer_tls(settings.raft)
         self._rights = read_rights(settings.api.access_filename)
         self._topics = topics_of(settings.kafka)
@@ -94,7 +94,7 @@ class Node:
         self._view = NodeStatus()
         self._operators = OperatorsPort(settings, self._view)
         self._joining: Joining | None = None  # set in a cluster
-        self._exit_stack = AsyncExitStack()  # stops the started parts, the last one first
+        self._exit_stack = AsyncExitStack()  # stops the started parts in reverse order
 
     async def run(self) -> int:
         """Serve until there is a reason to stop, and return the exit code."""
@@ -117,7 +117,7 @@ class Node:
         return self._stop.exit_code
 
     async def _wait_for_permission(self, stores: Stores) -> None:
-        """Wait until this node may take part in its cluster."""
+        """Wait until this node may join its cluster."""
         report = partial(self._view.wait, self._log, level=logging.WARNING)
         self._joining = await wait_for_permission(self._settings, stores, self._nodes_tls, report)
 
@@ -149,10 +149,10 @@ class Node:
         await engine.hand_over()
         await stop_services(parts, 0.0 if self._stop.failed else limits.stop_grace_s)
         leaving.end_service(engine)
-        await self._stop.wait()  # the groups of a node that leaves may need its vote until then
+        await self._stop.wait()  # the groups of a leaving node may need its vote until then
 
     async def _catch_up(self, engine: Engine, peers: Transport | None) -> None:
-        """Wait for copies, other nodes and topics, so that clients find current data."""
+        """Wait for snapshots, other nodes and topics, so that clients find current data."""
         if peers is not None:
             await engine.peers.wait_for_copies(partial(self._view.wait, self._log))
             self._view.wait_for_others()
@@ -160,14 +160,14 @@ class Node:
                 engine.expirer.note_caught_up()
             else:
                 lacks = engine.status.lag
-                self._log.warning("serving although this node may lack what others have: %s", lacks)
+                self._log.warning("serving although this node may lag behind the others: %s", lacks)
         if self._topics is not None:
             await self._topics.wait(self._log, self._view)
 
     async def _open_services(
         self, engine: Engine, peers: Transport | None, own: Member
     ) -> tuple[NodeParts, HealthService]:
-        """Open the clients' port, and start what runs beside it; *own* describes this node."""
+        """Open the API port, and start the background services; *own* describes this node."""
         settings, rights = self._settings, self._rights
         access, token = (rights.access, rights.own_token) if rights else (None, "")
         replication = self._replicate(engine)
@@ -183,7 +183,7 @@ class Node:
             listener, workers = await open_ports(
                 settings, self._clients_tls, self._bounds, handlers, engine
             )
-        # All objects of now live long: garbage collection needn't scan them.
+        # All objects that exist now are long-lived: the garbage collector need not scan them.
         gc.freeze()
         health.set_serving(True)
         consumer = self._topics.consume(engine) if self._topics else None
@@ -198,7 +198,7 @@ class Node:
         return parts, health
 
     def _replicate(self, engine: Engine) -> Replication:
-        """Begin to follow the leader's cluster, if the settings name one; serve followers."""
+        """Start following the leader cluster, if one is configured; serve follower clusters."""
         settings = self._settings
         if self._link is None or (following := settings.replication) is None:
             return Replication(engine, None, settings.followers_bytes_per_s)
@@ -221,7 +221,7 @@ class Node:
         return replication
 
     def _watch_files(self) -> tuple[Expiry | None, Expiry | None]:
-        """Reload changed certificates and rights from now on; return the certificates' watchers."""
+        """Start reloading changed certificates and permissions; return the expiry watchers."""
         api, raft = self._settings.api, self._settings.raft
         shown = self._clients_tls or self._operators.tls  # both have the same certificate
         expiry = Expiry(shown, api.cert_filename, self._log) if shown else None
@@ -242,14 +242,14 @@ async def running_engine(
         yield
     finally:
         if not await engine.close():
-            log.error("the disk does not answer: leaving at once; acknowledged writes are safe")
+            log.error("the disk is not responding: exiting now; acknowledged writes are safe")
             logging.shutdown()
             os._exit(FAILED)
         stores.close()
 
 
 async def open_directories(raft: RaftSettings) -> Stores:
-    """Open the node's directories, in a thread, so that operators are answered meanwhile."""
+    """Open the node's directories in a thread, so that the admin port responds meanwhile."""
     check_ended(raft.log_dir)
     return await asyncio.to_thread(open_stores, raft.log_dir, raft.data_dir, report_signals=True)
 
@@ -257,7 +257,7 @@ async def open_directories(raft: RaftSettings) -> Stores:
 async def open_engine(
     settings: Settings, stores: Stores, stop: Shutdown, view: NodeStatus, *, joins: bool
 ) -> Engine:
-    """Open the engine, in a thread, too. A node that *joins* doesn't bootstrap a cluster."""
+    """Open the engine in a thread. A node that *joins* does not bootstrap a cluster."""
     view.phase = "the log is being replayed"
     made = settings.tables
     table_limit = TableLimit(made.max, made.max_made_per_second, by_writes=made.auto_create)
@@ -278,7 +278,7 @@ async def open_engine(
 
 
 def peer_expiry_of(raft: RaftSettings, tls: PeerTls | None, log: logging.Logger) -> Expiry | None:
-    """Return the watcher of the certificate for other nodes, if there is one."""
+    """Return the expiry watcher of the peer certificate, if there is one."""
     if raft.tls is None or tls is None:
         return None
     return Expiry(tls[1], raft.tls.cert_filename, log, "other nodes")
@@ -298,7 +298,7 @@ def log_bounds_of(raft: RaftSettings) -> LogBounds:
 def without_gc() -> Iterator[None]:
     """Disable garbage collection in the block, and exempt its objects from it afterwards.
 
-    With very many tables it would take longer than opening them.
+    With very many tables, garbage collection would take longer than opening them.
     """
     gc.disable()
     try:
@@ -309,9 +309,9 @@ def without_gc() -> Iterator[None]:
 
 
 def topics_of(kafka: KafkaSettings) -> "Topics | None":
-    """Return the topics to consume, None if there are none. Raises StartError for wrong settings.
+    """Return the topics to consume, or None. Raises StartError for invalid settings.
 
-    librdkafka takes a while to load, and only these nodes need it.
+    librdkafka is slow to load, so it is only imported on nodes that consume topics.
     """
     if not kafka.topics:
         return None
@@ -321,9 +321,9 @@ def topics_of(kafka: KafkaSettings) -> "Topics | None":
 
 
 def link_of(replication: ReplicationSettings | None) -> "LeaderConnection | None":
-    """Return the way to the leader's cluster, if there is one. Raises StartError for wrong files.
+    """Return the connection to the leader cluster, if any. Raises StartError for invalid files.
 
-    gRPC's client takes a while to load, and only followers need it.
+    The gRPC client is slow to load, so it is only imported on follower clusters.
     """
     if replication is None:
         return None
@@ -342,10 +342,10 @@ def link_of(replication: ReplicationSettings | None) -> "LeaderConnection | None
 
 
 def read_rights(path: Path | None) -> "AccessFile | None":
-    """Return the access-control file, if there is one. Raises StartError if it is invalid."""
+    """Return the ACL file, if there is one. Raises StartError if it is invalid."""
     if path is None:
         return None
-    # Only nodes that have such a file need wait for YAML.
+    # Imported here: YAML is slow to load, and only nodes with an ACL file need it.
     from regatta.server.auth.acl_file import AccessFile
 
     file = AccessFile(path)
@@ -402,7 +402,7 @@ def read_only_tables(kafka: KafkaSettings) -> frozenset[bytes]:
 
 
 async def stop_services(parts: NodeParts, grace_s: float) -> None:
-    """Stop everything that serves; calls in flight have *grace_s* to end."""
+    """Stop all services; calls in flight have *grace_s* to finish."""
     # All at the same time: they share the grace period, and no client reconnects to a part that is
     # about to stop.
     ends = [] if parts.workers is None else [parts.workers.stop(grace_s)]
@@ -416,7 +416,7 @@ async def stop_services(parts: NodeParts, grace_s: float) -> None:
 
 
 async def end_endless_calls(parts: NodeParts) -> None:
-    """End streaming calls that don't end by themselves, after health watchers were notified."""
+    """End long-lived streams, after health watchers have been notified."""
     while True:
         await asyncio.sleep(limits.health_watch_stop_s)
         parts.router.end_endless_calls()

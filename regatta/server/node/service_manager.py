@@ -1,4 +1,4 @@
-"""Tells systemd when a node is ready and when it stops (a service with Type=notify)."""
+"""Notifies systemd when a node is ready and when it stops (a service with Type=notify)."""
 
 import logging
 import os
@@ -10,7 +10,7 @@ log = logging.getLogger("server")
 
 
 def notify(state: str) -> None:
-    """Send *state*, such as READY=1, to the service manager, if it asked to be told."""
+    """Send *state*, such as READY=1, to the service manager if NOTIFY_SOCKET is set."""
     name = os.environ.get("NOTIFY_SOCKET", "")
     if not name:
         return
@@ -20,4 +20,4 @@ def notify(state: str) -> None:
             manager.settimeout(send_timeout_s)
             manager.sendto(state.encode(), address)
     except OSError as error:
-        log.warning("the service manager can't be told %s: %s", state, error.strerror or error)
+        log.warning("cannot send %s to the service manager: %s", state, error.strerror or error)

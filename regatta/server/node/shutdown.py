@@ -25,7 +25,7 @@ def has_terminal() -> bool:
 class Shutdown:
     """Requests a stop on the first signal, and exits at once on a second one.
 
-    SIGHUP is such a signal only if the process has a terminal, which is closed then.
+    SIGHUP counts only if the process has a terminal, where it means that the terminal was closed.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, log: logging.Logger) -> None:
@@ -42,7 +42,7 @@ class Shutdown:
 
     @property
     def failed(self) -> bool:
-        """Whether the node stops because it can't go on."""
+        """Whether the node is stopping because of a fatal error."""
         return self.exit_code == FAILED
 
     async def wait(self) -> None:
@@ -57,37 +57,37 @@ class Shutdown:
         if not working.done():
             working.cancel()
             return False
-        await working  # raises what went wrong
+        await working  # propagates its exception
         return True
 
     def fail(self, problem: str) -> None:
-        """Stop the node, which can't go on because of *problem*."""
-        self._log.error("the node stops: %s", problem)
+        """Stop the node because of the fatal error *problem*."""
+        self._log.error("stopping the node: %s", problem)
         self.exit_code = FAILED
         self._wanted.set()
 
     def retire(self, reason: str) -> None:
-        """Stop the node for good, without a failure: it was removed from its cluster."""
+        """Stop the node permanently, without an error: it was removed from its cluster."""
         if not self._wanted.is_set():
-            self._log.info("the node stops for good: %s", reason)
-            notify("READY=1")  # systemd takes an earlier exit for a failure, and restarts it
+            self._log.info("stopping the node permanently: %s", reason)
+            notify("READY=1")  # systemd treats an exit before this as a failure, and restarts
             self._wanted.set()
 
     def _ignore_hangup(self) -> None:
         self._log.info(
-            "SIGHUP: nothing to do: a new certificate is taken up by itself, and all other "
+            "SIGHUP: nothing to do: certificates are reloaded automatically, and all other "
             "settings need a restart"
         )
 
     def _on_signal(self, number: signal.Signals) -> None:
         name = signal.Signals(number).name
         if self._wanted.is_set():
-            self._log.warning("%s again: leaving at once", name)
+            self._log.warning("%s again: exiting now", name)
             logging.shutdown()
-            # Acknowledged writes are on disk; nothing else may be waited for.
+            # Acknowledged writes are on disk, so exit without waiting for anything else.
             os._exit(FAILED)
         self._log.info(
-            "%s: waiting up to %.0f s for calls in flight; again to leave at once",
+            "%s: waiting up to %.0f s for calls in flight; repeat the signal to exit now",
             name,
             limits.stop_grace_s,
         )

@@ -1,4 +1,4 @@
-"""Starts the consumer of Kafka topics, by the settings of the node."""
+"""Starts the consumer of Kafka topics, according to the node's settings."""
 
 import asyncio
 import logging
@@ -11,7 +11,7 @@ from regatta.kafka.descriptions import describe
 from regatta.server.admin import NodeStatus
 from regatta.tables.engine import Engine
 
-switch_interval_s = 0.0001  # Python's default of 5 ms would delay reads beside a busy thread
+switch_interval_s = 0.0001  # Python's default of 5 ms would delay reads while a thread is busy
 
 
 class Topics:
@@ -43,7 +43,7 @@ class Topics:
             await wait_for_topics(self._properties, self._names, show)
 
     def consume(self, engine: Engine) -> Consumer:
-        """Begin to consume, in a thread beside the event loop."""
+        """Start consuming in a background thread."""
         # The thread runs Python: the event loop waits up to this long for the GIL.
         sys.setswitchinterval(switch_interval_s)
         admin = BrokerAdmin(self._properties)

@@ -1,5 +1,5 @@
-"""Reader processes, which serve reads of a node on further cores.
+"""Reader processes, which serve a node's reads on additional cores.
 
-`supervisor` runs in the node, `process` is the main module of a reader process, `forward` sends the
-calls that it can't answer to the node, and `shared` is memory that both use.
+`supervisor` runs in the node, and `process` is the main module of a reader process. `forward` sends
+the calls that a reader process cannot serve to the node, and `shared_memory` is used by both.
 """

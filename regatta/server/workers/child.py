@@ -1,4 +1,4 @@
-"""A program that the node starts, and whose output its event loop reads."""
+"""A child process of the node, whose output the node's event loop reads."""
 
 import asyncio
 import subprocess
@@ -8,10 +8,10 @@ from typing import Self
 
 
 class Child:
-    """A running program.
+    """A running child process.
 
-    uvloop would fork the node for it and run Python in the fork. That may wait there for ever, and
-    the node for it, since threads such as those of Kafka's client are missing in the fork.
+    uvloop's subprocess support would fork the node and run Python in the fork. That can deadlock
+    the fork and block the node, since threads such as the Kafka client's are missing in the fork.
     """
 
     def __init__(self, process: subprocess.Popen[bytes], output: asyncio.StreamReader) -> None:
@@ -41,17 +41,17 @@ class Child:
         return cls(process, output)
 
     def tell(self, data: bytes) -> None:
-        """Write a little to its input, unless it has ended."""
+        """Write a small amount of data to its standard input, unless it has exited."""
         assert self._process.stdin is not None
         with suppress(OSError):
             self._process.stdin.write(data)
             self._process.stdin.flush()
 
     async def wait(self) -> int:
-        """Return its exit code once it has ended, which must be soon: a thread waits."""
+        """Return its exit code. It must exit soon, since a thread is blocked until then."""
         return await asyncio.to_thread(self._process.wait)
 
     async def kill(self) -> None:
-        """End it at once."""
+        """Kill the process and wait for it."""
         self._process.kill()
         await self.wait()

@@ -1,6 +1,6 @@
 """Linearizable reads in a reader process, confirmed by the node: one request for each table.
 
-That request is one of the reads. The node answers it once it has applied all writes that any node
+That request is one of the reads. The node responds once it has applied all writes that any node
 had acknowledged when the read arrived. This process reads the same data.
 """
 
@@ -56,7 +56,7 @@ class ReadConfirmer:
         self._new.setdefault(group, []).append(read)
 
     def close(self) -> None:
-        """Close the connection to the node, which refuses the waiting reads."""
+        """Close the connection to the node, which fails the waiting reads."""
         if self._relay is not None:
             self._relay.close()
 
@@ -75,7 +75,7 @@ class ReadConfirmer:
             self._check_deadlines_later()
 
     def _take_answer(self, request: ClientRequest) -> None:
-        """Begin or refuse the reads if the response is complete; called when a part has arrived."""
+        """Begin or fail the reads if the response is complete; called when a part has arrived."""
         request.take()  # drop the count: the reads run here, on data that is at least as new
         if not (request.ended or request.failed):
             return
@@ -96,9 +96,9 @@ class ReadConfirmer:
         )
 
     def _check_deadlines(self) -> None:
-        """Refuse reads whose deadlines have passed."""
+        """Fail reads whose deadlines have passed."""
         for read in self._waiting():
-            read.is_wanted  # noqa: B018 - the property refuses them
+            read.is_wanted  # noqa: B018 - the property fails expired reads
         self._check_deadlines_later()
 
     def _waiting(self) -> Iterator[SessionRead]:
@@ -109,7 +109,7 @@ class ReadConfirmer:
 def error_in(request: ClientRequest) -> RegattaError | None:
     """Return the error of a response, or None if the node has confirmed."""
     if request.failed:
-        return Unavailable("the node does not answer")
+        return Unavailable("the node is not responding")
     trailers = dict(request.trailers or request.headers or [])
     code = trailers.get(b"grpc-status", b"")
     if code == b"0" or code == str(Code.NOT_FOUND.value).encode():

@@ -1,7 +1,7 @@
-"""Forwards the calls that a reader process can't answer to the node, over a Unix socket.
+"""Forwards the calls that a reader process cannot serve to the node, over a Unix socket.
 
 gRPC calls, and REST over HTTP/2, use one connection to the node for each client connection, and are
-forwarded in pieces as they arrive. The node validates them, enforces deadlines and chooses the
+forwarded in chunks as they arrive. The node validates them, enforces deadlines and chooses the
 compression of responses.
 """
 
@@ -36,8 +36,8 @@ HOP_BY_HOP = frozenset(
 STATUS = frozenset((b":status", b"content-type", b"grpc-status", b"grpc-message")) | {
     *(b"grpc-encoding", b"grpc-accept-encoding")
 }
-no_node = "the node does not answer: the write may still take effect"
-too_many = "too many calls are being handed to the node; try again, or over fewer connections"
+no_node = "the node is not responding: the write may still take effect"
+too_many = "too many calls are being forwarded to the node: retry, or use fewer connections"
 
 
 class ForwardedCall(Protocol):
@@ -47,7 +47,7 @@ class ForwardedCall(Protocol):
         """Forward as much as both connections allow."""
 
     def stop(self) -> None:
-        """Refuse the call, since the process stops."""
+        """Reject the call, since the process is stopping."""
 
 
 class CallForwarder:
@@ -73,12 +73,12 @@ class CallForwarder:
         """Return whether a client with *count* forwarded calls may have another.
 
         A client may have at most as many as are left for all others, so that clients with few calls
-        always find room.
+        are always admitted.
         """
         return not self._stopped and count < limits.relayed_calls_max - self.count
 
     async def close(self) -> None:
-        """End all calls in flight, and refuse new ones."""
+        """End all calls in flight, and reject new ones."""
         self._stopped = True
         for connection in list(self.connections):
             connection.stop()
@@ -118,7 +118,7 @@ class ForwardedConnection:
         self._held_back: deque[ForwardedCall] = deque()
 
     def __call__(self, call: Call) -> None:
-        """Forward *call*, or refuse it."""
+        """Forward *call*, or reject it."""
         forwarder = self._forwarder
         if call.is_grpc and call.path not in forwarder.methods:
             call.finish(Code.UNIMPLEMENTED, why_unknown(call.path, forwarder.methods))
@@ -149,7 +149,7 @@ class ForwardedConnection:
             self._held_back.append(forwarded)
 
     def admit(self) -> None:
-        """Continue delayed calls while the queue has room."""
+        """Resume delayed calls until the queue is full."""
         while self._held_back and not self.is_full():
             self._held_back.popleft().step()
 
@@ -159,7 +159,7 @@ class ForwardedConnection:
         return relay is not None and relay.client.pending_bytes >= limits.relayed_bytes_max
 
     def stop(self) -> None:
-        """End all calls, since the process stops."""
+        """End all calls, since the process is stopping."""
         for forwarded in list(self._calls):
             forwarded.stop()
         self.on_disconnect()
@@ -196,12 +196,12 @@ class ForwardedStream:
         self._connection.admit()
 
     def stop(self) -> None:
-        """Refuse the call, since the process stops."""
+        """Reject the call, since the process is stopping."""
         self.refuse(stopping)
         self.end()
 
     def end(self) -> None:
-        """Remove the call, which is answered or cancelled."""
+        """Remove the call, which is complete or cancelled."""
         self.call.listener = None
         self.upstream.drop()
         self._connection.ended(self)
@@ -270,7 +270,7 @@ class ForwardedGrpc(ForwardedStream):
         code = trailers_by_name.get(b"grpc-status", b"")
         if not code.isdigit():
             self.call.finish(
-                Code.INTERNAL, f"the node answered {text_of(trailers_by_name.get(b':status', b''))}"
+                Code.INTERNAL, f"the node returned {text_of(trailers_by_name.get(b':status', b''))}"
             )
             return
         own = [pair for pair in trailers if pair[0] not in STATUS]
@@ -354,7 +354,7 @@ def request_headers(method: bytes, path: bytes, host: bytes, headers: Pairs) -> 
 
 
 def response_head(upstream: ClientRequest) -> tuple[int, Pairs]:
-    """Return the status of a plain HTTP response, and its headers but the hop-by-hop ones."""
+    """Return the status of a plain HTTP response, and its headers except hop-by-hop ones."""
     headers = upstream.headers or []
     status = dict(headers).get(b":status", b"500")
     return int(status), [
@@ -363,7 +363,7 @@ def response_head(upstream: ClientRequest) -> tuple[int, Pairs]:
 
 
 def refuse(call: Call, code: Code, text: str) -> None:
-    """Respond to a call with an error of this process."""
+    """Respond to a call with an error that originates in this process."""
     if call.is_grpc:
         call.finish(code, text)
     else:

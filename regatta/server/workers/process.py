@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from regatta.server.auth.acl_file import AccessFile
 
 ORPHANED = 3  # exit code
-HEARTBEAT = b"serving\n"  # the heartbeat
+HEARTBEAT = b"serving\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,15 +64,15 @@ class WorkerConfig:
     cert_filename: str  # empty for no TLS
     key_filename: str
     ca_filename: str  # for clients' certificates; empty if none are required
-    required_names: tuple[str, str]  # allowed names in them, a RequiredNames
+    required_names: tuple[str, str]  # a RequiredNames for these certificates
     max_connection_age_s: float  # 0 for no limit
-    max_read_age_s: float  # for reads answered here; 0 for no limit
+    max_read_age_s: float  # for reads served here; 0 for no limit
     txn_operations_max: int
     connections_max: int  # of this process
     streams_max: int  # of a connection
     allowed_hosts: tuple[str, ...]  # host names that requests may have
-    access_filename: str  # of the access-control file; empty for none
-    token: str  # authenticates this process to the node if rights are checked
+    access_filename: str  # of the ACL file; empty for none
+    token: str  # authenticates this process to the node if permissions are checked
     memory_max_bytes: int  # for requests and responses of this process
     log_level: str
     dev_mode: bool
@@ -83,7 +83,7 @@ class WorkerConfig:
 
 
 def main() -> int:
-    """Serve until the node sends SIGTERM or ends."""
+    """Serve until the node sends SIGTERM or exits."""
     with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as stdin:
         config = WorkerConfig(**json.loads(stdin.readline()))
     set_memory_max(config.memory_max_bytes)
@@ -118,7 +118,7 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
     forwarder = CallForwarder(Path(config.node_socket), {path.encode() for path in config.methods})
     listener = await open_listener(config, handler, forwarder)
     gc.freeze()
-    log.debug("worker %d serves", config.number)
+    log.debug("worker %d is serving", config.number)
     tasks = [loop.create_task(send_heartbeats())]
     if rights is not None:
         tasks.append(loop.create_task(rights.watch()))
@@ -132,14 +132,14 @@ async def serve(config: WorkerConfig, log: logging.Logger) -> int:
 
 
 def read_rights(path: str) -> "AccessFile | None":
-    """Return the access-control file, or None without one.
+    """Return the ACL file, or None if there is none.
 
-    If it is invalid, nobody has rights in this process. Then all calls go to the node, which still
-    has the old rights.
+    If it is invalid, this process grants no permissions. All calls then go to the node, which still
+    has the previous permissions.
     """
     if not path:
         return None
-    # Imported here, since loading YAML takes long.
+    # Imported here, since YAML is slow to load.
     from regatta.server.auth.acl_file import AccessFile
 
     file = AccessFile(Path(path))
@@ -183,7 +183,7 @@ async def send_heartbeats() -> None:
 
 
 def exit_orphaned() -> None:
-    """End at once: the node is gone, and nobody could answer forwarded calls."""
+    """Exit immediately: the node is gone, so forwarded calls cannot be served."""
     os._exit(ORPHANED)
 
 

@@ -1,6 +1,6 @@
 """A connection from a reader process to the node, for the forwarded calls of one client.
 
-Each client has one of its own, so that the node applies its limits for connections to each client.
+Each client has its own, so that the node applies its per-connection limits to each client.
 It is opened for the first forwarded call.
 """
 
@@ -51,7 +51,7 @@ class Relay(Carrier):
                 self._connected(socket_path), limits.relay_connect_timeout_s
             )
             await self._loop.create_unix_connection(lambda: self, sock=connected)
-        except OSError:  # TimeoutError is one
+        except OSError:  # includes TimeoutError
             self.client.close()
 
     async def _connected(self, socket_path: Path) -> socket.socket:

@@ -1,7 +1,7 @@
 """Memory that a node shares with its reader processes.
 
-It belongs to a descriptor without a name, which the processes inherit, and exists as long as the
-node. The counts of a process that dies are kept, and its successor continues them.
+It is an anonymous file whose descriptor the processes inherit, and it exists as long as the node
+does. The counts of a process that dies are kept, and its successor continues them.
 """
 
 import mmap
@@ -17,7 +17,7 @@ LEADERS_BYTES = 2 << 20  # for terms and leaders of 32,768 groups
 DAMAGE_BYTES = 8 * SHARED_WORDS
 COUNTS_BYTES = 1024  # of each process
 COUNTS_BEGIN = LEADERS_BYTES + DAMAGE_BYTES
-METHOD_NUMBERS = 35  # 64-bit numbers of a NativeCalls
+METHOD_NUMBERS = 35  # 64-bit integers in a NativeCalls
 
 
 class SharedMemory:
@@ -56,6 +56,6 @@ class SharedMemory:
         return self._numbers[begin : begin + len(PATHS) * METHOD_NUMBERS]
 
     def calls(self, worker: int) -> dict[str, NativeCalls]:
-        """Return the counts of the calls that a process has answered, by the method's path."""
+        """Return the counts of the calls that a process has served, by method path."""
         counts = self.counts(worker)
         return {path: NativeCalls(counts[at * METHOD_NUMBERS :]) for at, path in enumerate(PATHS)}

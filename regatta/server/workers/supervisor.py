@@ -22,7 +22,7 @@ from regatta.server.workers.shared_memory import SharedMemory
 
 RESTART_PAUSE_S = (0.1, 5.0)  # first and longest pause before a restart; it doubles
 EXIT_TIMEOUT_S = 2.0  # for a process to exit after the grace period for its calls
-STABLE_S = 30.0  # after a longer run, the pause is the first one again
+STABLE_S = 30.0  # a process that has run longer resets the pause
 
 log = logging.getLogger("server.worker")
 
@@ -46,7 +46,7 @@ class Share:
         self._stand_ins: list[Acceptor] = []
 
     def stand_in(self, listener: Listener) -> None:
-        """Let the node accept connections here, while no process does."""
+        """Accept connections on these sockets in the node, while no reader process does."""
         self.state = State.STARTING
         if self._stand_ins:
             return
@@ -54,15 +54,15 @@ class Share:
             for bound in self.sockets:
                 self._stand_ins.append(listener.accept(bound.dup()))
         except OSError as error:
-            log.warning("the node can't stand in for worker %d: %s", self.number, error.strerror)
+            log.warning("the node cannot stand in for worker %d: %s", self.number, error.strerror)
 
     def leave_to_process(self) -> None:
-        """Let only the process accept connections from now on."""
+        """Leave accepting connections to the reader process from now on."""
         self.state = State.SERVING
         self.stop_accepting()
 
     def stop_accepting(self) -> None:
-        """Let the node accept no more connections here; it keeps those that it has."""
+        """Stop accepting connections in the node, which keeps those that it already has."""
         for server in self._stand_ins:
             server.close()
         self._stand_ins = []
@@ -74,7 +74,7 @@ class Share:
             bound.close()
 
     def give_up(self) -> None:
-        """Start this process no more."""
+        """Stop restarting this process."""
         self.state = State.GIVEN_UP
         self.close()
 
@@ -90,9 +90,9 @@ class WorkerSupervisor:
         ports: tuple[Listener, Listener],
         on_death: Callable[[], object],
     ) -> None:
-        """*config* has the settings of all processes, but for number and *sockets*, which differ.
+        """*config* has the settings of all processes, except for their number and *sockets*.
 
-        *ports* are the clients' port of the node, and its port for forwarded calls. *on_death* is
+        *ports* are the node's API port, and its port for forwarded calls. *on_death* is
         called when a process has died, since it may have left an LMDB reader slot behind.
         """
         self._config = config
@@ -105,7 +105,7 @@ class WorkerSupervisor:
 
     @property
     def calls(self) -> list[dict[str, NativeCalls]]:
-        """Return the counts of the calls that each process has answered, by the method's path."""
+        """Return the counts of the calls that each process has served, by method path."""
         return [self._memory.calls(share.number) for share in self._shares]
 
     @property
@@ -116,11 +116,11 @@ class WorkerSupervisor:
 
     @property
     def notice(self) -> str:
-        """Return how many processes were given up, in one line, or "" if none were."""
+        """Return a line that says how many processes are no longer restarted, or ""."""
         given_up = self.counts[State.GIVEN_UP.value]
         if not given_up:
             return ""
-        return f"{given_up} of {len(self._shares)} reader processes were given up: see the log"
+        return f"{given_up} of {len(self._shares)} reader processes failed to start: see the log"
 
     def start(self) -> None:
         """Start all processes, and restart those that die."""
@@ -128,7 +128,7 @@ class WorkerSupervisor:
             self._monitors.append(asyncio.create_task(self._monitor(share)))
 
     async def stop(self, grace_s: float) -> None:
-        """Let all processes finish their calls in flight, and end them."""
+        """Stop all processes, after letting them finish their calls in flight."""
         self._stopping.set()
         self._signal(signal.SIGTERM)
         # This refuses connections that nobody has accepted, so that their clients don't wait.
@@ -160,14 +160,14 @@ class WorkerSupervisor:
             if failed_starts >= limits.worker_start_failures_max:
                 share.give_up()
                 log.error(
-                    "worker %d %s: given up after %d starts that failed. The node and its other "
-                    "reader processes serve on; start it anew once the cause is gone.",
+                    "worker %d %s: giving up after %d failed starts. The node and its other reader "
+                    "processes keep serving; restart the node once the cause is fixed.",
                     *(share.number, end, failed_starts),
                 )
                 return
             if loop.time() - begun_s > STABLE_S:
                 wait_s = RESTART_PAUSE_S[0]
-            log.warning("worker %d %s; starting it again in %.1f s", share.number, end, wait_s)
+            log.warning("worker %d %s; restarting it in %.1f s", share.number, end, wait_s)
             share.stand_in(self._listener)
             try:
                 await asyncio.wait_for(self._stopping.wait(), wait_s)
@@ -177,16 +177,16 @@ class WorkerSupervisor:
                 wait_s = min(2 * wait_s, RESTART_PAUSE_S[1])
 
     async def _run(self, share: Share) -> str:
-        """Run one process from its start to its end, and return how it ended, for the log."""
+        """Run one process until it exits, and return how it ended, for the log."""
         try:
             code = await self._run_process(share)
         except TimeoutError:
             if share.state is State.SERVING:
-                return "stood still and was ended"
-            return f"does not serve after {limits.worker_start_timeout_s:.0f} s"
+                return "stopped sending heartbeats and was killed"
+            return f"is not serving after {limits.worker_start_timeout_s:.0f} s"
         except OSError as error:
-            return f"can't be started: {error.strerror}"
-        return f"has died (signal {-code})" if code < 0 else f"has died (exit code {code})"
+            return f"cannot be started: {error.strerror}"
+        return f"died (signal {-code})" if code < 0 else f"died (exit code {code})"
 
     async def _run_process(self, share: Share) -> int:
         sockets = tuple(bound.fileno() for bound in share.sockets)

@@ -8,7 +8,7 @@ cdef int early_pings_max = bounds.early_pings_max
 
 cdef bint is_header_abuse(AbuseLimits *limits, const Stream *stream, bint is_new) noexcept nogil:
     limits.long_header_list_count += is_new
-    # With HPACK, a few bytes can stand for a long list, and take as long to process.
+    # With HPACK, a few bytes can expand to a long list, which takes correspondingly long.
     return (stream.header_list_bytes > header_list_abuse_bytes
             or limits.long_header_list_count > header_lists_refused_max)
 

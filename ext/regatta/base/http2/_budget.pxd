@@ -1,6 +1,6 @@
 """The memory of the requests and responses of all connections, and its limit.
 
-There is one budget in the process. Sessions update it once for each batch, not for each call.
+There is one budget per process. Sessions update it once per batch, not for each call.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint64_t
@@ -11,7 +11,7 @@ cdef struct Budget:
     size_t making               # responses that are being built, and requests waiting for memory
     size_t unsent               # complete responses that are not sent
     uint64_t evictions          # connections closed to free memory
-    uint64_t refusals           # calls refused for lack of memory
+    uint64_t refusals           # calls rejected for lack of memory
 
 cdef Budget *process_budget() noexcept nogil
 
@@ -20,12 +20,12 @@ cdef inline size_t budget_used(const Budget *budget) noexcept nogil:
 
 
 cdef inline bint budget_is_tight(const Budget *budget) noexcept nogil:
-    """Return whether three quarters are in use, so that connections that hold much must wait."""
+    """Return whether three quarters is in use, so that the largest users of memory must wait."""
     return budget_used(budget) >= budget.bytes_max - budget.bytes_max // 4
 
 
 cdef inline bint budget_is_spent(const Budget *budget) noexcept nogil:
-    """Return whether all is in use, so that connections that hold much are closed."""
+    """Return whether the budget is used up, so that the largest users of memory are closed."""
     return budget_used(budget) >= budget.bytes_max
 
 

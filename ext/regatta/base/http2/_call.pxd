@@ -1,4 +1,4 @@
-"""A call that Python answers."""
+"""A call that Python handles."""
 from regatta.base.http2._nghttp2_h cimport nghttp2_nv
 from regatta.base.http2._stream cimport Source, Stream
 from regatta.base.http2._streams cimport Streams
@@ -19,9 +19,9 @@ cdef class Call:
 
     cdef int put_head(self, int status, object headers) except -1
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1
-    # Return whether the output limit is reached; if so, call the listener when it is not.
+    # Return whether the output limit is reached; if so, the listener is called when that ends.
     cdef bint check_full(self) noexcept
-    # Count the call no longer towards busy_calls_max.
+    # Stop counting the call towards busy_calls_max.
     cdef void leave_busy(self) noexcept
     # Keep the final state of the stream, which is about to be freed.
     cdef void detach(self) noexcept

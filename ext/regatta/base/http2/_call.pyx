@@ -36,7 +36,7 @@ cdef size_t message_bytes_max = request_bytes_max
 
 @cython.final
 cdef class Call:
-    """A call that Python answers. The stub describes its members."""
+    """A call that Python handles. The stub describes its members."""
 
     @property
     def connection(self):
@@ -208,7 +208,7 @@ cdef class Call:
         if stream == NULL or stream.finished:
             return
         if compressed and stream.answer_coding == 0:
-            raise ValueError("the client has not said that it reads this encoding")
+            raise ValueError("the client does not accept this encoding")
         if not compressed:
             found = work_compress(&self.streams.work_limit, stream, &compressed_message)
             if found < 0:
@@ -218,7 +218,7 @@ cdef class Call:
             raise MemoryError
         self.streams.output_limit.unsent_bytes += PREFIX_BYTES + compressed_message.size
         count_memory(self.streams, stream)
-        # The headers say that messages may be compressed, and each message whether it is.
+        # The headers say that messages may be compressed; each message has its own flag.
         self.begin(begin_headers(stream.answer_coding), begin_count(stream, stream.answer_coding))
         self.streams.wake()
 
@@ -260,7 +260,7 @@ cdef class Call:
         return add_pairs(&self.stream.trailers, headers)
 
     cdef int begin(self, const nghttp2_nv *headers, size_t count) except -1:
-        """Send the headers unless that is done, and continue sending the response."""
+        """Send the headers unless they were sent already, and continue sending the response."""
         cdef Stream *stream = self.stream
         cdef bint with_data = stream.answer.size > 0 or not stream.finished
         cdef int failed

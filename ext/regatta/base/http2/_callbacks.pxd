@@ -48,7 +48,7 @@ cdef inline int on_frame_received(nghttp2_session *h2, const nghttp2_frame *fram
 
 cdef inline int on_invalid_frame(nghttp2_session *h2, const nghttp2_frame *frame, int error,
                                  void *streams) noexcept nogil:
-    # libnghttp2 would close the connection without naming the stream, which reset_overflown does.
+    # libnghttp2 would close the connection without naming the stream; reset_overflown names it.
     if (frame.hd.type != NGHTTP2_WINDOW_UPDATE or frame.hd.stream_id == 0
             or error != NGHTTP2_ERR_FLOW_CONTROL):
         return 0
@@ -119,7 +119,7 @@ cdef inline Py_ssize_t on_read(nghttp2_session *h2, int32_t stream_id, uint8_t *
 
 
 cdef inline void set_callbacks(nghttp2_session_callbacks *callbacks) noexcept nogil:
-    """Register all of these but on_block and on_read, which belong to a session and a response."""
+    """Register all callbacks except on_block and on_read, which are set per session or response."""
     nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers)
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header)
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data_chunk)

@@ -1,7 +1,7 @@
-"""The client's side of an HTTP/2 connection, with libnghttp2.
+"""The client side of an HTTP/2 connection, with libnghttp2.
 
-It has no socket and no clock, and does not know gRPC: bodies are bytes. Received bytes are buffered
-until they are taken, and the peer may send more after allow(). Data of requests waits here for the
+It has no socket and no clock, and is unaware of gRPC: bodies are bytes. Received bytes are buffered
+until they are taken, and the peer may send more after allow(). Request data waits here for the
 peer's window. All calls must come from one thread, with the GIL.
 """
 cimport cython
@@ -16,7 +16,7 @@ from regatta.base.wire._buffer cimport Buffer, buffer_append, buffer_free, buffe
 
 cdef enum:
     CONNECTION_WINDOW_BYTES = 1 << 20           # of untaken responses, for all requests together
-    HEADER_BLOCK_BYTES_MAX = 1 << 20            # the node has accepted these headers before
+    HEADER_BLOCK_BYTES_MAX = 1 << 20            # generous: forwarded headers were already checked
 
 cdef nghttp2_session_callbacks *CALLBACKS
 cdef nghttp2_option *OPTIONS
@@ -28,12 +28,12 @@ cdef class ClientRequest:
 
     cdef Client client          # None once the request is finished or dropped
     cdef int32_t id
-    cdef Buffer body            # data of the request that libnghttp2 has yet to send
-    cdef size_t sent_bytes      # how much of that is sent
+    cdef Buffer body            # request data that libnghttp2 has yet to send
+    cdef size_t sent_bytes      # how much of *body* has been sent
     cdef bint body_ended
     cdef Buffer answer          # received data that was not taken
     cdef size_t held            # bytes taken since the last allow()
-    cdef bint is_changed             # is in the client's list *changed*
+    cdef bint is_changed        # is in the client's list *changed*
     cdef readonly list headers, trailers
     cdef readonly bint ended, failed
     cdef public object listener
@@ -110,7 +110,7 @@ cdef class ClientRequest:
 
 @cython.final
 cdef class Client:
-    """The client's side of an HTTP/2 connection. The stub describes its members."""
+    """The client side of an HTTP/2 connection. The stub describes its members."""
 
     cdef nghttp2_session *h2    # NULL after close()
     cdef dict streams           # ClientRequest by stream id, until it is dropped

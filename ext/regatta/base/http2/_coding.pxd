@@ -19,11 +19,11 @@ cdef const char *CODINGS        # all supported ones, for grpc-accept-encoding
 
 cdef Coding coding_of(const uint8_t *name, size_t size) noexcept nogil
 cdef const char *coding_name(int coding) noexcept nogil
-# Return whether a value of grpc-accept-encoding has an encoding.
+# Return whether a grpc-accept-encoding value lists an encoding.
 cdef bint coding_is_listed(int coding, const uint8_t *names, size_t size) noexcept nogil
 
-# Return the cost of decompressing *size* bytes in the worst case, as a number of bytes that take as
-# long to read.
+# Return the worst-case cost of decompressing *size* bytes, as the number of uncompressed bytes that
+# would take as long to read.
 cdef size_t decompression_cost(int coding, size_t size) noexcept nogil
 
 # Decompress *message* into *target*. Returns 0, or the gRPC code of the error, and writes the

@@ -19,7 +19,7 @@ from regatta.base.wire._snappy cimport (
 
 cdef enum:
     # Limits for a zstd message, since each frame and each block takes time however short it is.
-    # Encoders write one frame, with a block for every 128 KiB or for each piece of their input.
+    # Encoders write one frame, with a block for every 128 KiB or for each chunk of their input.
     ZSTD_FRAMES_MAX = 16
     ZSTD_BLOCKS_MAX = 16384
     ZSTD_WINDOW_BYTES_MAX = 8 << 20
@@ -27,7 +27,7 @@ cdef enum:
     ROOM_KEPT_BYTES = 256 << 10
     GZIP_WINDOW_BITS = 31       # in zlib: gzip with the largest window
     LEVEL = 1                   # the fastest level of gzip and zstd
-    # A dozen bytes of gzip or zstd may be a block with tables of its own, which takes microseconds.
+    # A dozen bytes of gzip or zstd can be a block with its own tables, which takes microseconds.
     TABLES_SHARE = 32
 
 cdef uint32_t ZSTD_MAGIC = <uint32_t>0xFD2FB528
@@ -41,8 +41,8 @@ cdef size_t request_bytes_max = limits.request_bytes_max
 cdef int INTERNAL = Code.INTERNAL
 cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
 
-# The output buffer for zstd, whose size is the only way to limit the output. Allocated when first
-# used.
+# The output buffer for zstd, whose size is the only way to limit the output. Allocated on first
+# use.
 cdef object zstd_room = None
 
 
@@ -154,7 +154,7 @@ cdef int unzstd(object data, size_t bytes_max, Buffer *target, size_t *full_size
 
 
 cdef object room_for(size_t bytes_max):
-    """Return a buffer for the limit and one byte more; small ones are shared."""
+    """Return a buffer of *bytes_max* + 1 bytes; small buffers are shared."""
     global zstd_room
     if bytes_max > ROOM_KEPT_BYTES:
         return bytearray(bytes_max + 1)
@@ -164,7 +164,7 @@ cdef object room_for(size_t bytes_max):
 
 
 cdef bint zstd_is_costly(const uint8_t *data, size_t size) noexcept nogil:
-    """Return whether a message exceeds the limits for zstd. The library refuses malformed ones."""
+    """Return whether a message exceeds the limits for zstd. The library rejects malformed ones."""
     cdef const uint8_t *end = data + size
     cdef int frames = 0, blocks = 0
     cdef uint32_t magic
@@ -198,7 +198,7 @@ cdef inline uint32_t little_endian(const uint8_t *data) noexcept nogil:
 
 
 cdef uint64_t zstd_window(const uint8_t *head, const uint8_t *end) noexcept nogil:
-    """Return the window's size, or 0 if it is the content's, which the output buffer limits."""
+    """Return the window size; 0 if it equals the content size, which the output buffer limits."""
     cdef uint64_t base
     if head[0] >> 5 & 1:
         return 0
@@ -208,7 +208,7 @@ cdef uint64_t zstd_window(const uint8_t *head, const uint8_t *end) noexcept nogi
 
 cdef const uint8_t *zstd_skip_blocks(const uint8_t *head, const uint8_t *end,
                                      int *blocks) noexcept nogil:
-    """Count a frame's blocks. Returns the address behind them, or NULL if they are incomplete."""
+    """Count a frame's blocks. Returns the address after them, or NULL if they are incomplete."""
     cdef int single = head[0] >> 5 & 1, one = 1
     cdef int size_flag = head[0] >> 6, dictionary_flag = head[0] & 3
     cdef size_t head_bytes = 2 - single + (one << dictionary_flag >> 1)

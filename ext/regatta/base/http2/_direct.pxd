@@ -1,7 +1,7 @@
-"""Sends a message on a stream that waits for one, without libnghttp2's queue.
+"""Sends a message on an idle stream, bypassing libnghttp2's queue.
 
-A change of a table goes to each of its watchers, in a frame of its own. libnghttp2 takes 200 ns to
-find out what to send next. Here a frame is written at once behind the connection's other output.
+A table change is sent to each watcher in a separate frame. libnghttp2 takes 200 ns to decide what
+to send next. Here a frame is appended directly to the connection's other output.
 
 All functions are inline, to be compiled into the module that links libnghttp2.
 """
@@ -16,7 +16,7 @@ from regatta.base.wire._buffer cimport buffer_reserve
 
 cdef enum:
     FRAME_HEADER_BYTES = 9
-    READY_BYTES_MAX = 256 << 10     # above this, the client isn't reading: streams have time limits
+    READY_BYTES_MAX = 256 << 10     # then the client is not reading: use streams with time limits
 
 cdef extern from * nogil:
     """
@@ -58,17 +58,17 @@ cdef extern from * nogil:
     #define regatta_is_amid_headers(session) 0
     #endif
     """
-    # Take the windows that a DATA frame needs. Returns whether they have so much room.
+    # Consume the flow-control windows for a DATA frame. Returns whether they were large enough.
     bint take_window "regatta_take_window"(nghttp2_session *, int32_t, size_t)
-    # Free what libnghttp2 keeps to continue a response that waits for data. Returns False if it can't.
+    # Free libnghttp2's state for a response that is waiting for data. Returns False on failure.
     bint forget_data "regatta_forget_data"(nghttp2_session *, int32_t)
-    # Return whether a block of headers has been sent in part, so that no other frame may follow.
+    # Return whether a header block is partially sent, so that no other frame may follow.
     bint is_amid_headers "regatta_is_amid_headers"(nghttp2_session *)
 
 
 cdef inline bint send_direct(Streams streams, uint32_t id, const void *message,
                              size_t size) noexcept nogil:
-    """Send a message with its prefix on an idle stream. Returns False if it must take the ordinary way."""
+    """Send a prefixed message on an idle stream. Returns False if libnghttp2 must send it."""
     if (output_is_full(&streams.output_limit) or streams.ready.size > READY_BYTES_MAX
             or buffer_reserve(&streams.ready, max(
                 FRAME_HEADER_BYTES + size, 0 if streams.ready.size else streams.ready_bytes)) < 0

@@ -8,7 +8,7 @@ from regatta.base.http2._headers cimport add_status
 from regatta.base.wire._buffer cimport buffer_append
 
 cdef enum:
-    JSON_BYTES = 320            # for an error that has its text twice
+    JSON_BYTES = 320            # the body contains the error text twice
 
 cdef bytes BODY_TEXT = HTTP_FAULTS[413][1].encode()
 cdef const char *BODY_TOO_LARGE = BODY_TEXT

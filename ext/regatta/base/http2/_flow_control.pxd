@@ -1,7 +1,7 @@
 """Inbound flow control: grants the windows of streams, within the memory that a connection may use.
 
 Invariant: the received part of a stream's request and the open window together have at most
-WINDOW_BYTES plus the bytes that the stream has reserved of the connection's memory for large
+WINDOW_BYTES plus the bytes that the stream has reserved from the connection's memory for large
 requests.
 
 All functions are inline, to be compiled into the module that links libnghttp2. Those that return a
@@ -60,7 +60,7 @@ cdef inline bint flow_reserve(FlowControl *flow, nghttp2_session *h2, Stream *st
 
 
 cdef inline bint flow_grant(FlowControl *flow, nghttp2_session *h2) noexcept nogil:
-    """Grant free memory to the waiting streams, in their order."""
+    """Grant free memory to the waiting streams, in order."""
     cdef Stream *stream
     cdef size_t held, opened, wanted
     cdef bint is_due = False
@@ -73,7 +73,7 @@ cdef inline bint flow_grant(FlowControl *flow, nghttp2_session *h2) noexcept nog
             break
         if (flow.large_bytes_left + stream.reserved_bytes < flow.large_bytes_max
                 and budget_is_tight(process_budget())):
-            break                   # while memory is short, only one stream may have a reservation
+            break                   # under memory pressure, only one stream may have a reservation
         link_remove(&stream.window_wait)
         if wanted > held + opened:
             is_due = flow_reserve(flow, h2, stream, wanted - WINDOW_BYTES) or is_due

@@ -10,7 +10,7 @@ from regatta.base.http2._nghttp2_h cimport (
 cdef enum:
     PREFACE_BYTES = 24
     PRIORITY_BYTES = 5          # a PRIORITY frame's payload
-    DEPENDENCY_BYTES = 4        # the beginning of it
+    DEPENDENCY_BYTES = 4        # the first field of that payload
 
 
 cdef void frame_checks_init(FrameChecks *checks) noexcept nogil:
@@ -42,12 +42,12 @@ cdef const uint8_t *next_head(FrameChecks *checks, const uint8_t *data, size_t s
                               size_t *offset) noexcept nogil:
     """Read the next frame's header and set the bytes to skip after it; NULL if it is incomplete.
 
-    The header of a PRIORITY frame is returned with the stream dependency behind it.
+    The header of a PRIORITY frame is returned followed by the stream dependency.
     """
     cdef const uint8_t *head = data + offset[0]
     cdef size_t wanted = FRAME_HEADER_BYTES, part, length
     if checks.head_size == 0 and size - offset[0] >= FRAME_HEADER_BYTES and not is_priority(head):
-        # Nearly all frames' headers arrive in one piece.
+        # Nearly all frame headers arrive whole.
         offset[0] += FRAME_HEADER_BYTES
         checks.skipped = payload_bytes(head)
         return head
@@ -86,7 +86,7 @@ cdef int check_frame(FrameChecks *checks, const uint8_t *head) noexcept nogil:
 
 
 cdef inline bint is_priority(const uint8_t *head) noexcept nogil:
-    """Return whether it is a PRIORITY frame of the right size; libnghttp2 refuses others."""
+    """Return whether it is a PRIORITY frame of the right size; libnghttp2 rejects others."""
     return head[3] == NGHTTP2_PRIORITY and payload_bytes(head) == PRIORITY_BYTES
 
 

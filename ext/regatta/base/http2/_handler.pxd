@@ -1,4 +1,4 @@
-"""The interface between an HTTP/2 session and a native handler, which answers calls in C."""
+"""The interface between an HTTP/2 session and a native handler, which serves calls in C."""
 from cpython.object cimport PyObject
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 
@@ -8,13 +8,13 @@ from regatta.base.wire._buffer cimport Buffer
 cdef enum:
     ERROR = 0                   # an exception was raised and logged; handlers must not return this
     FALLBACK = 1                # the call goes to the Python router
-    ANSWERED = 2                # answered: Reply is filled in
-    PENDING = 3                 # answer_pending of Reply.streams will answer it later
+    ANSWERED = 2                # the response is in Reply
+    PENDING = 3                 # answer_pending of Reply.streams will send the response later
     BATCHED = 4                 # on_batched must be called at the end of the input batch
 
-cdef struct Caller:             # a client's rights, cached by a handler; initially zero
+cdef struct Caller:             # a client's permissions, cached by a handler; initially zero
     Buffer authorization        # the header for which they were looked up
-    uint64_t version            # version of the rights, 0 for none
+    uint64_t version            # version of the permissions, 0 for none
     void *rights                # borrowed from the handler
 
 cdef struct Reply:              # a unary response; the session owns the memory
@@ -22,8 +22,8 @@ cdef struct Reply:              # a unary response; the session owns the memory
     size_t size                 # its size
     size_t capacity             # bytes allocated; grow with reply_reserve only
     int status                  # gRPC code, 0 for OK; if not 0, data is ignored
-    const char *message         # grpc-message when status is not 0, borrowed until on_call has returned
-    size_t batch_index                # set by the handler for a batched call, and passed to on_batched
+    const char *message         # grpc-message if status is not 0, borrowed until on_call returns
+    size_t batch_index          # set by the handler for a batched call, and passed to on_batched
     # For pending calls.
     PyObject *streams           # the call's Streams, borrowed: keep a reference
     Stream *stream              # for answer_pending
@@ -35,22 +35,22 @@ cdef struct Reply:              # a unary response; the session owns the memory
     # when the stream closes. The handler must set stream.slot to NULL before it frees that pointer.
     Stream **slot
 
-# Let a handler write directly into the buffer of a stream's response, which must have room for a
-# prefix; and end that.
+# Begin and end a handler's direct writes into the response buffer of a stream, which must have
+# space for a prefix.
 cdef void reply_begin(Reply *reply, PyObject *streams, Stream *stream) noexcept nogil
 cdef void reply_end(const Reply *reply) noexcept nogil
-# Increase the memory to *capacity* bytes. Returns -1 if there is no memory, else 0.
+# Grow the buffer to *capacity* bytes. Returns -1 if there is no memory, else 0.
 cdef int reply_reserve(Reply *reply, size_t capacity) noexcept nogil
 
-# Move the reply's memory to *buffer*, so that functions can append to it; and back, with the
-# appended data.
+# reply_lend moves the reply's memory to *buffer*, so that functions can append to it.
+# reply_take_back moves it back, with the appended data.
 cdef void reply_lend(const Reply *reply, Buffer *buffer) noexcept nogil
 cdef void reply_take_back(Reply *reply, const Buffer *buffer) noexcept nogil
 # Free the memory of a large response, if the handler declines the call after all.
 cdef void reply_shrink(Reply *reply) noexcept nogil
 
 cdef class NativeHandler:
-    # Return whether on_call may answer calls of this path. Called once the headers are received.
+    # Return whether on_call may serve calls of this path. Called once the headers are received.
     # Only such calls wait until their message is complete; all others go to the Python router at
     # once.
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil

@@ -56,7 +56,7 @@ cdef void reply_shrink(Reply *reply) noexcept nogil:
 
 
 cdef class NativeHandler:
-    """A handler that declines all calls; subclasses answer some. The .pxd describes its methods."""
+    """A handler that declines all calls; subclasses serve some. The .pxd describes its methods."""
 
     cdef bint wants(self, const char *path, size_t path_size) noexcept nogil:
         return False

@@ -1,6 +1,6 @@
 """Lists of name and value pairs, each kept in one buffer.
 
-A pair is two 32-bit sizes in the machine's order, then the bytes of the name and of the value.
+A pair is two 32-bit sizes in native byte order, then the bytes of the name and of the value.
 """
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcpy

@@ -12,13 +12,13 @@ cdef enum:
 # Fill in a header. *name* must be static.
 cdef void set_header(nghttp2_nv *header, const char *name, const void *value, size_t value_size,
                      bint value_is_static) noexcept nogil
-# Return the headers of a gRPC response with compressed messages or others, and their number.
+# Return the headers of a gRPC response in the given encoding; begin_count returns their number.
 # Clients that compress their requests also get grpc-accept-encoding.
 cdef const nghttp2_nv *begin_headers(int coding) noexcept nogil
 cdef inline size_t begin_count(const Stream *stream, int coding) noexcept nogil:
     return 2 if stream.coding == 0 else 4 if coding else 3
 
-# Return the one trailer of a successful gRPC response.
+# Return the only trailer of a successful gRPC response.
 cdef const nghttp2_nv *ok_trailers() noexcept nogil
 
 # Fill in headers from pairs, at most ANSWER_HEADERS_MAX. Returns their number.
@@ -27,7 +27,7 @@ cdef size_t set_headers(nghttp2_nv *headers, const Buffer *pairs) noexcept nogil
 cdef int add_pairs(Buffer *pairs, object headers) except -1
 # Append grpc-status and, if there is a text, grpc-message. Returns -1 for no memory.
 cdef int add_status(Buffer *pairs, int code, const char *text, size_t size) noexcept nogil
-# Return (name, value) tuples of a request's headers, without pseudo headers.
+# Return (name, value) tuples of a request's headers, without pseudo-headers.
 cdef list list_headers(const Buffer *pairs)
 # Return the position of a header's value, with size 0 if there is none.
 cdef Span find_header(const Buffer *pairs, const char *wanted) noexcept nogil

@@ -19,7 +19,7 @@ cdef inline uint32_t bucket_of(uint64_t ns) noexcept nogil:
 
 
 cdef inline uint64_t bucket_begin_ns(uint32_t bucket) noexcept nogil:
-    """Return the least latency in a bucket; the next one begins where it ends."""
+    """Return the lowest latency in a bucket, which is also where the previous bucket ends."""
     if bucket < SUBBUCKETS:
         return bucket
     return <uint64_t>(SUBBUCKETS + bucket % SUBBUCKETS) << (bucket // SUBBUCKETS - 1)

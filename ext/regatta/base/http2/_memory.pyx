@@ -16,12 +16,12 @@ cdef extern from * nogil:
 cdef enum:
     STEP_BYTES = 32             # between the sizes of pooled blocks
     STEPS = 16                  # blocks above STEPS * STEP_BYTES are not pooled
-    POOLED_MAX = 1024           # blocks of each size, some 4 MiB in all
+    POOLED_MAX = 1024           # blocks of each size, about 4 MiB in total
     LARGE = STEPS + 1
 
 cdef struct Block:              # header of the memory for libnghttp2, aligned as by malloc
     size_t steps                # its size, in STEP_BYTES, or LARGE
-    Block *after                # while it is pooled
+    Block *after                # next in the free list, while it is pooled
 
 cdef struct FreeList:
     Block *first

@@ -3,11 +3,11 @@ from libc.stddef cimport size_t
 
 cdef struct OutputLimit:
     size_t unsent_bytes         # built responses that output() has not returned
-    size_t unsent_bytes_max     # present limit, at which further calls are postponed
+    size_t unsent_bytes_max     # current limit, at which further calls are postponed
     # The part of unsent_bytes that belongs to reset calls. It counts until the batch ends, since a
     # flood of calls and resets could otherwise allocate unlimited memory.
     size_t reset_bytes
-    size_t credit_bytes         # bytes that the peer has read lately, which raise the limit
+    size_t credit_bytes         # bytes that the peer has read recently, which raise the limit
     bint is_stalled             # the peer's windows were closed at the last output()
     bint has_blocked            # calls may wait for unsent_bytes to fall
     bint was_full               # the limit was reached, so that calls waited
@@ -20,7 +20,7 @@ cdef inline bint output_is_full(const OutputLimit *limit) noexcept nogil:
 
 
 cdef void output_limit_init(OutputLimit *limit) noexcept nogil
-# Set the present limit; *closed* says that the peer's window is closed.
+# Set the current limit; *closed* says that the peer's window is closed.
 cdef void output_limit_update(OutputLimit *limit, bint closed) noexcept nogil
 # Add *size* bytes that the peer has read.
 cdef void output_limit_credit(OutputLimit *limit, size_t size) noexcept nogil

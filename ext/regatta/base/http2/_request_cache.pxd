@@ -1,8 +1,8 @@
-"""Keeps the headers of a connection's last request, so that the same block is not decoded again.
+"""Caches the headers of a connection's last request, so that the same block is not decoded again.
 
-Most clients send the same bytes for each call. These mean the same as long as HPACK's table is the
-same, and a block is only kept if it has not changed the table itself. libnghttp2 has checked its
-headers, and makes all other checks for each request: see nghttp2-repeated.patch.
+Most clients send the same bytes for each call. They decode to the same headers while the HPACK
+table is unchanged, and a block is only cached if it has not changed the table itself. libnghttp2
+has validated its headers, and makes all other checks for each request: see nghttp2-repeated.patch.
 
 All functions are inline, to be compiled into the module that links libnghttp2.
 """
@@ -18,10 +18,10 @@ cdef enum:
     CACHED_BYTES_MAX = 2048     # of a block, and of its decoded headers
 
 cdef struct RequestCache:       # initially zero
-    Buffer block                # empty if nothing is kept
-    uint64_t table              # the state of HPACK's table for which it holds
-    uint32_t http_flags         # what libnghttp2 has found in it
-    Stream decoded              # only has headers
+    Buffer block                # empty if nothing is cached
+    uint64_t table              # the state of the HPACK table for which the block is valid
+    uint32_t http_flags         # libnghttp2's flags for the block
+    Stream decoded              # only its header fields are used
     # The block that is being decoded, borrowed from the input, and the state of the table before.
     const uint8_t *new_block
     size_t new_size
@@ -52,17 +52,17 @@ cdef extern from * nogil:
     #define regatta_inflater_table(session) 0
     #endif
     """
-    # Have a function asked before each block of a request that has arrived in one piece.
+    # Register a callback that runs before each request header block that has arrived whole.
     void set_recall "regatta_set_recall"(nghttp2_session *, RecallBlock)
     # Return a number that changes whenever the table for received headers does.
     uint64_t inflater_table "regatta_inflater_table"(nghttp2_session *)
-    # Return the flags of a request's headers, or 0 if libnghttp2 has noted more of them than that.
+    # Return the flags of a request's headers, or 0 if libnghttp2 keeps more state than the flags.
     uint32_t http_flags "regatta_http_flags"(nghttp2_session *, int32_t)
 
 
 cdef inline uint32_t cache_recall(RequestCache *cache, nghttp2_session *h2, Stream *stream,
                                   const uint8_t *block, size_t size) noexcept nogil:
-    """Give a stream the headers of a block that is kept, and return their flags; else 0."""
+    """Copy the cached headers to a stream and return their flags; return 0 on a cache miss."""
     cdef uint64_t table = inflater_table(h2)
     if (size > 0 and size == cache.block.size and table == cache.table
             and memcmp(block, cache.block.data, size) == 0
@@ -74,7 +74,7 @@ cdef inline uint32_t cache_recall(RequestCache *cache, nghttp2_session *h2, Stre
 
 cdef inline void cache_keep(RequestCache *cache, nghttp2_session *h2,
                             const Stream *stream) noexcept nogil:
-    """Keep the headers that a stream has just received, if their block may come again."""
+    """Cache the headers that a stream has just received, if their block can be reused."""
     if (cache.new_id != stream.id or cache.new_table != inflater_table(h2) or stream.headers_overflow
             or max(cache.new_size, stream.headers.size) > CACHED_BYTES_MAX):
         return
@@ -90,7 +90,7 @@ cdef inline void cache_free(RequestCache *cache) noexcept nogil:
 
 
 cdef inline int copy_headers(Stream *to, const Stream *source) noexcept nogil:
-    """Copy all that received headers set in a stream. Returns -1 if there is no memory."""
+    """Copy all stream fields that received headers set. Returns -1 if there is no memory."""
     to.headers.size = 0
     if buffer_append(&to.headers, source.headers.data, source.headers.size) < 0:
         return -1

@@ -6,7 +6,7 @@ cdef struct Fault:
     int code                        # gRPC code
     const char *text                # valid until the next check
 
-# Parse encoding and timeout of a gRPC call; *kind* is that of its content-type. Returns False and
+# Parse the encoding and timeout of a gRPC call; *kind* is its ContentKind. Returns False and
 # sets *fault* if the call is invalid.
 cdef bint check_grpc(Stream *stream, int kind, Fault *fault) noexcept nogil
 # Check a plain HTTP request. Returns 0, the HTTP status of an error, or 100 if the client waits for

@@ -28,7 +28,7 @@ cdef bint check_grpc(Stream *stream, int kind, Fault *fault) noexcept nogil:
     if kind == CONTENT_UNSUPPORTED:
         return fail(fault, 415, INVALID_ARGUMENT, b"unsupported gRPC content-type")
     if not stream_equals(stream, stream.method, b"POST"):
-        return fail(fault, 405, INTERNAL, b"gRPC calls are made with POST")
+        return fail(fault, 405, INTERNAL, b"gRPC calls must use POST")
     stream.coding = coding_of(stream_text(stream, stream.encoding), stream.encoding.size)
     if stream.coding == CODING_UNKNOWN:
         snprintf(coding_text, sizeof(coding_text),

@@ -1,4 +1,4 @@
-"""The server's side of an HTTP/2 connection, as used by the owner of the socket."""
+"""The server side of an HTTP/2 connection, as used by the owner of the socket."""
 from libc.stdint cimport uint8_t
 
 from regatta.base.http2._call cimport Call
@@ -9,7 +9,7 @@ cdef class Session:
     cdef object __weakref__
     cdef Streams streams
     cdef object on_call
-    cdef public object connection       # what the owner handles the connection's calls with, or None
+    cdef public object connection       # the owner's handler for this connection's calls, or None
     cdef int busy_calls_max             # if there is a scheduler
 
     # Process received bytes, which may cause output.

@@ -1,4 +1,4 @@
-"""The server's side of an HTTP/2 connection, without socket and clock.
+"""The server side of an HTTP/2 connection, without a socket or a clock.
 
 Streams implements the protocol. The session passes calls to Python, and spreads expensive work over
 iterations of the event loop.
@@ -43,7 +43,7 @@ cdef double CREDIT_S = 3.0          # without progress, after which the peer's c
 cdef bytes TIMEOUT_TEXT = (
     f"the request made no progress for {limits.request_idle_s_max:g} s".encode())
 cdef const char *NO_PROGRESS = TIMEOUT_TEXT
-cdef const char *NOT_READ = "the call has waited too long for others on its connection to be read"
+cdef const char *NOT_READ = "timed out waiting for other responses on this connection to be read"
 
 cdef Budget *budget = process_budget()
 
@@ -52,7 +52,7 @@ logger = logging.getLogger("server")
 
 @cython.final
 cdef class Session:
-    """The server's side of an HTTP/2 connection. The stub describes its members."""
+    """The server side of an HTTP/2 connection. The stub describes its members."""
 
     def __cinit__(self, NativeHandler handler, object on_call, object on_output,
                   uint32_t streams_max=STREAMS_MAX):
@@ -238,7 +238,7 @@ cdef class Session:
                 self.decompress_next()
 
     cdef void decompress_next(self) noexcept nogil:
-        """Let the first waiting call decompress its message, whatever the limit."""
+        """Let the first waiting call decompress its message, regardless of the limit."""
         cdef Link *waiting = &self.streams.decompress_wait
         cdef Stream *stream
         if not link_alone(waiting):
@@ -298,7 +298,7 @@ cdef class Session:
             if self.streams.serve(stream) < 0:
                 self.streams.broken = True
                 return
-            # Served at once, since their output counts for the limit before the next call.
+            # Serve them now, so that their output counts towards the limit before the next call.
             self.streams.serve_batched()
 
     cdef void notify_writable(self) noexcept nogil:

@@ -1,6 +1,6 @@
 """Writes the three frames of a short, successful response at once, without libnghttp2's queues.
 
-Its headers and its trailer are encoded once, and again when HPACK's table has changed.
+Its headers and its trailer are encoded once, and again when the HPACK table has changed.
 
 All functions are inline, to be compiled into the module that links libnghttp2.
 """
@@ -25,9 +25,9 @@ cdef struct Block:
     uint8_t[BLOCK_BYTES_MAX] data
 
 cdef struct AnswerBlocks:       # initially zero
-    const nghttp2_nv *headers   # that are encoded; NULL if the blocks can't be used again
+    const nghttp2_nv *headers   # the encoded headers; NULL if the blocks cannot be reused
     size_t header_count
-    uint64_t table              # the state of HPACK's table for which they hold
+    uint64_t table              # the state of the HPACK table for which the blocks are valid
     Block head, trailer
 
 cdef extern from * nogil:
@@ -68,7 +68,7 @@ cdef extern from * nogil:
     """
     # Return whether a frame may be written now: SETTINGS and PINGs go first.
     bint is_between_frames "regatta_is_between_frames"(nghttp2_session *)
-    # Take the windows for a whole response in one DATA frame. False if libnghttp2 must send it.
+    # Consume the windows for a whole response in one DATA frame. False if libnghttp2 must send it.
     bint take_answer "regatta_take_answer"(nghttp2_session *, int32_t, size_t)
     uint64_t deflater_table "regatta_deflater_table"(nghttp2_session *)
     Py_ssize_t deflate "regatta_deflate"(nghttp2_session *, uint8_t *, size_t, const nghttp2_nv *, size_t)
@@ -78,7 +78,7 @@ cdef extern from * nogil:
 
 cdef inline int encode_blocks(AnswerBlocks *blocks, nghttp2_session *h2, const nghttp2_nv *headers,
                               size_t count) noexcept nogil:
-    """Have the blocks for the next response, which must then be sent. Returns -1 if that fails."""
+    """Encode the blocks for the next response, which must then be sent. Returns -1 on failure."""
     cdef uint64_t table = deflater_table(h2)
     cdef Py_ssize_t head_size, trailer_size
     if blocks.headers == headers and blocks.header_count == count and blocks.table == table:
@@ -89,7 +89,7 @@ cdef inline int encode_blocks(AnswerBlocks *blocks, nghttp2_session *h2, const n
         blocks.headers = NULL
         return -1
     blocks.head.size, blocks.trailer.size = head_size, trailer_size
-    # Blocks that have changed the table would change the peer's once more.
+    # Blocks that changed the table cannot be reused: they would change the peer's table again.
     blocks.headers = headers if deflater_table(h2) == table else NULL
     blocks.header_count, blocks.table = count, table
     return 0
@@ -110,7 +110,7 @@ cdef inline int write_answer(Buffer *output, const AnswerBlocks *blocks,
 
 cdef inline void write_frame(Buffer *output, int kind, int flags, uint32_t id,
                              const void *payload, size_t size) noexcept nogil:
-    """Append a frame to a buffer that has room for it."""
+    """Append a frame to a buffer that has enough space for it."""
     cdef uint8_t *at = output.data + output.size
     at[0], at[1], at[2], at[3], at[4] = size >> 16 & 0xFF, size >> 8 & 0xFF, size & 0xFF, kind, flags
     at[5], at[6], at[7], at[8] = id >> 24, id >> 16 & 0xFF, id >> 8 & 0xFF, id & 0xFF

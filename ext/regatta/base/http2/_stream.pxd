@@ -26,22 +26,22 @@ cdef enum:
     FAULT_TEXT_BYTES = 96
 
 cdef struct Stream
-cdef struct Source              # base of what sends messages to streams that have no Call
+cdef struct Source              # base of objects that send messages to streams without a Call
 
 ctypedef void (*SourceEvent)(Source *source) noexcept nogil
 
 cdef struct Source:             # its functions must not call libnghttp2
     SourceEvent on_closed       # the stream is closed, and about to be freed
     SourceEvent on_sent         # all messages so far are sent
-    # The rest belongs to Streams, see attach. A stream is idle while it has nothing to send: then
-    # this is all that is left of it.
+    # The remaining fields belong to Streams, see attach. A stream is idle while it has nothing to
+    # send: its Stream is then freed, and only these fields remain.
     Stream *stream              # NULL while it is idle
     Link idle                   # in Streams.idle
     int32_t id
 
 cdef struct Stream:
-    # What a message to a waiting stream needs comes first, in as few lines of the processor's cache
-    # as possible. Invariant of the response: sent <= answer.size.
+    # The fields needed to send a message to a waiting stream come first, in as few cache lines as
+    # possible. Invariant of the response: sent <= answer.size.
     int32_t id
     bint data_deferred          # libnghttp2 waits for nghttp2_session_resume_data
     Buffer answer
@@ -56,10 +56,10 @@ cdef struct Stream:
     Link postponed
     Link answered               # in Streams.answered, if libnghttp2 has not been given the response
     Link window_wait            # in FlowControl.waiting, if it waits for memory for a large request
-    Link decompress_wait            # in Streams.decompress_wait, if a message waits to be decompressed
-    bint may_decompress             # may decompress in this iteration, whatever the limit
+    Link decompress_wait        # in Streams.decompress_wait, if a message waits to be decompressed
+    bint may_decompress         # may decompress in this iteration, regardless of the limit
     PyObject *call              # owned reference to the Call, or NULL
-    size_t batch_index                # Reply.batch_index of a batched call
+    size_t batch_index          # Reply.batch_index of a batched call
     Stream **slot               # the handler's pointer to the stream of a pending call
     bint grpc
     bint native                 # the native handler is called once the request is complete
@@ -69,9 +69,9 @@ cdef struct Stream:
     bint finished               # the response is complete
     bint closed                 # closed by libnghttp2
     bint headers_overflow
-    bint needs_check                # Python must check its origin, host or limit of age
+    bint needs_check            # Python must check its origin, host or maximum age
 
-    # The request's headers with pseudo headers, as pairs; the spans are positions in it.
+    # The request's headers and pseudo-headers, as pairs; the spans are positions in this buffer.
     Buffer headers
     size_t header_list_bytes    # as HTTP/2 counts them, with 32 bytes more for each
     Span method, path, authority, authorization
@@ -86,17 +86,17 @@ cdef struct Stream:
     size_t taken                # processed bytes
     size_t scanned              # gRPC: the beginning of the first incomplete message
     size_t partial_bytes        # gRPC: size of that message, 0 while its prefix is incomplete
-    uint32_t message_count      # gRPC: complete messages in all
+    uint32_t message_count      # gRPC: total number of complete messages
     size_t discarded_bytes      # received after the response was complete
-    size_t reserved_bytes       # reserved of the connection's memory for large requests
+    size_t reserved_bytes       # reserved from the connection's memory for large requests
 
     bint response_begun
     bint is_compressed          # the message of a native handler
-    bint data_forgotten         # libnghttp2 must be told anew where the response's data comes from
+    bint data_forgotten         # libnghttp2 needs the response's data provider again
     bint broken                 # the response can't be completed, so the stream must be reset
     Buffer trailers             # as pairs; empty for grpc-status 0
 
-    # Its memory, with the whole capacity of buffers, and its progress.
+    # Memory accounting, by the full capacity of buffers, and progress.
     size_t call_bytes           # estimated memory of its Python objects
     size_t counted_bytes        # its part of Streams.held_bytes
     size_t marked_bytes         # moved_bytes at the time marked_s
@@ -150,7 +150,7 @@ cdef inline int stream_header(Stream *stream, const uint8_t *name, size_t name_s
     elif (name_size == 10 and memcmp(name, b":authority", 10) == 0
             or name_size == 4 and memcmp(name, b"host", 4) == 0 and stream.authority.size == 0):
         stream.authority = span
-    # Headers that only browsers send, and one that makes a call wait, which native handlers can't.
+    # Headers that only browsers send, and one that makes a call wait, which needs Python.
     elif (name_size == 6 and memcmp(name, b"origin", 6) == 0
             or name_size == 14 and memcmp(name, b"sec-fetch-site", 14) == 0
             or name_size == 20 and memcmp(name, b"regatta-min-revision", 20) == 0):
@@ -175,7 +175,7 @@ cdef inline bint stream_next_is_compressed(const Stream *stream) noexcept nogil:
     return stream.taken < stream.scanned and stream.body.data[stream.taken] != 0
 # Drop headers that a native call does not need, if they take much memory.
 cdef void stream_slim(Stream *stream) noexcept nogil
-# Free the memory of the sent part of the response, if it is large.
+# Free the memory of the part of the response that was sent, if it is large.
 cdef void stream_compact(Stream *stream) noexcept nogil
 # Drop the taken part of the body.
 cdef void stream_trim(Stream *stream) noexcept nogil
@@ -189,6 +189,6 @@ cdef inline void stream_prefix(uint8_t *prefix, bint compressed, size_t size) no
     prefix[4] = <uint8_t>size
 
 
-# Append one message with its prefix to the answer. Returns -1 when there is no memory.
+# Append one message with its prefix to the response. Returns -1 when there is no memory.
 cdef int stream_answer(Stream *stream, bint compressed, const void *message,
                        size_t size) noexcept nogil

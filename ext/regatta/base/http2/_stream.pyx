@@ -17,10 +17,10 @@ from regatta.base.wire._buffer cimport (
 
 cdef enum:
     POOL_STREAMS_MAX = 2048
-    POOL_STREAMS_QUIET = 256    # that stay in the pool after streams_trim
+    POOL_STREAMS_QUIET = 256    # streams that stay in the pool after streams_trim
     SLIM_BYTES = 1024           # of headers that a native call may keep
     SLIM_HEADER_BYTES = 256     # of each of these headers
-    COMPACT_BYTES_MIN = 32768   # sent bytes of a response that are worth moving the rest
+    COMPACT_BYTES_MIN = 32768   # sent bytes of a response from which compacting it pays off
 
 cdef Stream *pool = NULL        # linked by live.owner
 cdef Py_ssize_t pooled_count = 0
@@ -33,7 +33,7 @@ def live_streams() -> int:
 
 
 def empty_pool() -> None:
-    """Free all streams in the pool, so that the next ones have no buffers of earlier calls."""
+    """Free all pooled streams, so that new streams inherit no buffers from earlier calls."""
     trim_to(0)
 
 
@@ -147,7 +147,7 @@ cdef int stream_fault(const Stream *stream, int scan, size_t message_bytes_max,
         snprintf(text, FAULT_TEXT_BYTES, "grpc: received message larger than max (%zu vs. %zu)",
                  stream.partial_bytes - PREFIX_BYTES, message_bytes_max)
         return RESOURCE_EXHAUSTED
-    snprintf(text, FAULT_TEXT_BYTES, "a message's flags are neither 0 nor 1")
+    snprintf(text, FAULT_TEXT_BYTES, "invalid message flags: must be 0 or 1")
     return INTERNAL
 
 
@@ -193,7 +193,7 @@ cdef void stream_slim(Stream *stream) noexcept nogil:
     stream.timeout.size = stream.content_length.size = stream.authority.size = 0
     while offset < full.size:
         offset = pairs_next(&full, offset, &name, &value)
-        # Of the pseudo headers, only ":authority" is kept here.
+        # Of the pseudo-headers, only ":authority" is kept here.
         if ((full.data[name.offset] != c":" or name.size == 10) and value.offset != kept_offset
                 and name.size + value.size <= SLIM_HEADER_BYTES
                 and stream.headers.size + name.size + value.size <= SLIM_BYTES):

@@ -1,4 +1,4 @@
-"""The streams of an HTTP/2 connection on the server's side."""
+"""The streams of an HTTP/2 connection on the server side."""
 from libc.stdint cimport int32_t, uint8_t, uint32_t
 
 from regatta.base.http2._abuse_limits cimport AbuseLimits
@@ -24,10 +24,10 @@ cdef class Streams:
     cdef bint input_closed              # no more input is processed; remaining output is sent
     cdef bint draining                  # the first GOAWAY is sent, without a last stream
     cdef bint drained                   # the final GOAWAY is sent, with the last stream
-    cdef bint broken                    # the connection can't be used any more
-    cdef size_t consumed_bytes          # of the connection's window, by the present input
-    cdef Buffer ready                   # frames that are sent before what libnghttp2 has
-    cdef size_t ready_bytes             # how many they had the last time
+    cdef bint broken                    # the connection is no longer usable
+    cdef size_t consumed_bytes          # of the connection's window, by the current input
+    cdef Buffer ready                   # frames that are sent before libnghttp2's output
+    cdef size_t ready_bytes             # size of *ready* when it was last taken
     cdef int32_t overflown_id           # a stream whose window the peer has made too large, or 0
     cdef RequestCache request_cache
     cdef AnswerBlocks answer_blocks
@@ -50,8 +50,8 @@ cdef class Streams:
     cdef Stream *incoming               # the stream whose headers are being received, or NULL
     cdef Py_ssize_t call_count
     cdef Py_ssize_t unanswered_count    # streams with a complete request
-    cdef int busy_calls                 # calls that Python is answering, without endless ones
-    cdef size_t held_bytes              # with the whole capacity of their buffers
+    cdef int busy_calls                 # calls that Python is handling, except long-lived streams
+    cdef size_t held_bytes              # counting the full capacity of their buffers
     cdef size_t budgeted_received, budgeted_unsent      # as counted in the process's budget
 
     # The client, and the handler.
@@ -109,7 +109,7 @@ cdef class Streams:
     cdef void update_window(self, Stream *stream) noexcept nogil
     # Open the windows of large requests that wait for memory.
     cdef void grant_windows(self) noexcept nogil
-    # Drop the request, since the response is complete, and ignore its rest.
+    # Drop the request, since the response is complete, and ignore any more of it.
     cdef void abandon_request(self, Stream *stream) noexcept nogil
 
     # Passing calls to the handler or to Python.
@@ -120,9 +120,9 @@ cdef class Streams:
     # stream must be open, and no input may be in progress. This sets the handler's slot to NULL.
     cdef void answer_pending(self, Stream *stream, const void *message, size_t size, int code,
                              const char *text) noexcept
-    # Give a stream without a Call a source, whose stream is idle when there is nothing to send.
+    # Attach a source to a stream without a Call; the stream goes idle when it has nothing to send.
     cdef void attach(self, Stream *stream, Source *source) noexcept nogil
-    # Take a stream from its source, and return it; NULL if there is no memory.
+    # Detach a stream from its source, and return it; NULL if there is no memory.
     cdef Stream *take_back(self, Source *source) noexcept nogil
     # Send messages, with their prefixes. Returns -1 if there is no memory. No input may be in
     # progress.
@@ -134,16 +134,16 @@ cdef class Streams:
     # Notify Python of a change of the stream, unless its call is postponed.
     cdef void notify(self, Stream *stream) noexcept nogil
 
-    # Call on_batched for batched calls; and end the batch.
+    # Call on_batched for batched calls; end_batch also ends the batch.
     cdef int serve_batched(self) noexcept nogil
     cdef int end_batch(self) noexcept nogil
 
-    # Responses, see also _answers. These return -1 if there is no memory.
+    # Responses, see also _responses. These return -1 if there is no memory.
     cdef int submit(self, Stream *stream, const nghttp2_nv *headers, size_t count,
                     bint with_data) noexcept nogil
-    # Have the complete, successful response of a native handler sent with the next output.
+    # Queue the complete, successful response of a native handler for the next output.
     cdef void submit_native(self, Stream *stream) noexcept nogil
-    # Add the first of these to the output, or leave it to libnghttp2.
+    # Add the first such response to the output, or leave it to libnghttp2.
     cdef int send_answered(self) noexcept nogil
     # Continue sending a response that has more data.
     cdef int resume_data(self, Stream *stream) noexcept nogil
@@ -155,7 +155,7 @@ cdef class Streams:
     cdef bint is_finished(self) noexcept nogil
     # Ask the peer to begin no more calls.
     cdef int start_drain(self) noexcept nogil
-    # Send the final GOAWAY, unless that is done; *text* is for the peer's log.
+    # Send the final GOAWAY, unless it was sent already; *text* is for the peer's log.
     cdef int send_goaway(self, uint32_t error_code, const char *text) noexcept nogil
     # Process no more input, and close the connection after a GOAWAY.
     cdef int end_connection(self, uint32_t error_code, const char *text) noexcept nogil

@@ -1,7 +1,7 @@
-"""The streams of an HTTP/2 connection on the server's side, with libnghttp2.
+"""The streams of an HTTP/2 connection on the server side, with libnghttp2.
 
 This module has no socket and no clock. Unary gRPC calls whose path the NativeHandler wants are
-answered in libnghttp2's callbacks, without Python objects. Streams of all other calls are put in
+served in libnghttp2's callbacks, without Python objects. Streams of all other calls are put in
 the list *changed*, and the session passes them to Python. All code runs with the GIL, on the thread
 that owns the session; `nogil` only makes Cython check that it uses no Python objects.
 """
@@ -49,9 +49,9 @@ cdef enum:
     HEADER_OVERHEAD_BYTES = 32                  # of each header, RFC 9113, 6.5.2
     RESETS_BURST = 20_000                       # legitimate clients may cancel thousands of calls
     RESETS_PER_S = 1_000
-    # Unanswered SETTINGS and PINGs. Each SETTINGS frame may change every stream.
+    # Unacknowledged SETTINGS and PINGs. Each SETTINGS frame may change every stream.
     ACKS_MAX = 100
-    IS_IDLE = 1                                 # in a stream's user data: it is the address of a Source
+    IS_IDLE = 1                                 # tags a stream's user data as a Source pointer
     IDLE_BYTES = 512                            # memory of an idle stream, including libnghttp2's
     NARROW_BYTES = 16384                        # smaller windows count as closed if much is unsent
 
@@ -63,9 +63,9 @@ cdef size_t large_bytes_max = limits.connection_large_bytes_max
 cdef size_t header_list_bytes_max = limits.header_list_bytes_max
 
 cdef const char *MEMORY_SPENT = (
-    "the memory for requests and answers is used up by others: try again later")
+    "the memory for requests and responses is used up by other clients: try again later")
 cdef const char *TOO_MUCH_RECEIVED = (
-    "too much of unfinished requests on this connection: complete some first, or open another")
+    "too much incomplete request data on this connection: finish some requests, or open another")
 
 # The result of collect_output() and its limit, shared by all connections, since they are only used
 # during a call.
@@ -204,7 +204,7 @@ cdef class Streams:
         return taken
 
     cdef bytes take_ready(self):
-        """Take the messages to idle streams."""
+        """Take the queued messages for idle streams."""
         cdef bytes taken = PyBytes_FromStringAndSize(<const char *>self.ready.data, self.ready.size)
         self.output_limit.unsent_bytes -= self.ready.size
         self.held_bytes -= self.ready.size
@@ -279,7 +279,7 @@ cdef class Streams:
         if stream_header(stream, name, name_size, value, value_size) < 0:
             return NGHTTP2_ERR_CALLBACK_FAILURE
         if name_size == 15 and memcmp(name, b"regatta-max-age", 15) == 0:
-            stream.needs_check = True       # this makes calls wait, which native handlers can't
+            stream.needs_check = True       # this makes a call wait, which needs Python
         return 0
 
     cdef int data_received(self, Stream *stream, bint last, const uint8_t *data,
@@ -326,7 +326,7 @@ cdef class Streams:
         elif frame.hd.type == NGHTTP2_WINDOW_UPDATE or frame.hd.type == NGHTTP2_SETTINGS:
             self.output_limit.window_updated = True
         elif frame.hd.type == NGHTTP2_PING and frame.hd.flags & NGHTTP2_FLAG_ACK:
-            # The peer has received the first GOAWAY, so no more calls are on their way.
+            # The peer has received the first GOAWAY, so no more calls are in transit.
             failed = self.send_goaway(NGHTTP2_NO_ERROR, b"")
         elif frame.hd.type == NGHTTP2_PING:
             self.abuse_limits.ping_count += 1
@@ -391,7 +391,7 @@ cdef class Streams:
     # -- received requests -----------------------------------------------------------------------
 
     cdef int request_begun(self, Stream *stream) noexcept nogil:
-        """Process complete headers: choose the handler or Python, or refuse the call."""
+        """Process complete headers: choose the handler or Python, or reject the call."""
         cdef int kind
         count_memory(self, stream)
         if stream.headers_overflow:
@@ -462,7 +462,7 @@ cdef class Streams:
             return nghttp2_submit_ping(self.h2, 0, NULL)
         if stream.grpc and stream.scanned < stream.body.size:
             return send_grpc_error(
-                self, stream, 200, INTERNAL, b"the request ended inside a message")
+                self, stream, 200, INTERNAL, b"the request ended in the middle of a message")
         if stream.native:
             if stream.message_count == 1:
                 return self.admit(stream)
@@ -577,7 +577,7 @@ cdef class Streams:
         stream_free(stream)
 
     cdef Stream *make_active(self, Source *source) noexcept nogil:
-        """Return the stream of a source, with a new state if it was idle; NULL if there is no memory."""
+        """Return a source's stream, allocating it if it was idle; NULL if there is no memory."""
         cdef Stream *stream = source.stream
         if stream != NULL:
             return stream
@@ -595,7 +595,7 @@ cdef class Streams:
         return stream
 
     cdef int idle_closed(self, int32_t stream_id) noexcept nogil:
-        """Tell the source of an idle stream that it is closed, if it is one."""
+        """If the stream is idle, notify its source that it is closed."""
         cdef size_t found = <size_t>nghttp2_session_get_stream_user_data(self.h2, stream_id)
         return self.forget_idle(<Source *>(found - IS_IDLE)) if found & IS_IDLE else 0
 
@@ -688,8 +688,8 @@ cdef class Streams:
 
     cdef int start_drain(self) noexcept nogil:
         # The first GOAWAY asks the peer to use another connection. The final one names the last
-        # accepted call. It is sent when the PING is acknowledged, since then no more calls are on
-        # their way.
+        # accepted call. It is sent when the PING is acknowledged, since then no more calls are in
+        # transit.
         self.draining = self.output_due = True
         if nghttp2_submit_shutdown_notice(self.h2):
             return -1

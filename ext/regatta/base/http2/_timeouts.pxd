@@ -12,7 +12,7 @@ cdef enum Timeout:
     IN_TIME = 0
     REQUEST_TIMEOUT = 1         # the peer does not continue its request
     ANSWER_TIMEOUT = 2          # the peer does not read the response
-    QUEUE_TIMEOUT = 3           # the call waits for others, whose responses the peer does not read
+    QUEUE_TIMEOUT = 3           # the call waits for other calls, whose responses are not read
 
 cdef struct Progress:           # of a connection; initially zero
     size_t moved_bytes          # bytes of requests received and of responses sent

@@ -8,7 +8,7 @@ cdef enum:
 
 # Return the body's content-length, at most just over the limit; 0 if there is none.
 cdef size_t content_length(const Stream *stream) noexcept nogil
-# Return how many bytes of its request the stream should be able to hold in all; it holds *held*
+# Return the total number of request bytes that the stream should be able to hold; it holds *held*
 # now.
 cdef size_t wanted_bytes(const Stream *stream, size_t held) noexcept nogil
 # Return whether the open window is too small for the rest of the incomplete message.

@@ -1,6 +1,6 @@
 """Limits the bytes that are decompressed and compressed in one iteration of the event loop.
 
-Further messages wait for a later iteration, so that other connections are served between.
+Further messages wait for a later iteration, so that other connections are served in between.
 """
 from libc.stddef cimport size_t
 
@@ -13,7 +13,7 @@ cdef enum:
     NATIVE_UNPACKED_BYTES_MAX = 256 << 10   # Python decompresses larger ones in a thread
 
 cdef struct SharedWork:             # of all sessions of a server, for one iteration
-    size_t unpacked_bytes           # of requests, without small ones
+    size_t unpacked_bytes           # of requests, excluding small ones
     size_t packed_bytes             # of responses, before compression
     Py_ssize_t waiting_count        # sessions with postponed requests
 
@@ -27,9 +27,9 @@ cdef struct WorkLimit:              # of one session; initially zero
 cdef bint work_must_wait(const WorkLimit *limit, const Stream *stream) noexcept nogil
 # Count the bytes of a request that is being read.
 cdef void work_count(WorkLimit *limit, size_t size) noexcept nogil
-# Decompress a message into memory that is valid until drop_decompressed. Returns 0, or the gRPC code of
-# an error, with *message* unchanged and the reason in *text*, which has UNPACK_TEXT_BYTES. The code
-# is RESOURCE_EXHAUSTED for more than *bytes_max* bytes.
+# Decompress a message into memory that is valid until drop_decompressed. Returns 0, or the gRPC
+# code of an error, with *message* unchanged and the reason in *text*, which has UNPACK_TEXT_BYTES.
+# The code is RESOURCE_EXHAUSTED for more than *bytes_max* bytes.
 cdef int work_decompress(WorkLimit *limit, const Stream *stream, Message *message, size_t bytes_max,
                          char *text) noexcept nogil
 cdef void drop_decompressed() noexcept nogil

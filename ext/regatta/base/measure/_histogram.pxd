@@ -13,7 +13,7 @@ cdef inline int64_t now_ns() noexcept nogil:
     return <int64_t>at.tv_sec * 1_000_000_000 + at.tv_nsec
 
 cdef class Histogram:
-    cdef readonly tuple bounds_s            # upper bounds in rising order
+    cdef readonly tuple bounds_s            # upper bounds in ascending order
     cdef int64_t[BOUNDS_MAX] bounds_ns
     cdef int bound_count
     cdef uint64_t *counts                   # by bucket; at TOTAL the sum of all in ns

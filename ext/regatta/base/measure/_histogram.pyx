@@ -10,7 +10,7 @@ cdef class Histogram:
         self.counts = self.own
         if memory is not None:
             if memory.shape[0] < HISTOGRAM_NUMBERS:
-                raise ValueError(f"a histogram takes {HISTOGRAM_NUMBERS} numbers")
+                raise ValueError(f"a histogram needs {HISTOGRAM_NUMBERS} numbers")
             self.memory, self.counts = memory.base, &memory[0]
         if len(bounds_s) > BOUNDS_MAX:
             raise ValueError(f"at most {BOUNDS_MAX} bounds, got {len(bounds_s)}")

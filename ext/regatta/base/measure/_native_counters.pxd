@@ -1,4 +1,4 @@
-"""Counts of the calls of one method that a native handler has answered."""
+"""Counts of the calls of one method that a native handler has served."""
 from libc.stdint cimport int64_t, uint64_t
 
 from regatta.base.measure._histogram cimport HISTOGRAM_NUMBERS, Histogram
@@ -18,7 +18,7 @@ cdef class NativeCalls:
 
     # Count a call of the current batch that ended with *code*.
     cdef void count(self, int code) noexcept nogil
-    # Count the beginning of a call that is answered after its batch, and its end after
+    # Count the beginning of a call that completes after its batch, and its end after
     # *duration_ns*.
     cdef void begin_pending(self) noexcept nogil
     cdef void end_pending(self, int code, int64_t duration_ns) noexcept nogil

@@ -16,7 +16,7 @@ cdef class NativeCalls:
             self.times = Histogram(call_bounds_s)
             return
         if memory.shape[0] < NATIVE_CALLS_NUMBERS:
-            raise ValueError(f"the counts of a method take {NATIVE_CALLS_NUMBERS} numbers")
+            raise ValueError(f"the counts of a method need {NATIVE_CALLS_NUMBERS} numbers")
         self.memory, self.ended = memory.base, &memory[0]
         self.times = Histogram(call_bounds_s, memory[CODE_COUNT:])
 

@@ -1,4 +1,4 @@
-"""Linux's timerfd, a descriptor that becomes readable at a set time. Python has it from 3.13 on."""
+"""Linux's timerfd, a descriptor that becomes readable at a set time. Python has it since 3.13."""
 from libc.errno cimport errno
 from posix.time cimport itimerspec
 

@@ -23,7 +23,7 @@ cdef extern from "Python.h":
 
 cdef enum:
     INPUT_BYTES = 128 * 1024
-    FIRST_LINE_BYTES_MAX = 8192  # aiohttp refuses longer ones
+    FIRST_LINE_BYTES_MAX = 8192  # aiohttp rejects longer ones
     TLS_HANDSHAKE = 22          # the first byte of a TLS record with a handshake
     OUTPUT_BYTES = 256 * 1024   # of one write
     ITERATION_OUTPUT_BYTES = 2 << 20  # sent before other connections get a turn
@@ -56,12 +56,12 @@ cdef class Connection(Swept):
     cdef readonly object peer   # identity of the client, None until it is known
     cdef readonly object slot   # of the connection limit
     cdef readonly double used_s  # when the peer last sent something
-    cdef object on_disconnect            # called when the connection is lost, or None
+    cdef object on_disconnect   # called when the connection is lost, or None
     cdef Session session        # for HTTP/2, once the protocol is known
     cdef object http1           # for HTTP/1.1, once the protocol is known
     cdef object draining        # task that waits for the last response over HTTP/1.1
     cdef object first_bytes_timer  # closes the connection if the peer sends nothing
-    cdef object timer           # timeout for the peer's answer to the drain or the close, or None
+    cdef object timer           # timeout for the peer to acknowledge the drain or close, or None
     cdef bint has_received      # the peer has sent something
     cdef bint is_closing        # all data was sent, and the peer has to close
     cdef bytes first_bytes      # buffered while the protocol is unknown
@@ -272,7 +272,7 @@ cdef class Connection(Swept):
     # -- internal --------------------------------------------------------------------------------
 
     cdef object detect_protocol(self, bytes data):
-        """Detect the protocol from the first bytes, which may come in pieces, and pass them on."""
+        """Detect the protocol from the first bytes, which may be fragmented, and pass them on."""
         cdef bytes first_bytes = self.first_bytes + data
         cdef bytes line = first_bytes.lstrip(b"\r\n")
         self.first_bytes = b""

@@ -28,7 +28,7 @@ cdef class Sweeper:
     cdef bint evicting
     cdef Py_ssize_t unlogged_count      # connections closed since the last log line
     cdef double logged_s                # time of that line; 0.0 before the first
-    cdef size_t peak_bytes              # most memory in use since trim_memory() last returned some
+    cdef size_t peak_bytes              # peak memory use since trim_memory() last released memory
 
     cdef int trim_memory(self) except -1
     # Check the connection from now on, until all its calls are finished.

@@ -15,9 +15,9 @@ cdef enum:
     TRIMMED_BYTES_MIN = 32 << 20        # less free memory is not worth a call of malloc_trim
 
 cdef double interval_s = limits.sweep_interval_s
-cdef double PIECE_S = 0.01              # between the pieces of one round
+cdef double PIECE_S = 0.01              # between the slices of one round
 cdef double LOG_INTERVAL_S = 10.0       # between log lines about closed connections
-cdef double STUCK_S = 3.0               # connections without progress for so long are closed first
+cdef double STUCK_S = 3.0               # connections stalled for this long are closed first
 cdef Py_ssize_t streams_max = limits.sweep_streams_max
 cdef size_t evicted_bytes_min = limits.evicted_bytes_min
 
@@ -103,7 +103,7 @@ cdef class Sweeper:
             return 0
         self.peak_bytes = used
         streams_trim()
-        # In a thread, since returning gigabytes takes long.
+        # In a thread, since releasing gigabytes is slow.
         self.loop.run_in_executor(None, return_memory)
         return 0
 
@@ -142,6 +142,6 @@ cdef class Sweeper:
             budget.evictions += 1
             self.unlogged_count += 1
         if self.unlogged_count and (self.logged_s == 0.0 or now - self.logged_s >= LOG_INTERVAL_S):
-            logger.warning("memory for requests and answers is used up: %d connections that held "
-                           "most and moved least were ended", self.unlogged_count)
+            logger.warning("memory for requests and responses is used up: closed %d connections "
+                           "with the most memory and the least progress", self.unlogged_count)
             self.logged_s, self.unlogged_count = now, 0

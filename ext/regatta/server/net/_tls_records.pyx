@@ -1,7 +1,7 @@
 """Passes OpenSSL a few TLS records at a time, and closes connections that send many without data.
 
 OpenSSL decrypts all of its input until it finds data. Records without data, such as key updates,
-take it up to 30 us each, and a record may have a single byte.
+take up to 30 us each, and a record can be as short as one byte.
 """
 import ssl
 
@@ -32,10 +32,10 @@ cdef class PacedTls:
     cdef bint is_single         # the input is exactly one record
     cdef size_t missing         # bytes missing at the end of the last record in the input
     cdef Py_ssize_t left_count  # records that this iteration may still process
-    cdef size_t count           # of all records
+    cdef size_t count           # total number of records
     cdef size_t idle_count      # records without data
     cdef public object on_more
-    cdef readonly object write  # the C method behind ssl.SSLObject.write()
+    cdef readonly object write  # the C method that ssl.SSLObject.write() wraps
 
     @staticmethod
     def _create(object arrived, object outgoing, **options):
@@ -98,7 +98,7 @@ cdef class PacedTls:
         """Stop reading until the next iteration; *closing* means that further data is discarded."""
         if closing:
             if self.left_count < -DISCARDED_MAX:
-                raise ssl.SSLError("too many records after the end")
+                raise ssl.SSLError("too many records after the connection was closed")
         elif self.on_more is not None:
             self.left_count = ITERATION_RECORDS_MAX
             self.on_more()
