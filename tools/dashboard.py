@@ -1,4 +1,4 @@
-"""Prints regatta.json, the dashboard for Grafana: `make dashboard`."""
+"""Prints regatta.json, the Grafana dashboard: `make dashboard`."""
 
 import itertools
 import json
@@ -11,7 +11,7 @@ SOURCE = {"type": "prometheus", "uid": "${source}"}
 
 
 class Panel(NamedTuple):
-    """A graph: its title, its unit as Grafana calls it, and its lines' queries by their legend."""
+    """A graph: its title, its Grafana unit, and the query of each line, keyed by legend."""
 
     title: str
     unit: str
@@ -19,34 +19,34 @@ class Panel(NamedTuple):
 
 
 def value(name: str, by: str = "instance", more: str = "") -> str:
-    """Return the query of a gauge, added up by some labels."""
+    """Return the query for a gauge, summed by the given labels."""
     return f"sum by ({by}) ({name}{{{CHOSEN}{more}}})"
 
 
 def rate(name: str, by: str = "instance", more: str = "") -> str:
-    """Return the query of what a counter grows in a second."""
+    """Return the query for the per-second rate of a counter."""
     return f"sum by ({by}) (rate({name}{{{CHOSEN}{more}}}[$__rate_interval]))"
 
 
 def quantile(share: float, name: str, by: str = "instance", more: str = "") -> str:
-    """Return the query of a quantile of a histogram."""
+    """Return the query for a quantile of a histogram."""
     return f"histogram_quantile({share}, {rate(f'{name}_bucket', f'{by}, le', more)})"
 
 
 def by_method(share: float) -> str:
-    """Return the query of how long calls take."""
+    """Return the query for a latency quantile of each unary method."""
     return quantile(share, "grpc_server_handling_seconds", "grpc_method", ',grpc_type="unary"')
 
 
 ROWS = {
-    "Calls": [
+    "Requests": [
         Panel(
-            "Calls",
+            "gRPC requests",
             "reqps",
             {"{{grpc_method}}": rate("grpc_server_handled_total", "grpc_method") + " > 0"},
         ),
         Panel(
-            "Calls that fail",
+            "Failed gRPC requests",
             "reqps",
             {
                 "{{grpc_method}} {{grpc_code}}": rate(
@@ -58,14 +58,14 @@ ROWS = {
             },
         ),
         Panel(
-            "REST",
+            "REST requests",
             "reqps",
             {"{{path}} {{code}}": rate("regatta_rest_requests_total", "path, code") + " > 0"},
         ),
-        Panel("Half of the calls take less", "s", {"{{grpc_method}}": by_method(0.5)}),
-        Panel("99 of 100 calls take less", "s", {"{{grpc_method}}": by_method(0.99)}),
+        Panel("Median latency", "s", {"{{grpc_method}}": by_method(0.5)}),
+        Panel("Latency, 99th percentile", "s", {"{{grpc_method}}": by_method(0.99)}),
         Panel(
-            "Event loop held, 99th percentile",
+            "Event loop delay, 99th percentile",
             "s",
             {"{{instance}}": quantile(0.99, "regatta_event_loop_held_seconds")},
         ),
@@ -80,7 +80,7 @@ ROWS = {
             },
         ),
         Panel(
-            "Memory of requests and answers",
+            "Request and response memory",
             "bytes",
             {
                 "{{instance}}": value("regatta_api_memory_bytes"),
@@ -88,18 +88,18 @@ ROWS = {
             },
         ),
         Panel(
-            "Turned away",
+            "Rejected connections and requests",
             "cps",
             {
-                "connections, too many": rate("regatta_api_connections_shut_out_total", "job"),
-                "connections, no memory": rate("regatta_api_memory_evictions_total", "job"),
-                "calls, no memory": rate("regatta_api_memory_refusals_total", "job"),
+                "connections, over limit": rate("regatta_api_connections_shut_out_total", "job"),
+                "connections, out of memory": rate("regatta_api_memory_evictions_total", "job"),
+                "requests, out of memory": rate("regatta_api_memory_refusals_total", "job"),
             },
         ),
     ],
     "Cluster": [
         Panel(
-            "Tables that are led, as each node sees it",
+            "Tables with a leader, as seen by each node",
             "none",
             {"{{instance}}": value("dragonboat_raftnode_has_leader")},
         ),
@@ -109,7 +109,7 @@ ROWS = {
             {
                 "{{role}}": f"max by (role) (regatta_members{{{CHOSEN}}})",
                 "ready": value("regatta_ready", "job"),
-                "reached by {{instance}}": value("dragonboat_transport_message_connections"),
+                "peers of {{instance}}": value("dragonboat_transport_message_connections"),
                 "unfinished tables of node {{member}}": "max by (member) "
                 f"(regatta_member_unfinished_tables{{{CHOSEN}}})",
             },
@@ -118,12 +118,12 @@ ROWS = {
             "Elections",
             "cps",
             {
-                "begun {{instance}}": rate("dragonboat_raftnode_campaign_launched_total"),
+                "started {{instance}}": rate("dragonboat_raftnode_campaign_launched_total"),
                 "skipped {{instance}}": rate("dragonboat_raftnode_campaign_skipped_total"),
             },
         ),
         Panel(
-            "Refused",
+            "Dropped by Raft",
             "cps",
             {
                 "writes {{instance}}": rate("dragonboat_raftnode_proposal_dropped_total"),
@@ -146,11 +146,11 @@ ROWS = {
             },
         ),
         Panel(
-            "Pieces of tables that are copied",
+            "Snapshot chunks",
             "cps",
             {
-                "given {{instance}}": rate("dragonboat_transport_snapshot_send_success_total"),
-                "not given {{instance}}": rate("dragonboat_transport_snapshot_send_failure_total"),
+                "sent {{instance}}": rate("dragonboat_transport_snapshot_send_success_total"),
+                "failed {{instance}}": rate("dragonboat_transport_snapshot_send_failure_total"),
                 "no connection {{instance}}": rate(
                     "dragonboat_transport_failed_snapshot_connection_attempt_total"
                 ),
@@ -158,9 +158,9 @@ ROWS = {
         ),
     ],
     "Storage": [
-        Panel("Writes that wait", "none", {"{{instance}}": value("regatta_pending_writes")}),
+        Panel("Pending writes", "none", {"{{instance}}": value("regatta_pending_writes")}),
         Panel(
-            "Entries in a sync",
+            "Log entries per sync",
             "none",
             {
                 "{{instance}}": rate("regatta_store_items_total", more=',environment="log"')
@@ -169,7 +169,7 @@ ROWS = {
             },
         ),
         Panel(
-            "Time of a sync, 99th percentile",
+            "Sync duration, 99th percentile",
             "s",
             {
                 "{{environment}} {{instance}}": quantile(
@@ -178,33 +178,31 @@ ROWS = {
             },
         ),
         Panel(
-            "Size of tables",
+            "Table size",
             "bytes",
             {"{{table}}": f"max by (table) (regatta_table_bytes{{{CHOSEN}}})"},
         ),
-        Panel("Pairs", "none", {"{{table}}": f"max by (table) (regatta_table_keys{{{CHOSEN}}})"}),
+        Panel("Keys", "none", {"{{table}}": f"max by (table) (regatta_table_keys{{{CHOSEN}}})"}),
         Panel(
-            "Kept for long reads",
+            "Space retained by read snapshots",
             "bytes",
             {"{{instance}}": value("regatta_snapshot_kept_bytes")},
         ),
     ],
-    "Topics and process": [
+    "Kafka and process": [
         Panel(
-            "Records still to come",
+            "Kafka consumer lag",
             "none",
             {"{{topic}}": f"sum by (topic) (kafka_reader_lag{{{CHOSEN}}} >= 0)"},  # -1 is unknown
         ),
-        Panel("Kafka brokers reached", "none", {"{{instance}}": value("regatta_kafka_brokers")}),
+        Panel("Connected Kafka brokers", "none", {"{{instance}}": value("regatta_kafka_brokers")}),
         Panel(
-            "Certificates expire in",
+            "Time until certificates expire",
             "s",
             {
-                "for clients {{instance}}": value("regatta_certificate_expiry_timestamp_seconds")
+                "API {{instance}}": value("regatta_certificate_expiry_timestamp_seconds")
                 + " - time()",
-                "for other nodes {{instance}}": value(
-                    "regatta_peer_certificate_expiry_timestamp_seconds"
-                )
+                "peer {{instance}}": value("regatta_peer_certificate_expiry_timestamp_seconds")
                 + " - time()",
             },
         ),
@@ -215,7 +213,7 @@ ROWS = {
 
 
 def dashboard() -> dict[str, Any]:
-    """Return the whole dashboard as Grafana imports it."""
+    """Return the whole dashboard in Grafana's import format."""
     ids, panels, top = itertools.count(1), [], 0
     for title, row in ROWS.items():
         place = {"x": 0, "y": top, "w": columns * width, "h": 1}
@@ -240,7 +238,7 @@ def dashboard() -> dict[str, Any]:
 
 
 def graph(panel: Panel) -> dict[str, Any]:
-    """Return what a panel shows."""
+    """Return the definition of a time series panel."""
     targets = [
         {
             "refId": chr(ord("A") + number),
@@ -260,12 +258,12 @@ def graph(panel: Panel) -> dict[str, Any]:
 
 
 def source() -> dict[str, Any]:
-    """Return the choice of the Prometheus that is asked."""
+    """Return the variable that selects the Prometheus data source."""
     return {"name": "source", "label": "Prometheus", "type": "datasource", "query": "prometheus"}
 
 
 def variable(label: str) -> dict[str, Any]:
-    """Return the choice of one, some or all values of a label."""
+    """Return the variable that selects one, several or all values of a label."""
     return {
         "name": label,
         "type": "query",

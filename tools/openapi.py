@@ -1,6 +1,6 @@
 """Prints regatta.json, the OpenAPI description of the REST routes: `make openapi`.
 
-Routes and fields come from the code, and what they mean from the tables in api.md.
+Routes and fields come from the code, and their descriptions from the tables in api.md.
 """
 
 import json
@@ -22,15 +22,15 @@ API_PAGE = Path(__file__).parents[1] / "docs/api.md"
 MARKUP = re.compile(r"\[([^\]]*)\]\([^)]*\)|[`*]")
 
 DESCRIPTION = """\
-Keys, values and names of tables are bytes. JSON has them as base64, in `key`, or as text, in
-`key_text`: requests give one of the two, and answers have text with `?text=1`. Fields that are 0,
-false or empty are left out of answers, but for `?defaults=1`."""
+Keys, values and table names are bytes. JSON carries them as base64, as in `key`, or as text, as in
+`key_text`. Requests set one of the two; responses use text with `?text=1`. Responses omit fields
+that are 0, false or empty, unless `?defaults=1` is set."""
 
 ERROR = {
     "type": "object",
     "required": ["error", "code", "message"],
     "properties": {
-        "error": {"type": "string", "description": "what went wrong"},
+        "error": {"type": "string", "description": "the error message"},
         "code": {"type": "integer", "description": "the gRPC code"},
         "message": {"type": "string", "description": "the same as error"},
     },
@@ -39,17 +39,17 @@ ERROR = {
 PARAMETERS = {
     "text": {
         "in": "query",
-        "description": "1: keys and values that are text are answered as text",
+        "description": "1: return keys and values as text where possible",
         "schema": {"type": "string", "enum": ["1"]},
     },
     "defaults": {
         "in": "query",
-        "description": "1: fields that are 0, false or empty are answered, too",
+        "description": "1: also return fields that are 0, false or empty",
         "schema": {"type": "string", "enum": ["1"]},
     },
     "grpc-timeout": {
         "in": "header",
-        "description": "how long the call may take, such as 500m (milliseconds) or 10S",
+        "description": "the request timeout, such as 500m (milliseconds) or 10S",
         "schema": {"type": "string", "pattern": "^[0-9]{1,8}[HMSmun]$"},
     },
     "regatta-min-revision": {
@@ -59,16 +59,16 @@ PARAMETERS = {
     },
     "regatta-max-age": {
         "in": "header",
-        "description": "a read lacks nothing that was written more than so many seconds ago",
+        "description": "a read includes every write acknowledged more than this many seconds ago",
         "schema": {"type": "string", "pattern": "^[0-9]{1,9}([.][0-9]{1,9})?$"},
     },
 }
 
 
 def tables(text: str) -> dict[str, list[list[str]]]:
-    """Return the tables of a page by the first words of their heads, as rows of cells.
+    """Return the Markdown tables of a page as rows of cells, keyed by their first header cell.
 
-    A row that begins with a bold word is the head of a further table with the same columns.
+    A row that begins with a bold word starts another table with the same columns.
     """
     found: dict[str, list[list[str]]] = {}
     rows: list[list[str]] = []
@@ -92,27 +92,27 @@ def plain(text: str) -> str:
 
 
 class Page:
-    """What api.md says of methods and fields."""
+    """The descriptions of methods and fields in api.md."""
 
     def __init__(self, text: str) -> None:
         self._text = text
         self._tables = tables(text)
 
     def method(self, service: str, name: str) -> str:
-        """Return the first paragraph on a method."""
+        """Return the first paragraph of a method's section."""
         section = self._text.partition(f"\n## {service}\n")[2].partition("\n## ")[0]
         paragraph = section.partition(f"\n### {name}\n\n")[2].partition("\n\n")[0]
         assert paragraph, f"{service}/{name} is not in api.md"
         return plain(paragraph.replace("\n", " "))
 
     def fields(self, message: str) -> dict[str, str]:
-        """Return what the fields of a message mean, by their names."""
+        """Return the descriptions of a message's fields, by field name."""
         rows = self._tables.get(message, [])
         return {name.strip("`"): plain(meaning) for name, _, meaning in rows}
 
 
 def integer(*, is_answer: bool) -> dict[str, Any]:
-    """Return the schema of a 64-bit integer: answers have strings, since many parsers round."""
+    """Return the schema of a 64-bit integer. Responses use strings, since many parsers round."""
     text = {"type": "string", "pattern": "^-?[0-9]+$"}
     return text if is_answer else {"oneOf": [{"type": "integer"}, text]}
 
@@ -152,7 +152,7 @@ def message_schema(page: Page, message: Descriptor, *, is_answer: bool) -> dict[
 
 
 def messages_in(message: Descriptor) -> Iterator[Descriptor]:
-    """Yield a message and all that its fields hold."""
+    """Yield a message type and all message types nested in its fields."""
     yield message
     for field in message.fields:
         if field.message_type is not None and field.message_type is not Struct.DESCRIPTOR:
@@ -176,17 +176,17 @@ def operation(page: Page, route: Route) -> dict[str, Any]:
         "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in PARAMETERS],
         "requestBody": {"content": json_of(method.input_type.name)},
         "responses": {
-            "200": {"description": "the answer", "content": json_of(method.output_type.name)},
+            "200": {"description": "the response", "content": json_of(method.output_type.name)},
             "default": {"description": "an error", "content": json_of("Error")},
         },
     }
 
 
 def watch_operation(page: Page) -> dict[str, Any]:
-    """Return the description of the route that answers with server-sent events."""
+    """Return the description of the route that streams server-sent events."""
     request = method_of(Route("/regatta.v1.Watch/Watch")).input_type
     fields = message_schema(page, request, is_answer=False)
-    prefix = {"type": "string", "description": "select the keys that begin so"}
+    prefix = {"type": "string", "description": "select the keys with this prefix"}
     properties = fields["properties"] | {"prefix": prefix, "prefix_text": prefix}
     parameters = [
         {"name": name, "in": "query", "schema": schema} for name, schema in properties.items()
@@ -207,12 +207,12 @@ def watch_operation(page: Page) -> dict[str, Any]:
 
 
 def json_of(message: str) -> dict[str, Any]:
-    """Return the content of a body that is a message."""
+    """Return the OpenAPI content object for a JSON body of the given message type."""
     return {"application/json": {"schema": {"$ref": f"#/components/schemas/{message}"}}}
 
 
 def schemas(page: Page, routes: Mapping[str, Route]) -> dict[str, Any]:
-    """Return the schemas of all messages that routes take and answer."""
+    """Return the schemas of all request and response messages of the routes."""
     found: dict[str, Any] = {"Error": ERROR}
     for route in routes.values():
         method = method_of(route)

@@ -1,4 +1,4 @@
-# Alerts for Regatta; docs/metrics.md explains what they look at. tests.yml beside it tries each of them.
+# Alerts for Regatta. docs/metrics.md describes the metrics, and tests.yml tests each alert.
 groups:
   - name: regatta
     rules:
@@ -7,15 +7,15 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} can't be scraped"
-          description: Its process has ended, or its operators' port can't be reached.
+          summary: "{{ $labels.instance }} cannot be scraped"
+          description: The process has exited, or its admin port is unreachable.
 
       - alert: RegattaRestarts
         expr: changes(process_start_time_seconds{job=~".*regatta.*"}[15m]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} was started {{ $value }} times in a quarter of an hour"
-          description: Its log tells why it ended.
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 15 minutes"
+          description: See the node's log for the cause.
 
       - alert: RegattaNotReady
         expr: regatta_ready == 0
@@ -23,7 +23,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: Its /readyz tells why. A new node may have many tables to copy.
+          description: See the node's /readyz for the reason. A new node may have many tables to copy.
 
       - alert: RegattaNodeBehind
         expr: >-
@@ -34,8 +34,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} tables of {{ $labels.instance }} are over 5 minutes behind those of other nodes"
-          description: It serves clients, who read old data there. Its log may tell why.
+          summary: "{{ $value }} tables on {{ $labels.instance }} are more than 5 minutes behind other nodes"
+          description: The node is serving stale reads. Its log may show the cause.
 
       - alert: RegattaDataOld
         expr: regatta_data_age_seconds > 60
@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has data that may be {{ $value | humanizeDuration }} old"
-          description: It hears of no leader, or can't keep up. Its /readyz tells more; --api.max-read-age bounds what clients are given.
+          description: The node has no contact with a leader, or cannot keep up. See its /readyz. --api.max-read-age limits how stale reads may be.
 
       - alert: RegattaTablesWithoutLeader
         expr: count by (job) (max by (job, shardid) (dragonboat_raftnode_has_leader) == 0) > 0
@@ -51,7 +51,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} tables without a leader"
-          description: Writes to them wait. Most nodes must be up and reach each other; /readyz tells more.
+          description: Writes to these tables are blocked. A majority of nodes must be up and connected to each other; see /readyz.
 
       - alert: RegattaMemberUnreachable
         expr: >-
@@ -60,24 +60,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't reach all other nodes"
-          description: "`regatta members list` tells which one is not there, and the log why."
+          summary: "{{ $labels.instance }} cannot reach all other nodes"
+          description: "`regatta members list` shows which node is unreachable, and the log shows why."
 
       - alert: RegattaMemberLeadsNothing
         expr: avg by (job, member) (regatta_member_can_lead) < 0.5
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.member }} is given no tables to lead"
-          description: It is drained or gone, others can't call it, or its disk is full or stuck. Their logs tell which.
+          summary: "Node {{ $labels.member }} is not eligible to lead tables"
+          description: The node is drained, down or unreachable, or its disk is full or stalled. See the logs of the other nodes.
 
       - alert: RegattaMemberBehind
         expr: max by (job, member) (regatta_member_unfinished_tables) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.member }} has yet to join or to leave {{ $value }} tables"
-          description: "`regatta members list` tells what they wait for."
+          summary: "Node {{ $labels.member }} has not finished joining or leaving {{ $value }} tables"
+          description: "`regatta members list` shows what the tables are waiting for."
 
       - alert: RegattaManyElections
         expr: >-
@@ -86,8 +86,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A table of {{ $labels.job }} has new leaders again and again"
-          description: Slow disks or a bad network do that. A longer --raft.election-rtt bears more of it.
+          summary: "A table of {{ $labels.job }} has frequent leader elections"
+          description: The usual causes are slow disks and an unreliable network. A higher --raft.election-rtt tolerates longer delays.
 
       - alert: RegattaLogsRefuse
         expr: >-
@@ -97,8 +97,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes, reads or entries are refused on {{ $labels.instance }}"
-          description: The leader changes too often, or the connection to it loses messages.
+          summary: "Raft is dropping writes, reads or log entries on {{ $labels.instance }}"
+          description: The leader changes too often, or the connection to it is losing messages.
 
       - alert: RegattaCopiesFail
         expr: >-
@@ -107,15 +107,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Tables can't be copied from or to {{ $labels.instance }}"
-          description: A node that was away for long doesn't get what it has missed. Its log tells why.
+          summary: "Snapshot transfers from or to {{ $labels.instance }} are failing"
+          description: A node that was down for a long time cannot catch up. See its log for the cause.
 
       - alert: RegattaStrangeMessages
         expr: increase(dragonboat_transport_received_message_dropped_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} gets messages that no node should send"
-          description: Let only the other nodes reach the port of --raft.address.
+          summary: "{{ $labels.instance }} is receiving invalid peer messages"
+          description: Allow only the other nodes to connect to --raft.address.
 
       - alert: RegattaCallsFail
         expr: >-
@@ -124,8 +124,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of all calls fail on {{ $labels.instance }}"
-          description: grpc_server_handled_total has them by method and code.
+          summary: "{{ $value | humanizePercentage }} of gRPC requests are failing on {{ $labels.instance }}"
+          description: grpc_server_handled_total breaks the failures down by method and code.
 
       - alert: RegattaReadsSlow
         expr: >-
@@ -134,30 +134,30 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "One read of a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: Look at regatta_event_loop_held_seconds, and at the sizes of ranges.
+          summary: "The 99th percentile of read latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          description: Check regatta_event_loop_held_seconds and the size of range reads.
 
       - alert: RegattaWritesStalled
         expr: max by (job, instance) (regatta_store_stalled) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Writes wait for the disk of {{ $labels.instance }}"
-          description: It is full, or memory is. They go on as soon as there is room.
+          summary: "Writes are stalled on the disk of {{ $labels.instance }}"
+          description: The disk or memory is full. Writes resume as soon as space is available.
 
       - alert: RegattaDataDamaged
         expr: regatta_damaged_tables > 0 or increase(regatta_scrub_findings_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "Data is damaged on {{ $labels.instance }}"
-          description: The log tells which page, and what to do. Suspect the disk.
+          description: The log names the damaged page and what to do. Check the disk.
 
       - alert: RegattaCopyDiffers
         expr: regatta_differing_tables > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} tables of {{ $labels.instance }} are not what other nodes have"
-          description: The log tells which, and what to do. The node may answer with wrong data.
+          summary: "{{ $value }} tables on {{ $labels.instance }} differ from the other replicas"
+          description: The log names the tables and what to do. The node may be returning wrong data.
 
       - alert: RegattaMemoryShort
         expr: >-
@@ -166,15 +166,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Clients are turned away by {{ $labels.instance }}, which has no memory for them"
-          description: Clients ask for much and read slowly, or --memory.max-bytes is too low.
+          summary: "{{ $labels.instance }} is rejecting clients for lack of memory"
+          description: Clients request large responses and read them slowly, or --memory.max-bytes is too low.
 
       - alert: RegattaReadersGivenUp
         expr: regatta_reader_processes{state="given_up"} > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} reader processes of {{ $labels.instance }} have failed for good"
-          description: Its log tells why. A restart of the node starts them again.
+          summary: "{{ $value }} reader processes of {{ $labels.instance }} have failed permanently"
+          description: See the node's log for the cause. Restart the node to start them again.
 
       - alert: RegattaCertificateExpires
         expr: regatta_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
@@ -182,54 +182,54 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: Replace its files. The node needs no restart.
+          description: Replace the certificate files. No restart is needed.
 
       - alert: RegattaNodeCertificateExpires
         expr: regatta_peer_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate that {{ $labels.instance }} shows other nodes expires in {{ $value | humanizeDuration }}"
+          summary: "The peer certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
-            Replace the files of --raft.tls. The node needs no restart. After that time it gets no new
-            connection to others, and does not start again.
+            Replace the --raft.tls files. No restart is needed. Once the certificate has expired, the node
+            cannot open new peer connections and cannot be restarted.
 
       - alert: RegattaBrokersUnreachable
         expr: regatta_kafka_brokers == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} can't reach any Kafka broker"
-          description: The tables of its topics grow old. Its log tells why.
+          summary: "{{ $labels.instance }} cannot reach any Kafka broker"
+          description: Its topic tables are becoming stale. See the node's log for the cause.
 
       - alert: RegattaTopicUnread
         expr: max by (job, topic) (kafka_reader_lag) < 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "No node of {{ $labels.job }} reads {{ $labels.topic }}"
-          description: The topic isn't there, its brokers can't be reached, or they refuse it. The logs tell.
+          summary: "No node of {{ $labels.job }} is consuming {{ $labels.topic }}"
+          description: The topic does not exist, or its brokers are unreachable or deny access. See the logs.
 
       - alert: RegattaTopicBehind
         expr: sum by (job, topic) (kafka_reader_lag) > 100000
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} records of {{ $labels.topic }} are still to come"
-          description: Records come faster than they are applied, or no node consumes them.
+          summary: "The consumer lag of {{ $labels.topic }} is {{ $value }} records"
+          description: Records arrive faster than they are applied, or no node is consuming them.
 
       - alert: RegattaFollowerBehind
         expr: regatta_replication_lag_seconds > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind the cluster that it follows"
-          description: It answers reads with old data. `regatta replication status` tells why.
+          summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind its leader cluster"
+          description: The node is serving stale reads. `regatta replication status` shows why.
 
       - alert: RegattaFollowerStopped
         expr: regatta_replication_stopped_tables > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} tables of {{ $labels.instance }} are not followed"
-          description: They wait for a person. `regatta replication status` tells what to do.
+          summary: "Replication of {{ $value }} tables has stopped on {{ $labels.instance }}"
+          description: An operator must intervene. `regatta replication status` shows what to do.

@@ -1,8 +1,8 @@
-# What must be seen for each alert of rules.yml, and what must not: `promtool test rules tests.yml`.
+# Checks when each alert in rules.yml fires and when it does not: `promtool test rules tests.yml`.
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: the node ends
+  - name: the node exits
     interval: 1m
     input_series:
       - {series: 'up{job="regatta", instance="a"}', values: 1x10 0x20}
@@ -12,7 +12,7 @@ tests:
       - expr: *firing
         eval_time: 14m
         exp_samples: [{labels: '{alertname="RegattaDown"}', value: 1}]
-  - name: it fails a minute after each start
+  - name: the node crashes a minute after each start
     interval: 1m
     input_series:
       - {series: 'process_start_time_seconds{job="regatta", instance="a"}', values: 1x10 2 2 3 3 4 4 5 5 5x20}
@@ -22,7 +22,7 @@ tests:
       - expr: *firing
         eval_time: 18m
         exp_samples: [{labels: '{alertname="RegattaRestarts"}', value: 1}]
-  - name: a node waits, and so does one that takes a while to start
+  - name: one node stays unready, and another is only slow to start
     interval: 1m
     input_series:
       - {series: 'regatta_ready{job="regatta", instance="a"}', values: 1x10 0x30}
@@ -33,7 +33,7 @@ tests:
       - expr: *firing
         eval_time: 27m
         exp_samples: [{labels: '{alertname="RegattaNotReady"}', value: 1}]
-  - name: one of two nodes gets no more entries, and one that is alone has fewer
+  - name: one of two members stops applying entries, and a standalone node has a lower index
     interval: 1m
     input_series:
       - {series: 'regatta_members{job="regatta", instance="a", role="voter"}', values: 2x40}
@@ -51,7 +51,7 @@ tests:
       - expr: *firing
         eval_time: 27m
         exp_samples: [{labels: '{alertname="RegattaNodeBehind"}', value: 1}]
-  - name: a node is cut off from the others, and one was for a minute
+  - name: one node is partitioned, and another was for only a minute
     interval: 1m
     input_series:
       - {series: 'regatta_data_age_seconds{job="regatta", instance="a"}', values: 0x10 60+60x10}
@@ -62,7 +62,7 @@ tests:
       - expr: *firing
         eval_time: 15m
         exp_samples: [{labels: '{alertname="RegattaDataOld"}', value: 1}]
-  - name: others can't call node 3, and node 1 could not call node 2 for a while
+  - name: no node can reach node 3, and node 1 temporarily could not reach node 2
     interval: 1m
     input_series:
       - {series: 'regatta_member_can_lead{job="regatta", instance="a", member="2"}', values: 0x20 1x20}
@@ -88,7 +88,7 @@ tests:
       - expr: *firing
         eval_time: 13m
         exp_samples: [{labels: '{alertname="RegattaTablesWithoutLeader"}', value: 1}]
-  - name: one of three nodes is gone
+  - name: one of three nodes is down
     interval: 1m
     input_series:
       - {series: 'regatta_members{job="regatta", instance="a", role="voter"}', values: 3x30}
@@ -100,7 +100,7 @@ tests:
       - expr: *firing
         eval_time: 17m
         exp_samples: [{labels: '{alertname="RegattaMemberUnreachable"}', value: 1}]
-  - name: a new node does not get on
+  - name: a new node makes no progress
     interval: 1m
     input_series:
       - {series: 'regatta_member_unfinished_tables{job="regatta", instance="a", member="4"}', values: 3x90}
@@ -110,7 +110,7 @@ tests:
       - expr: *firing
         eval_time: 62m
         exp_samples: [{labels: '{alertname="RegattaMemberBehind"}', value: 1}]
-  - name: two elections a minute, begun by two nodes in turn
+  - name: two elections a minute, started by two nodes in turn
     interval: 1m
     input_series:
       - {series: 'dragonboat_raftnode_campaign_launched_total{job="regatta", instance="a", shardid="10001"}', values: 1x10 2+1x30}
@@ -121,7 +121,7 @@ tests:
       - expr: *firing
         eval_time: 25m
         exp_samples: [{labels: '{alertname="RegattaManyElections"}', value: 1}]
-  - name: one bad minute with elections and copies that fail, and all is well again
+  - name: one minute of elections and failed snapshot transfers raises no alert
     interval: 1m
     input_series:
       - {series: 'dragonboat_raftnode_campaign_launched_total{job="regatta", instance="a", shardid="10001"}', values: 1x10 31x30}
@@ -134,7 +134,7 @@ tests:
         eval_time: 21m
       - expr: *firing
         eval_time: 25m
-  - name: twenty reads a minute stay without an answer
+  - name: twenty linearizable reads a minute get no response
     interval: 1m
     input_series:
       - {series: 'dragonboat_raftnode_proposal_dropped_total{job="regatta", instance="a", shardid="10001"}', values: 0x40}
@@ -146,7 +146,7 @@ tests:
       - expr: *firing
         eval_time: 28m
         exp_samples: [{labels: '{alertname="RegattaLogsRefuse"}', value: 1}]
-  - name: ten pieces a minute can't be given
+  - name: ten snapshot chunks a minute cannot be sent
     interval: 1m
     input_series:
       - {series: 'dragonboat_transport_snapshot_send_failure_total{job="regatta", instance="a"}', values: 0x10 10+10x40}
@@ -157,7 +157,7 @@ tests:
       - expr: *firing
         eval_time: 35m
         exp_samples: [{labels: '{alertname="RegattaCopiesFail"}', value: 1}]
-  - name: a message comes in the name of another node
+  - name: a message arrives with the id of another node
     interval: 1m
     input_series:
       - {series: 'dragonboat_transport_received_message_dropped_total{job="regatta", instance="a"}', values: 0x10 1x20}
@@ -167,7 +167,7 @@ tests:
       - expr: *firing
         eval_time: 12m
         exp_samples: [{labels: '{alertname="RegattaStrangeMessages"}', value: 1}]
-  - name: a tenth of the calls fails
+  - name: a tenth of the requests fail
     interval: 1m
     input_series:
       - {series: 'grpc_server_handled_total{job="regatta", instance="a", grpc_method="Put", grpc_code="OK"}', values: 0+90x30}
@@ -213,7 +213,7 @@ tests:
       - expr: *firing
         eval_time: 12m
         exp_samples: [{labels: '{alertname="RegattaDataDamaged"}', value: 1}]
-  - name: a copy has become another one
+  - name: a replica diverges
     interval: 1m
     input_series:
       - {series: 'regatta_differing_tables{job="regatta", instance="a"}', values: 0x10 1x20}
@@ -223,7 +223,7 @@ tests:
       - expr: *firing
         eval_time: 12m
         exp_samples: [{labels: '{alertname="RegattaCopyDiffers"}', value: 1}]
-  - name: clients are refused all the time
+  - name: requests are rejected continuously
     interval: 1m
     input_series:
       - {series: 'regatta_api_memory_evictions_total{job="regatta", instance="a"}', values: 0x30}
@@ -234,7 +234,7 @@ tests:
       - expr: *firing
         eval_time: 18m
         exp_samples: [{labels: '{alertname="RegattaMemoryShort"}', value: 1}]
-  - name: a reader process can't be started
+  - name: a reader process cannot be started
     interval: 1m
     input_series:
       - {series: 'regatta_reader_processes{job="regatta", instance="a", state="serving"}', values: 1x30}
@@ -245,7 +245,7 @@ tests:
       - expr: *firing
         eval_time: 12m
         exp_samples: [{labels: '{alertname="RegattaReadersGivenUp"}', value: 1}]
-  - name: it expires 1,209,600 s and 20 min after the beginning
+  - name: the API certificate expires 14 days and 20 minutes after the start
     interval: 1m
     input_series:
       - {series: 'regatta_certificate_expiry_timestamp_seconds{job="regatta", instance="a"}', values: 1210800x200}
@@ -255,7 +255,7 @@ tests:
       - expr: *firing
         eval_time: 90m
         exp_samples: [{labels: '{alertname="RegattaCertificateExpires"}', value: 1}]
-  - name: that for other nodes expires 1,209,600 s and 20 min after the beginning
+  - name: the peer certificate expires 14 days and 20 minutes after the start
     interval: 1m
     input_series:
       - {series: 'regatta_peer_certificate_expiry_timestamp_seconds{job="regatta", instance="a"}', values: 1210800x200}
@@ -289,7 +289,7 @@ tests:
       - expr: *firing
         eval_time: 27m
         exp_samples: [{labels: '{alertname="RegattaTopicUnread"}', value: 1}]
-  - name: a million records wait
+  - name: the consumer lag is a million records
     interval: 1m
     input_series:
       - {series: 'kafka_reader_lag{job="regatta", instance="a", topic="orders"}', values: -1x10 1000000x30}
@@ -299,7 +299,7 @@ tests:
       - expr: *firing
         eval_time: 30m
         exp_samples: [{labels: '{alertname="RegattaTopicBehind"}', value: 1}]
-  - name: a follower loses its leader, and later finds it with older data
+  - name: a follower cluster loses its leader cluster, which later returns with older data
     interval: 1m
     input_series:
       - {series: 'regatta_replication_lag_seconds{job="regatta", instance="a"}', values: 0x10 60+60x9 0x20}

@@ -1,4 +1,4 @@
-"""The operators' port of a node: metrics, health and readiness."""
+"""A node's admin port: metrics, health and readiness."""
 
 from regatta.server.admin.node_parts import NodeParts
 from regatta.server.admin.view import NodeStatus

@@ -1,4 +1,4 @@
-"""Metrics of Kafka topics: counts of the consumer, and positions stored with the tables."""
+"""Kafka metrics: the consumer's counters, and the positions stored with the tables."""
 
 from collections.abc import Iterator
 
@@ -12,9 +12,8 @@ from prometheus_client.core import (
 from regatta.kafka.consumer import Consumer
 from regatta.tables.engine import Engine
 
-# Existing dashboards use these names and labels. The metrics are counters, but a
-# CounterMetricFamily # would add _total to their names. Those of all topics together have an empty
-# topic.
+# Existing dashboards use these names and labels. The metrics are counters, but CounterMetricFamily
+# would append _total to their names. Metrics that cover all topics have an empty topic label.
 READER_LABELS = ("topic", "group_id")
 
 
@@ -22,7 +21,7 @@ def kafka_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:
     """Return all metrics of the topics that this node consumes."""
     yield GaugeMetricFamily(
         "regatta_kafka_brokers",
-        "Brokers that this node is connected to.",
+        "Kafka brokers that this node is connected to.",
         value=consumer.metrics.broker_count,
     )
     yield from reader_metrics(consumer)
@@ -30,18 +29,18 @@ def kafka_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:
 
 
 def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
-    """Return what this node has read since its start, and its settings for that."""
+    """Return the consumer's counters since startup, and its fetch settings."""
     reading, settings = consumer.metrics, consumer.settings
     group = consumer.group_id
     of_all = {
-        "dial_count": ("Connections made to brokers.", reading.dial_count),
-        "fetch_count": ("Requests for records.", reading.fetch_count),
-        "rebalance_count": ("Times that partitions were assigned.", reading.rebalance_count),
-        "timeout_count": ("Requests that were not answered in time.", reading.timeout_count),
-        "min_bytes": ("What a broker waits to have before it answers.", settings.min_bytes),
-        "max_bytes": ("What a broker sends at once.", settings.max_bytes),
-        "max_wait_seconds": ("How long a broker waits for that.", settings.max_wait_s),
-        "queue_capacity": ("Records that are fetched ahead.", settings.queue_capacity),
+        "dial_count": ("Connections opened to brokers.", reading.dial_count),
+        "fetch_count": ("Fetch requests sent.", reading.fetch_count),
+        "rebalance_count": ("Partition assignments received.", reading.rebalance_count),
+        "timeout_count": ("Requests that timed out.", reading.timeout_count),
+        "min_bytes": ("Minimum bytes that a broker collects for a fetch.", settings.min_bytes),
+        "max_bytes": ("Maximum bytes that a broker returns for a fetch.", settings.max_bytes),
+        "max_wait_seconds": ("Maximum time a broker waits for min_bytes.", settings.max_wait_s),
+        "queue_capacity": ("Maximum number of prefetched records.", settings.queue_capacity),
     }
     for suffix, (text, value) in of_all.items():
         family = UnknownMetricFamily(f"kafka_reader_{suffix}", text, labels=READER_LABELS)
@@ -49,11 +48,11 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
         yield family
     of_each = {
         "message_count": ("Records read.", "record_count"),
-        "message_bytes": ("Size of their keys and values.", "byte_count"),
-        "error_count": ("Errors of a topic.", "error_count"),
-        "offset": ("Offsets before which all is applied, added up.", "offset"),
-        "lag": ("Records that are still to come.", "lag"),
-        "queue_length": ("Records fetched and not yet read.", "queue_length"),
+        "message_bytes": ("Bytes of keys and values read.", "byte_count"),
+        "error_count": ("Errors while consuming the topic.", "error_count"),
+        "offset": ("Next offset to apply, summed over partitions.", "offset"),
+        "lag": ("Consumer lag in records.", "lag"),
+        "queue_length": ("Records fetched but not yet read.", "queue_length"),
     }
     for suffix, (text, attribute) in of_each.items():
         family = UnknownMetricFamily(f"kafka_reader_{suffix}", text, labels=READER_LABELS)
@@ -62,7 +61,7 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
         yield family
     refills = CounterMetricFamily(
         "regatta_kafka_refills",
-        "Times that this node began to fill the table anew, as deletes may be missing.",
+        "Table refills started by this node because deletes may have been missed.",
         labels=("topic",),
     )
     for topic in reading.topics:
@@ -70,7 +69,7 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
     yield refills
     mismatch = GaugeMetricFamily(
         "regatta_kafka_ttl_mismatch",
-        "1 if the table has records that were stored with another TTL than --kafka.ttl.",
+        "1 if the table has records stored with a TTL different from --kafka.ttl.",
         labels=("topic",),
     )
     for topic in reading.topics:
@@ -81,14 +80,12 @@ def reader_metrics(consumer: Consumer) -> Iterator[Metric]:
 def position_metrics(consumer: Consumer, engine: Engine) -> Iterator[Metric]:
     """Return the metrics of stored positions, which are the same on all nodes."""
     labels = ("topic", "partition")
-    position = GaugeMetricFamily(
-        "regatta_kafka_position", "Offset before which all is applied.", labels=labels
-    )
+    position = GaugeMetricFamily("regatta_kafka_position", "Next offset to apply.", labels=labels)
     applied = CounterMetricFamily(
         "regatta_kafka_applied_records", "Records applied to the table.", labels=labels
     )
     skipped = CounterMetricFamily(
-        "regatta_kafka_skipped_records", "Records that can't be stored.", labels=labels
+        "regatta_kafka_skipped_records", "Records skipped as they cannot be stored.", labels=labels
     )
     for topic in consumer.topics:
         for stored in engine.positions(topic.encode()):

@@ -37,7 +37,7 @@ from regatta.tables.engine import META_GROUP, Engine
 if TYPE_CHECKING:
     from regatta.server.workers.supervisor import WorkerSupervisor
 
-# As gRPC's Go library writes them, since existing alerts use these names.
+# Spelled as in grpc-go, since existing alerts use these names.
 CODE_NAMES = {
     code: "OK"
     if code is Code.OK
@@ -49,10 +49,10 @@ CODE_NAMES = {
 
 
 def render(node: NodeParts | None, accept: str, *, is_ready: bool) -> tuple[bytes, str]:
-    """Return all metrics in the format that an Accept header asks for, and its content type.
+    """Return all metrics in the format requested by an Accept header, and the content type.
 
-    *node* is None while the node starts: then there are only the metrics of the process, and
-    regatta_ready. Any thread may call this.
+    *node* is None during startup, when only the process metrics and regatta_ready are available.
+    Safe to call from any thread.
     """
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
@@ -74,12 +74,12 @@ class NodeCollector(Collector):
         return []
 
     def collect(self) -> Iterator[Metric]:
-        """Return every metric with its present value."""
+        """Return every metric with its current value."""
         yield InfoMetricFamily(
             "regatta_build", "Version of Regatta.", value={"version": __version__}
         )
         yield GaugeMetricFamily(
-            "regatta_ready", "1 while /readyz answers 200.", value=float(self._is_ready)
+            "regatta_ready", "1 while /readyz returns 200.", value=float(self._is_ready)
         )
         if self._node is None:
             return
@@ -108,16 +108,16 @@ class NodeCollector(Collector):
 def call_metrics(
     methods: Iterable[Method], natives: Sequence[Mapping[str, NativeCalls]]
 ) -> Iterator[Metric]:
-    """Return the metrics of gRPC calls, also for methods that were never called."""
+    """Return the gRPC metrics, including those of methods that were never called."""
     labels = ("grpc_type", "grpc_service", "grpc_method")
-    started = CounterMetricFamily("grpc_server_started", "Calls begun.", labels=labels)
+    started = CounterMetricFamily("grpc_server_started", "RPCs started.", labels=labels)
     received = CounterMetricFamily("grpc_server_msg_received", "Messages received.", labels=labels)
     sent = CounterMetricFamily("grpc_server_msg_sent", "Messages sent.", labels=labels)
     handled = CounterMetricFamily(
-        "grpc_server_handled", "Calls ended, by code.", labels=(*labels, "grpc_code")
+        "grpc_server_handled", "RPCs completed, by status code.", labels=(*labels, "grpc_code")
     )
     time = HistogramMetricFamily(
-        "grpc_server_handling_seconds", "Time from a call's headers to its end.", labels=labels
+        "grpc_server_handling_seconds", "RPC duration, from headers to completion.", labels=labels
     )
     for method in methods:
         _, service, name = method.path.split("/")
@@ -134,7 +134,7 @@ def call_metrics(
 
 
 def grpc_type(method: Method) -> str:
-    """Return the label grpc_type of a method."""
+    """Return the grpc_type label of a method."""
     if method.streams_requests:
         return "bidi_stream" if method.streams_answers else "client_stream"
     return "server_stream" if method.streams_answers else "unary"
@@ -147,9 +147,9 @@ def buckets(bounds_s: tuple[float, ...], cumulated: list[int]) -> list[tuple[str
 
 
 def rest_metrics(rest: Rest) -> Iterator[Metric]:
-    """Return the metrics of REST."""
+    """Return the REST metrics."""
     requests = CounterMetricFamily(
-        "regatta_rest_requests", "REST requests answered.", labels=("path", "code")
+        "regatta_rest_requests", "REST requests completed.", labels=("path", "code")
     )
     for (path, status), count in sorted(rest.counts.copy().items()):
         requests.add_metric((path, str(status)), count)
@@ -157,13 +157,13 @@ def rest_metrics(rest: Rest) -> Iterator[Metric]:
 
 
 def connection_metrics(listener: Listener) -> Iterator[Metric]:
-    """Return the metrics of the clients' port."""
+    """Return the metrics of the API port."""
     yield GaugeMetricFamily(
-        "regatta_api_connections", "Connections open.", value=listener.connection_count
+        "regatta_api_connections", "Open connections.", value=listener.connection_count
     )
     gone = CounterMetricFamily(
         "regatta_api_connections_shut_out",
-        "Connections closed because there were too many.",
+        "Connections closed because the connection limit was reached.",
         labels=("how",),
     )
     gone.add_metric(("refused",), listener.slots.refused_count)
@@ -175,7 +175,7 @@ def connection_metrics(listener: Listener) -> Iterator[Metric]:
         value=listener.slots.handshake_count,
     )
     yield GaugeMetricFamily(
-        "regatta_api_streams", "HTTP/2 streams open.", value=listener.stream_count
+        "regatta_api_streams", "Open HTTP/2 streams.", value=listener.stream_count
     )
 
 
@@ -184,19 +184,19 @@ def certificate_metrics(expiry: Expiry | None, peer_expiry: Expiry | None) -> It
     if expiry is not None and expiry.end_s is not None:
         yield GaugeMetricFamily(
             "regatta_certificate_expiry_timestamp_seconds",
-            "When the certificate of the clients' port expires, since 1970.",
+            "Expiry time of the API port's certificate, as a Unix timestamp.",
             value=expiry.end_s,
         )
     if peer_expiry is not None and peer_expiry.end_s is not None:
         yield GaugeMetricFamily(
             "regatta_peer_certificate_expiry_timestamp_seconds",
-            "When the certificate for other nodes expires, since 1970.",
+            "Expiry time of the peer certificate, as a Unix timestamp.",
             value=peer_expiry.end_s,
         )
 
 
 def late_metric(lateness: Lateness) -> Metric:
-    """Return the histogram of how late timers of the event loop fire."""
+    """Return the histogram of event loop timer delays."""
     time = lateness.time
     return HistogramMetricFamily(
         "regatta_event_loop_held_seconds",
@@ -219,73 +219,73 @@ def worker_metrics(workers: "WorkerSupervisor | None") -> Iterator[Metric]:
 
 
 def memory_metrics() -> Iterator[Metric]:
-    """Return the metrics of memory for requests and responses in the node's own process."""
+    """Return the metrics of request and response memory in the main process."""
     state = memory_state()
     held = GaugeMetricFamily(
-        "regatta_api_memory_bytes", "Memory of requests and responses.", labels=("kind",)
+        "regatta_api_memory_bytes", "Memory used by requests and responses.", labels=("kind",)
     )
     for kind in ("received", "making", "unsent"):
         held.add_metric((kind,), state[kind])
     yield held
     yield GaugeMetricFamily(
         "regatta_api_memory_max_bytes",
-        "Limit for the memory of requests and responses.",
+        "Memory limit for requests and responses.",
         value=state["max"],
     )
     yield CounterMetricFamily(
         "regatta_api_memory_evictions",
-        "Connections closed because the memory was used up.",
+        "Connections closed because the memory limit was reached.",
         value=state["evictions"],
     )
     yield CounterMetricFamily(
         "regatta_api_memory_refusals",
-        "Calls refused because the memory was used up.",
+        "Requests rejected because the memory limit was reached.",
         value=state["refusals"],
     )
 
 
 def store_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of the two environments and the threads that write them."""
+    """Return the metrics of the two LMDB environments and their writer threads."""
     pending_count, pending_bytes = engine.status.pending
     yield GaugeMetricFamily(
-        "regatta_pending_writes", "Writes not yet answered.", value=pending_count
+        "regatta_pending_writes", "Writes awaiting a response.", value=pending_count
     )
     yield GaugeMetricFamily(
-        "regatta_pending_write_bytes", "Size of the writes not yet answered.", value=pending_bytes
+        "regatta_pending_write_bytes", "Size of writes awaiting a response.", value=pending_bytes
     )
     store = StoreFamilies()
     for name, writer in engine.status.writers.items():
         state = writer.environment.state()
         queued, done = writer.queued, writer.committed
         store.count("turns", "Batches written.", name, writer.batches)
-        store.count("items", "Entries and other work committed.", name, done)
+        store.count("items", "Log entries and other work items committed.", name, done)
         store.time(
-            "turn_seconds", "Time of a batch, in the log with its sync.", name, writer.batch_time
+            "turn_seconds", "Batch duration; for the log, including sync.", name, writer.batch_time
         )
         store.time(
             "sync_seconds",
-            "Time of a sync.",
+            "Sync duration.",
             name,
             writer.environment.sync_time,
         )
         gauges: Mapping[str, tuple[str, float]] = {
-            "queue_items": ("Work queued or being written.", queued - done),
+            "queue_items": ("Work items queued or being written.", queued - done),
             "queue_bytes": (
-                "Memory of the work queued or being written.",
+                "Memory used by work items queued or being written.",
                 max(0, writer.queued_bytes - writer.done_bytes),
             ),
-            "stalled": ("1 while a batch is being tried again.", float(bool(writer.stalled))),
-            "page_bytes": ("Size of a page.", state.page_bytes),
+            "stalled": ("1 while a batch is being retried.", float(bool(writer.stalled))),
+            "page_bytes": ("Page size.", state.page_bytes),
             "pages": ("Pages in the file.", state.page_count),
             "free_pages": (
-                "Pages in the file that are free to be used again.",
+                "Pages in the file that are free for reuse.",
                 state.free_page_count,
             ),
-            "map_bytes": ("Size that the file may grow to.", state.map_bytes),
-            "entries": ("Pairs or log entries.", state.entry_count),
-            "depth": ("Pages from the root to an entry.", state.depth),
+            "map_bytes": ("Maximum size of the file.", state.map_bytes),
+            "entries": ("Stored records or log entries.", state.entry_count),
+            "depth": ("Depth of the B-tree in pages.", state.depth),
             "readers": ("Open read transactions.", state.reader_count),
-            "reader_slots": ("Most read transactions at once since the start.", state.reader_slots),
+            "reader_slots": ("Peak number of read transactions since startup.", state.reader_slots),
         }
         for suffix, (text, value) in gauges.items():
             store.gauge(suffix, text, name, value)
@@ -296,38 +296,38 @@ def snapshot_metrics(engine: Engine) -> Iterator[Metric]:
     """Return the metrics of long reads and of watchers."""
     now = engine.snapshots.figures
     gauges = {
-        "snapshots": ("Snapshots of clients, open or being opened.", now.open_count),
-        "snapshots_waiting": ("Calls that wait for a snapshot.", now.waiting_count),
-        "snapshot_oldest_age_seconds": ("Age of the oldest snapshot.", now.oldest_age_s),
+        "snapshots": ("Client read snapshots, open or being opened.", now.open_count),
+        "snapshots_waiting": ("Requests waiting for a read snapshot.", now.waiting_count),
+        "snapshot_oldest_age_seconds": ("Age of the oldest read snapshot.", now.oldest_age_s),
         "snapshot_kept_bytes": (
-            "Size of the pages that the oldest snapshot keeps from being used again.",
+            "Size of the pages that cannot be reused because of the oldest read snapshot.",
             now.kept_bytes,
         ),
-        "watchers": ("Watchers that wait for changes.", engine.watches.count),
+        "watchers": ("Watchers waiting for changes.", engine.watches.count),
     }
     for name, (text, value) in gauges.items():
         yield GaugeMetricFamily(f"regatta_{name}", text, value=value)
     yield CounterMetricFamily(
         "regatta_snapshots_expired",
-        "Snapshots closed because they were too old or kept too much.",
+        "Read snapshots closed because they were too old or retained too many pages.",
         value=now.expired_count,
     )
 
 
 def expiry_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of pairs that expire."""
+    """Return the metrics of key expiry."""
     expirer = engine.expirer
     yield CounterMetricFamily(
-        "regatta_expired_keys", "Pairs whose time to live has passed.", value=expirer.expired_count
+        "regatta_expired_keys", "Keys deleted because they expired.", value=expirer.expired_count
     )
     yield GaugeMetricFamily(
         "regatta_expiry_late_seconds",
-        "For how long the oldest pair has been due.",
+        "How long the oldest expired key has been waiting for deletion.",
         value=expirer.late_ms / 1000,
     )
     yield GaugeMetricFamily(
         "regatta_expiry_stopped",
-        "Whether no pair expires, as the machine's clock is wrong.",
+        "1 while key expiry is suspended because the system clock is wrong.",
         value=int(expirer.decisions.check.is_wrong),
     )
 
@@ -336,29 +336,31 @@ def scrub_metrics(engine: Engine) -> Iterator[Metric]:
     """Return the metrics of the scrub."""
     now = engine.scrubber.figures
     counters = {
-        "scrubbed_pages": ("Pages of the data that were looked at for damage.", now.pages),
-        "scrub_rounds": ("Rounds through all pages of the data.", now.rounds),
-        "scrub_findings": ("Kinds of damage found in the data.", now.findings),
+        "scrubbed_pages": ("Data pages checked for damage.", now.pages),
+        "scrub_rounds": ("Scrub passes over all data pages.", now.rounds),
+        "scrub_findings": ("Distinct kinds of damage found in the data.", now.findings),
     }
     for name, (text, value) in counters.items():
         yield CounterMetricFamily(f"regatta_{name}", text, value=value)
     yield GaugeMetricFamily(
-        "regatta_damaged_tables", "Tables that are refused.", value=len(engine.tables.damaged)
+        "regatta_damaged_tables",
+        "Tables that this node does not serve because they are damaged.",
+        value=len(engine.tables.damaged),
     )
 
 
 def comparison_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of the comparison with other nodes."""
+    """Return the metrics of the replica comparison."""
     comparer = engine.peers.comparer
     counters = {
-        "compared_parts": ("Parts of tables compared with other nodes.", comparer.compared_count),
-        "uncompared_parts": ("Those that this node could not read.", comparer.missed_count),
+        "compared_parts": ("Key ranges compared with other replicas.", comparer.compared_count),
+        "uncompared_parts": ("Key ranges not read for a comparison.", comparer.missed_count),
     }
     for name, (text, value) in counters.items():
         yield CounterMetricFamily(f"regatta_{name}", text, value=value)
     yield GaugeMetricFamily(
         "regatta_differing_tables",
-        "Tables whose data here is not that of other nodes.",
+        "Tables whose local replica differs from the replicas on other nodes.",
         value=len(comparer.differences),
     )
 
@@ -390,16 +392,16 @@ class StoreFamilies:
 
 
 def table_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of groups and tables, of the first limits.metrics_tables_max of them."""
-    yield GaugeMetricFamily("regatta_tables", "Tables that there are.", value=len(engine.tables))
+    """Return per-group and per-table metrics for the first limits.metrics_tables_max tables."""
+    yield GaugeMetricFamily("regatta_tables", "Number of tables.", value=len(engine.tables))
     of_group, of_table = ("shardid", "replicaid"), ("table", "shard_id")
     has_leader = GaugeMetricFamily(
         "dragonboat_raftnode_has_leader", "1 if the group has a leader.", labels=of_group
     )
-    term = GaugeMetricFamily("dragonboat_raftnode_term", "The group's term.", labels=of_group)
-    applied = GaugeMetricFamily("regatta_applied_index", "The last entry applied.", labels=of_table)
-    keys = GaugeMetricFamily("regatta_table_keys", "Pairs in the table.", labels=of_table)
-    size = GaugeMetricFamily("regatta_table_bytes", "Size of its keys and values.", labels=of_table)
+    term = GaugeMetricFamily("dragonboat_raftnode_term", "Current Raft term.", labels=of_group)
+    applied = GaugeMetricFamily("regatta_applied_index", "Last applied log index.", labels=of_table)
+    keys = GaugeMetricFamily("regatta_table_keys", "Keys in the table.", labels=of_table)
+    size = GaugeMetricFamily("regatta_table_bytes", "Size of all keys and values.", labels=of_table)
     counters = GroupCounters(engine, of_group)
     with engine.snapshot() as snapshot:
         groups = snapshot.groups(limits.metrics_tables_max + 1)

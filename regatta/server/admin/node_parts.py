@@ -1,4 +1,4 @@
-"""The parts of a node that the operators' port reports on."""
+"""The components of a node that the admin port reports on."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -11,14 +11,14 @@ from regatta.server.net import Listener
 from regatta.server.net.certificate_expiry import Expiry
 from regatta.tables.engine import Engine, NodeHandler
 
-if TYPE_CHECKING:  # imported for types only: loading librdkafka takes long
+if TYPE_CHECKING:  # imported for types only: librdkafka is slow to load
     from regatta.kafka.consumer import Consumer
     from regatta.server.workers.supervisor import WorkerSupervisor
 
 
 @dataclass(frozen=True, slots=True)
 class NodeParts:
-    """The parts of a node that have metrics or a state to report."""
+    """The components of a node that have metrics or a state to report."""
 
     engine: Engine
     router: Router
@@ -29,10 +29,10 @@ class NodeParts:
     consumer: "Consumer | None"  # None if the node consumes no topics
     workers: "WorkerSupervisor | None"  # None without reader processes
     peers: Transport | None  # None without a cluster
-    peer_expiry: Expiry | None  # None if nodes don't use TLS among themselves
+    peer_expiry: Expiry | None  # None if peer connections do not use TLS
     replication: Replication
 
     @property
     def native_calls(self) -> list[dict[str, NativeCalls]]:
-        """Return the counts of native calls, of the node and of each reader process."""
+        """Return the native request counts of the main process and of each reader process."""
         return [*self.handler.calls, *(self.workers.calls if self.workers else [])]

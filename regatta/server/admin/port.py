@@ -1,4 +1,4 @@
-"""The operators' port: metrics, health and the console over HTTP/1.1, and / that lists them.
+"""The admin port: metrics, health and the console over HTTP/1.1, with an index at /.
 
 Each connection is closed after one request, so that idle connections can't accumulate.
 """
@@ -22,26 +22,26 @@ from regatta.server.net.origin import Guard, Hosts
 from regatta.server.net.wrong_protocol import WrongProtocol
 
 MENU = """\
-Regatta, for operators. Clients use the port of --api.address.
+Regatta admin port. Clients connect to the API port (--api.address).
 
-/metrics   what Prometheus reads
-/healthz   200 while clients are served; else 503, with the reason
-/readyz    200 while they can also write and read what is newest; else 503, with the reason
-/console   pages for people: tables, keys, rates, and how the node is set
+/metrics   Prometheus metrics
+/healthz   200 while the node serves clients; otherwise 503 with the reason
+/readyz    200 while clients can also write and read the latest data; otherwise 503 with the reason
+/console   web console: tables, keys, request rates and configuration
 """
 
 logger = logging.getLogger("regatta.admin")
 
-# Handles the requests for some of the paths.
+# A request handler for a subset of the paths.
 Answer = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
-connections_max = 256  # at once; a further one closes the oldest that has sent no request
-answer_s_max = 60.0  # for the client to read the response, from the end of the read timeout
-goodbye_s = 1.0  # for unfinished responses when the node stops
+connections_max = 256  # at the limit, a new connection evicts the oldest that has sent no request
+answer_s_max = 60.0  # for the client to read the response, counted from the end of the read timeout
+goodbye_s = 1.0  # grace period for unfinished responses at shutdown
 
 
 class AdminPort:
-    """Serves the operators' port, also while the node starts and stops."""
+    """Serves the admin port, including during startup and shutdown."""
 
     def __init__(
         self,
@@ -55,10 +55,10 @@ class AdminPort:
     ) -> None:
         """*problem* returns why the node is not ready, or "".
 
-        *health_problem* returns why it is not healthy, or "", and *notice* what /readyz shows of a
-        node that is ready. *scrape* takes an Accept header and returns the metrics and their
-        content type; it is called in a thread. With *hosts*, requests from pages of other sites are
-        refused, as on the clients' port. *console* handles /console and below.
+        *health_problem* returns why the node is not healthy, or "". *notice* returns the warnings
+        that /readyz shows for a ready node. *scrape* takes an Accept header and returns the metrics
+        and their content type; it is called in a thread. With *hosts*, cross-site requests are
+        rejected, as on the API port. *console* handles /console and all paths below it.
         """
         self._problem = problem
         self._notice = notice
@@ -74,13 +74,13 @@ class AdminPort:
         self._guard: Guard | None = None
         self._answering: set[object] = set()  # connections whose request was read
         self._scraping = asyncio.Lock()
-        # Scrapes that have not begun, by Accept header and whether to compress the response.
+        # Scrapes that have not started, keyed by Accept header and whether to compress.
         self._scrapes: dict[tuple[str, bool], asyncio.Task[tuple[bytes, str]]] = {}
 
     async def serve(
         self, sockets: Sequence[socket.socket], tls: ssl.SSLContext | None = None
     ) -> None:
-        """Accept connections on *sockets*, which are bound."""
+        """Accept connections on *sockets*, which must already be bound."""
         if self._hosts is not None:
             self._guard = Guard.of(sockets, self._hosts)
         if tls is not None:
@@ -95,13 +95,13 @@ class AdminPort:
                 self._servers.append(acceptor)
 
     async def close(self) -> None:
-        """Accept no more requests, and finish those in progress."""
+        """Stop accepting requests, and finish those in progress."""
         for server in self._servers:
             server.close()
         await self._http.shutdown(goodbye_s)
 
     def _connect(self) -> RequestHandler:
-        others = self._http.connections  # in the order of their age
+        others = self._http.connections  # oldest first
         connection = Http1Protocol(self._http, self._loop, access_log=None, logger=self._faults)
         self._loop.call_later(self._read_timeout_s, self._end_reading, connection)
         if len(others) >= connections_max:
@@ -111,7 +111,7 @@ class AdminPort:
         return connection
 
     def _end_reading(self, connection: RequestHandler) -> None:
-        """Close a connection that has sent no request; from others, only limit the time to read."""
+        """Close a connection if it has sent no request; otherwise start its response timeout."""
         if connection not in self._answering:
             abort(connection)
             return
@@ -162,17 +162,17 @@ class AdminPort:
             text, content_type = self._scrape(accept)
             return gzip.compress(text, 6) if zipped else text, content_type
 
-        # One scrape at a time, since it is large with many tables. Requests that arrive before it
-        # begins share it.
+        # Run one scrape at a time, since it is large with many tables. Requests that arrive before
+        # it starts share its result.
         async with self._scraping:
             del self._scrapes[accept, zipped]
             return await asyncio.to_thread(make)
 
 
 def is_page(path: str) -> bool:
-    """Return whether a path is a page of the console, one of its files, or the menu.
+    """Return whether a path is a console page, one of its static files, or the index.
 
-    They have no data of the node, so other sites may link to them.
+    These contain no node data, so other sites may link to them.
     """
     is_console = f"{path}/".startswith("/console/") and not path.startswith("/console/api/")
     return is_console or path == "/"
@@ -185,7 +185,7 @@ def state(problem: str, notice: str = "") -> web.Response:
 
 
 def abort(connection: RequestHandler) -> None:
-    """Close a connection at once, unless it is closed already."""
+    """Close a connection immediately, unless it is already closed."""
     if connection.transport is not None:
         connection.transport.abort()
 

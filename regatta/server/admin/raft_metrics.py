@@ -1,4 +1,4 @@
-"""Metrics of Raft groups and of connections between nodes, under names that alerts use."""
+"""Metrics of Raft groups and peer connections, under the names that existing alerts use."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -8,13 +8,13 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from regatta.cluster.peer import Transport
 from regatta.tables.engine import Engine
 
-# In the order of the result of events().
+# In the same order as the result of events().
 EVENTS = {
     "campaign_launched": "Elections in which this node was a candidate.",
-    "campaign_skipped": "Elections that had to wait for a change of the members.",
-    "proposal_dropped": "Writes that the group's log did not take.",
-    "read_index_dropped": "Questions for linearizable reads that were not answered.",
-    "replication_rejected": "Entries of a leader that did not fit to the log here.",
+    "campaign_skipped": "Elections postponed by a pending membership change.",
+    "proposal_dropped": "Write proposals dropped by the Raft group.",
+    "read_index_dropped": "ReadIndex requests for linearizable reads that got no response.",
+    "replication_rejected": "Appends from a leader that did not match the local log.",
 }
 
 
@@ -35,7 +35,7 @@ class GroupCounters:
 
 
 def events(engine: Engine, group: int) -> tuple[int, int, int, int, int]:
-    """Return how often each of EVENTS has happened in a group since the start."""
+    """Return how often each of EVENTS has occurred in a group since startup."""
     replica = engine.status.replica(group)
     if replica is None:
         return 0, 0, 0, 0, 0
@@ -49,31 +49,31 @@ def events(engine: Engine, group: int) -> tuple[int, int, int, int, int]:
 
 
 def transport_metrics(peers: Transport | None, engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of connections to other nodes; without a cluster they are 0."""
+    """Return the metrics of peer connections; all are 0 on a single node."""
     links = [*peers.links.values(), *peers.closed_links] if peers is not None else []
     given, not_given, taken = engine.status.pieces
     counters = {
         "message_send_success": ("Messages sent.", sum(link.sent_count for link in links)),
         "message_send_failure": (
-            "Messages that could not be sent: no connection, or no room.",
+            "Messages not sent because there was no connection or the buffer was full.",
             sum(link.lost_count for link in links),
         ),
         "received_message": ("Messages received.", peers.received_count if peers else 0),
         "received_message_dropped": (
-            "Messages received that were not as they should be.",
+            "Invalid messages received and dropped.",
             peers.dropped_count if peers else 0,
         ),
         "failed_message_connection_attempt": (
-            "Calls to other nodes that came to nothing.",
+            "Failed attempts to connect to other nodes.",
             sum(link.failed_count for link in links),
         ),
         "failed_snapshot_connection_attempt": (
-            "Calls to other nodes for a piece of a table that came to nothing.",
+            "Failed attempts to request a snapshot chunk from another node.",
             sum(link.failed_ask_count for link in links),
         ),
-        "snapshot_send_success": ("Pieces of tables given to other nodes.", given),
-        "snapshot_send_failure": ("Pieces of tables that could not be given.", not_given),
-        "received_snapshot": ("Pieces of tables taken from other nodes.", taken),
+        "snapshot_send_success": ("Snapshot chunks sent to other nodes.", given),
+        "snapshot_send_failure": ("Snapshot chunks that could not be sent.", not_given),
+        "received_snapshot": ("Snapshot chunks received from other nodes.", taken),
     }
     for name, (text, count) in counters.items():
         yield CounterMetricFamily(f"dragonboat_transport_{name}", text, value=count)
@@ -83,7 +83,7 @@ def transport_metrics(peers: Transport | None, engine: Engine) -> Iterator[Metri
             sum(link.is_open for link in links),
         ),
         "snapshot_connections": (
-            "Connections on which other nodes ask for pieces of tables.",
+            "Connections on which other nodes request snapshot chunks.",
             peers.request_connection_count if peers else 0,
         ),
     }
@@ -92,20 +92,20 @@ def transport_metrics(peers: Transport | None, engine: Engine) -> Iterator[Metri
 
 
 def member_metrics(engine: Engine) -> Iterator[Metric]:
-    """Return the metrics of the cluster's members; without a cluster, the node is the only one."""
+    """Return the membership metrics; a single node reports itself as the only member."""
     reconciler = engine.peers.reconciler
     roles, unfinished = Counter(["voter"]), {engine.node: 0}
     if reconciler is not None:
         members = list(reconciler.members)
         roles = Counter(member.Role.Name(member.role).lower() for member in members)
         unfinished = {member.id: len(reconciler.unfinished(member.id)) for member in members}
-    by_role = GaugeMetricFamily("regatta_members", "Nodes of the cluster.", labels=("role",))
+    by_role = GaugeMetricFamily("regatta_members", "Cluster members, by role.", labels=("role",))
     for role in ("voter", "learner", "leaving"):
         by_role.add_metric((role,), roles[role])
     yield by_role
     late = GaugeMetricFamily(
         "regatta_member_unfinished_tables",
-        "Tables that have yet to take in a node, or to let go of it.",
+        "Tables that have not finished adding or removing the member.",
         labels=("member",),
     )
     for node, count in unfinished.items():
@@ -113,7 +113,7 @@ def member_metrics(engine: Engine) -> Iterator[Metric]:
     yield late
     able = GaugeMetricFamily(
         "regatta_member_can_lead",
-        "1 if a node can be given tables to lead, as far as this one knows.",
+        "1 if the member is eligible to lead tables, as seen by this node.",
         labels=("member",),
     )
     for node in unfinished:
@@ -121,6 +121,6 @@ def member_metrics(engine: Engine) -> Iterator[Metric]:
     yield able
     yield GaugeMetricFamily(
         "regatta_data_age_seconds",
-        "How long this node has not known that it has all of its tables, for the oldest of them.",
+        "Time since this node last confirmed that a table was up to date, for the stalest table.",
         value=reconciler.age_s if reconciler is not None else 0.0,
     )

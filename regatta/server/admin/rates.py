@@ -1,4 +1,4 @@
-"""Records the load of a node in the last hour, for the console."""
+"""Records a node's request rates over the last hour, for the console."""
 
 import asyncio
 import re
@@ -22,7 +22,7 @@ KINDS = {
 
 @dataclass(frozen=True, slots=True)
 class MethodTotals:
-    """Counts of the calls of a gRPC method or a REST path."""
+    """Request counts for one gRPC method or REST path."""
 
     count: int = 0
     failed_count: int = 0
@@ -42,7 +42,7 @@ Counts = Mapping[str, MethodTotals]  # by method or path
 
 
 class Sample(NamedTuple):
-    """Calls per second since the sample before, and the connections at *at_s*."""
+    """Requests per second since the previous sample, and the connection count at *at_s*."""
 
     at_s: float
     reads: float
@@ -55,7 +55,7 @@ class Rates:
     """Samples a node's counters every few seconds."""
 
     def __init__(self, node: NodeParts) -> None:
-        """Begin to sample, in the running loop."""
+        """Start sampling on the running event loop."""
         self._node = node
         self._loop = asyncio.get_running_loop()
         self.hour: deque[Sample] = deque(maxlen=hour_samples)
@@ -63,13 +63,13 @@ class Rates:
         self._timer = self._loop.call_later(sample_interval_s, self._sample)
 
     def close(self) -> None:
-        """End the sampling."""
+        """Stop sampling."""
         self._timer.cancel()
 
     def last_minute(self, now: Counts) -> tuple[float, Counts]:
-        """Return how long ago the oldest sample of the last minute was taken, and the calls since.
+        """Return the age of the oldest sample in the last minute, and the requests since then.
 
-        Soon after the start that is less than a minute. Any thread may call this.
+        Shortly after startup the period is less than a minute. Safe to call from any thread.
         """
         begin_s, before = self._minute[0]
         return clock.monotonic() - begin_s, since(before, now)
@@ -94,12 +94,12 @@ def kind_of(call: str) -> str:
 
 
 def since(before: Counts, now: Counts) -> Counts:
-    """Return the difference between two counts of all calls."""
+    """Return the per-method difference between two sets of counts."""
     return {name: one.since(before.get(name, MethodTotals())) for name, one in now.items()}
 
 
 def count_calls(node: NodeParts) -> Counts:
-    """Return the counts of all calls since the node's start."""
+    """Return the request counts of all methods and paths since startup."""
     found = {}
     for method in node.router.methods.values():
         total = totals(method, node.native_calls)
@@ -112,7 +112,7 @@ def count_calls(node: NodeParts) -> Counts:
 
 
 def count_rest(counts: Iterable[tuple[tuple[str, int], int]]) -> dict[str, MethodTotals]:
-    """Return the counts of REST by path, given those by path and status; 404 is no failure."""
+    """Sum REST counts by path, given counts by path and status. 404 is not a failure."""
     found: dict[str, MethodTotals] = {}
     for (path, status), count in counts:
         old = found.get(path, MethodTotals())

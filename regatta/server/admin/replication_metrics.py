@@ -1,4 +1,4 @@
-"""The metrics of clusters that follow others."""
+"""Metrics of replication between clusters."""
 
 from collections.abc import Iterator
 
@@ -9,21 +9,24 @@ from regatta.server.api.replication import Replication
 
 
 def replication_metrics(replication: Replication) -> Iterator[Metric]:
-    """Return how many nodes follow this one, and of a follower how far behind it is."""
+    """Return the number of nodes following this one and, on a follower cluster, its lag."""
     gauges: dict[str, tuple[str, float]] = {
         "followers": (
-            "Nodes of other clusters that follow this one.",
+            "Nodes of follower clusters connected to this node.",
             replication.leader.stream_count,
         ),
     }
     if (follower := replication.following) is not None:
         gauges |= {
-            "connected": ("Whether the leader's cluster is followed.", not follower.problem),
+            "connected": ("1 while connected to the leader cluster.", not follower.problem),
             "lag_seconds": (
-                "The tables have all that the leader had acknowledged so long ago.",
+                "Replication lag: all writes acknowledged this long ago have been applied.",
                 clock.monotonic() - follower.as_of_s,
             ),
-            "stopped_tables": ("Tables that wait for a person.", follower.stopped_count),
+            "stopped_tables": (
+                "Tables whose replication is stopped until an operator intervenes.",
+                follower.stopped_count,
+            ),
         }
     for name, (text, value) in gauges.items():
         yield GaugeMetricFamily(f"regatta_replication_{name}", text, value=float(value))

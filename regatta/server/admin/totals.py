@@ -1,4 +1,4 @@
-"""Adds up the counts of calls that Python and native handlers have answered."""
+"""Sums the request counts of Python and native handlers."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from regatta.server.api.service import Method
 
 @dataclass(frozen=True)
 class CallTotals:
-    """The counts of a method, including its native calls."""
+    """The request counts of a method, including those handled natively."""
 
     started: int
     received: int
@@ -21,7 +21,7 @@ class CallTotals:
 
 
 def totals(method: Method, natives: Sequence[Mapping[str, NativeCalls]]) -> CallTotals:
-    """Add up the calls of a method that Python answered and those of *natives*, by path."""
+    """Sum a method's Python counts and its counts in *natives*, which are keyed by path."""
     counts = method.counts
     total = CallTotals(
         counts.started,

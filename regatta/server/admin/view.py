@@ -1,4 +1,4 @@
-"""The state of a node for the operators' port: whether it is healthy and ready, and its metrics."""
+"""The node's state as reported on the admin port: health, readiness and metrics."""
 
 import logging
 import math
@@ -11,44 +11,44 @@ from regatta.server.api.members import problem_of
 
 
 class NodeStatus:
-    """The state of a node from its start to its end."""
+    """The state of a node from startup to shutdown."""
 
     def __init__(self) -> None:
-        # Why the node does not serve, while it starts or stops; empty while it serves.
+        # Why the node is not serving during startup or shutdown; empty while it serves.
         self.phase = "the node is starting"
         self.node: NodeParts | None = None
         self.rates: Rates | None = None  # set while the node serves
-        self.on_stopping: set[Callable[[], None]] = set()  # end responses that last
+        self.on_stopping: set[Callable[[], None]] = set()  # each ends a long-lived response
         self.begun_s = clock.monotonic()
-        self._lone_s = math.inf  # from when on a node that waits for others counts as healthy
+        self._lone_s = math.inf  # when a node that is waiting for its peers starts to be healthy
 
     def wait(self, log: logging.Logger, reason: str, *, level: int = logging.INFO) -> None:
-        """Set what the start waits for, and log it if it has changed."""
+        """Record what startup is waiting for, and log it if it has changed."""
         if reason != self.phase:
-            log.log(level, "the node waits: %s", reason)
+            log.log(level, "startup is waiting: %s", reason)
         self.phase, self._lone_s = reason, math.inf
 
     def wait_for_others(self) -> None:
-        """Set that the node waits for data of other nodes, or for other nodes to begin a cluster.
+        """Record that the node is waiting for peers to send their data or to form a cluster.
 
-        An orchestrator may only start the others once this node is healthy, so that it counts as
-        healthy after a while.
+        An orchestrator may not start the peers until this node is healthy, so the node reports
+        itself healthy after a while.
         """
-        self.phase = "the node waits for what others have: are most nodes up, and can they connect?"
+        self.phase = "waiting for other nodes: check that a majority is up and can connect"
         self._lone_s = clock.monotonic() + limits.catch_up_s_max
 
     def serving(self, node: NodeParts) -> None:
-        """Set that the node serves, and report on its parts from now on."""
+        """Record that the node is serving, and start reporting on its components."""
         self.phase, self.node, self.rates = "", node, Rates(node)
 
     def stopping(self) -> None:
-        """Set that the node is stopping."""
+        """Record that the node is stopping."""
         self.phase, self._lone_s = "the node is stopping", math.inf
         for end in self.on_stopping:
             end()
 
     def close(self) -> None:
-        """Report on no parts any more: they are being closed."""
+        """Stop reporting on the node's components, which are being closed."""
         self.node = None
         if self.rates is not None:
             self.rates.close()
@@ -65,7 +65,7 @@ class NodeStatus:
         return problem_of(self.node.engine) or (follower.lack if follower else "")
 
     def notice(self) -> str:
-        """Return faults that don't keep the node from being ready, in one line, or ""."""
+        """Return one line of warnings that do not affect readiness, or ""."""
         if self.node is None:
             return ""
         damaged, workers = len(self.node.engine.tables.damaged), self.node.workers
@@ -78,11 +78,11 @@ class NodeStatus:
         return "; ".join(filter(None, notices))
 
     def scrape(self, accept: str) -> tuple[bytes, str]:
-        """Return all metrics in the format that an Accept header asks for, and its content type.
+        """Return all metrics in the format requested by an Accept header, and the content type.
 
-        Any thread may call this.
+        Safe to call from any thread.
         """
-        # Imported here, so that the start does not wait for prometheus-client.
+        # Imported here so that prometheus-client does not slow down startup.
         from regatta.server.admin.metrics import render
 
         return render(self.node, accept, is_ready=not self.problem())

@@ -28,7 +28,7 @@ from regatta.tables.backups.restoring import restore
 from regatta.tables.backups.taking import take
 from regatta.tables.engine import Engine
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 
@@ -60,7 +60,7 @@ class Backups:
     async def backup(
         self, request: BackupRequest, context: Context
     ) -> AsyncGenerator[SnapshotChunk]:
-        """Return a table in chunks."""
+        """Stream a backup of a table in chunks."""
         with self._slot():
             async for chunk in take(self._engine, request):
                 yield chunk
@@ -68,27 +68,30 @@ class Backups:
     async def restore(
         self, requests: AsyncIterator[RestoreMessage], context: Context
     ) -> RestoreResponse:
-        """Replace a table by a backup."""
+        """Replace a table with a backup."""
         first = await anext(requests, None)
         if first is None or first.WhichOneof("data") != "info":
             raise InvalidArgument("first message should contain info")
         if first.info.table in self._read_only:
             raise InvalidArgument(TABLE_READ_ONLY)
         if self._follower is not None and not self._follower.is_local(first.info.table):
-            raise FailedPrecondition("this cluster follows another one: restore the table there")
+            raise FailedPrecondition(
+                "this is a follower cluster: restore the table on the leader cluster"
+            )
         context.proposed = not first.info.asks
         with self._slot():
             return await restore(self._engine, first.info, requests, context.peer)
 
     async def reset(self, request: ResetRequest, context: Context) -> ResetResponse:
-        """Replace this node's copies of tables by copies from other nodes."""
+        """Replace this node's replicas with snapshots from other nodes."""
         if not (request.table or request.reset_all):
             raise InvalidArgument("table must be set")
         if not (request.reset_all or request.table in self._engine.tables):
             raise NotFound(TABLE_NOT_FOUND)
         if self._engine.peers.is_alone:
             raise FailedPrecondition(
-                "no other node has the tables; regatta.v1.Maintenance/Reset deletes all pairs"
+                "there is no other node to copy the tables from; "
+                "to delete all keys, use regatta.v1.Maintenance/Reset"
             )
         only = b"" if request.reset_all else request.table
         await self._engine.peers.copy_tables(context.peer, only)
@@ -98,7 +101,7 @@ class Backups:
     def _slot(self) -> Iterator[None]:
         if self._count >= limits.backups_at_once_max:
             raise ResourceExhausted(
-                f"{self._count} tables are being backed up or restored here: try again later"
+                f"{self._count} backups or restores are already running on this node: retry later"
             )
         self._count += 1
         try:

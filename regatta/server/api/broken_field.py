@@ -1,7 +1,7 @@
 """Finds the field that makes a protobuf message invalid.
 
 protobuf only reports that a message is invalid. This parser runs on messages that protobuf has
-refused, so the two need not agree on every case.
+rejected, so the two need not agree on every case.
 """
 
 from typing import Any
@@ -18,11 +18,11 @@ UNKNOWN = "not a valid message"
 
 
 class InvalidField(Exception):
-    """A field is invalid; str() has its path and the reason."""
+    """A field is invalid; the message contains its path and the reason."""
 
 
 def describe(kind: type[Message], data: bytes) -> str:
-    """Return why *data* is no valid message of *kind*."""
+    """Return why *data* is not a valid message of type *kind*."""
     descriptor: Any = kind.DESCRIPTOR
     try:
         _Walk(data).message(descriptor, len(data), "", 1)
@@ -59,7 +59,7 @@ class _Walk:
         tag = self._varint(end, f"{prefix}the tag at byte {self._at}")
         number, kind = tag >> 3, tag & 7
         if not 1 <= number < 1 << 29:
-            raise InvalidField(f"{prefix}field number {number} does not exist")
+            raise InvalidField(f"{prefix}invalid field number {number}")
         return number, kind
 
     def _value(
@@ -74,9 +74,9 @@ class _Walk:
         elif kind == GROUP:
             self._group(number, end, name, depth)
         elif kind == GROUP_END:
-            raise InvalidField(f"{name}: a group ends that did not begin")
+            raise InvalidField(f"{name}: end-group tag without a start-group tag")
         else:
-            raise InvalidField(f"{name}: wire type {kind} does not exist")
+            raise InvalidField(f"{name}: invalid wire type {kind}")
 
     def _bytes(self, field: FieldDescriptor | None, end: int, name: str, depth: int) -> None:
         size = self._varint(end, name)
@@ -100,7 +100,7 @@ class _Walk:
         open_numbers = [number]
         while open_numbers:
             if self._at >= end:
-                raise InvalidField(f"{name}: the group has no end")
+                raise InvalidField(f"{name}: unterminated group")
             number, kind = self._tag(end, f"{name}.")
             if kind == GROUP:
                 if depth + len(open_numbers) > depth_max:
@@ -108,7 +108,7 @@ class _Walk:
                 open_numbers.append(number)
             elif kind == GROUP_END:
                 if open_numbers.pop() != number:
-                    raise InvalidField(f"{name}: the group ends as another one")
+                    raise InvalidField(f"{name}: mismatched end-group tag")
             else:
                 self._value(None, number, kind, end, f"{name}.field {number}", depth)
 
@@ -116,7 +116,7 @@ class _Walk:
         value = 0
         for index in range(varint_bytes_max):
             if self._at >= end:
-                raise InvalidField(f"{name}: cut short")
+                raise InvalidField(f"{name}: truncated")
             byte = self._data[self._at]
             self._at += 1
             value |= (byte & 0x7F) << 7 * index
@@ -126,5 +126,5 @@ class _Walk:
 
     def _skip(self, size: int, end: int, name: str) -> None:
         if size > end - self._at:
-            raise InvalidField(f"{name}: {size} bytes announced, {end - self._at} there")
+            raise InvalidField(f"{name}: expected {size} bytes, found {end - self._at}")
         self._at += size

@@ -1,4 +1,4 @@
-"""The data of a call that its handler may use."""
+"""The per-request context that is passed to handlers."""
 
 from collections.abc import Hashable, Iterable
 
@@ -9,11 +9,11 @@ from regatta.base.printable import client_name
 from regatta.server.net.client_identity import Peer
 from regatta.tables.kv._permissions import RIGHTS, Rights
 
-NOBODY = Peer()  # a client without address and certificate
+NOBODY = Peer()  # a client with no address and no certificate
 
 
 class Context:
-    """One call, of gRPC or REST."""
+    """The context of one gRPC or REST request."""
 
     __slots__ = (
         "_headers",
@@ -36,30 +36,29 @@ class Context:
         client: Hashable = None,
     ) -> None:
         self._headers = headers
-        # Added to the error that the table does not exist if its name looks like a mistake; else
-        # "".
+        # Appended to a "table not found" error if the table name looks like a mistake; usually "".
         self.hint = ""
-        # Calls with the same *client* share its limits. None gives the call a client of its own.
+        # Requests with the same *client* share its limits. With None, the request has its own.
         self.client = object() if client is None else client
         # The client's address and the name in its certificate.
         self.peer = peer
-        # On the clock of the event loop; None for a call without a time limit. Handlers need not
-        # check it: the router cancels them.
+        # On the event loop's clock; None for a request without a timeout. Handlers need not check
+        # it: the router cancels them.
         self.deadline_s = deadline_s
-        # The clock of the event loop does not advance within an iteration.
+        # Not the event loop's clock, which does not advance within an iteration.
         self.begun_s = clock.monotonic()
         # Set by handlers once they have proposed a write, which may then take effect after an
         # error.
         self.proposed = False
-        # The call itself, if it is a gRPC stream without a time limit. Its handler may hand the
-        # stream over to native code, which ends the call then.
+        # The underlying call, if it is a gRPC stream without a timeout. The handler may hand the
+        # stream over to native code, which is then responsible for ending it.
         self.call: Call | None = None
         self.is_handed_over = False
-        # The caller's rights; None if the node has no access-control file.
+        # The caller's permissions; None if the node has no ACL file.
         self.rights: Rights | None = None
 
     def metadata(self, name: str) -> str | None:
-        """Return the first value of the metadata *name*, which is in lower case, or None."""
+        """Return the first value of the metadata key *name* (in lower case), or None."""
         wanted = name.encode()
         for key, value in self._headers:
             if key == wanted:
@@ -103,5 +102,5 @@ class Context:
         return rights.allows(RIGHTS["admin"], table, b"\0", b"\0")
 
     def expired(self) -> DeadlineExceeded:
-        """Return the error for a passed deadline; it says if a write may still take effect."""
+        """Return the deadline-exceeded error, which says if a write may still take effect."""
         return DeadlineExceeded(DEADLINE_PASSED_IN_WRITE if self.proposed else DEADLINE_PASSED)

@@ -44,7 +44,7 @@ class ClusterService:
         settings: Mapping[str, str],
         cluster_name: str = "default",
     ) -> None:
-        """*own* describes this node, and *settings* has its flags as text, without secrets."""
+        """*own* describes this node; *settings* holds its flags as text, without secrets."""
         self._engine = engine
         self._own = own
         self._settings = settings
@@ -57,10 +57,9 @@ class ClusterService:
         return MemberListResponse(cluster=self._cluster_name, members=map(member_response, members))
 
     async def status(self, request: StatusRequest, context: Context) -> StatusResponse:
-        """Return the state of the tables that the caller may see, on this node.
+        """Return this node's state of the tables that the caller may see.
 
-        Clients expect only two errors: UNAVAILABLE, after which they try again, and
-        FAILED_PRECONDITION.
+        Clients expect only two errors: UNAVAILABLE, which they retry, and FAILED_PRECONDITION.
         """
         try:
             figures = await asyncio.to_thread(self._engine.status.tables)
@@ -77,7 +76,7 @@ class ClusterService:
 
 
 def member_response(member: members_pb2.Member) -> Member:
-    """Return a member in the format of etcd-like clients, as in the original Regatta."""
+    """Convert a member to the etcd-like format that Go Regatta uses."""
     return Member(
         id=str(member.id),
         name=member.name or f"node-{member.id}",
@@ -87,7 +86,7 @@ def member_response(member: members_pb2.Member) -> Member:
 
 
 def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFigures]:
-    """Return the tables that the caller may see, with 0 for sizes that it may not know."""
+    """Return the tables that the caller may see, with 0 for sizes that it may not read."""
     return [
         one
         if context.may_measure(one.name)
@@ -98,7 +97,7 @@ def visible_tables(tables: list[TableFigures], context: Context) -> list[TableFi
 
 
 def status_response(tables: list[TableFigures]) -> StatusResponse:
-    """Return the response for *tables*. Called in a thread, since many tables take long."""
+    """Build the response for *tables*. Runs in a thread, since it is slow with many tables."""
     answer = StatusResponse()
     for one in tables:
         name = one.name.decode(errors="backslashreplace")

@@ -1,4 +1,4 @@
-"""Watches as server-sent events, which `curl -N` prints and the EventSource of browsers reads.
+"""Watches as server-sent events, for `curl -N` and the browser's EventSource.
 
 The id of an event is its resume token. Browsers send the last one in the header Last-Event-ID when
 they reconnect.
@@ -23,19 +23,19 @@ from regatta.tables.kv._permissions import end_of
 HEADERS = [
     ("Content-Type", "text/event-stream"),
     ("Cache-Control", "no-store"),
-    ("X-Accel-Buffering", "no"),  # nginx would hold events back
+    ("X-Accel-Buffering", "no"),  # otherwise nginx buffers the events
 ]
 last_id_header = "last-event-id"
-quiet_ms_max = 15_000  # between events: proxies close connections that are silent for a minute
-retry_ms = 500, 3_000  # for a client to connect again: not all clients of a node at the same time
-PREFIXES = {"prefix": "key", "prefix_text": "key_text"}  # parameters, and those that they set
+quiet_ms_max = 15_000  # between events: proxies close connections that are idle for a minute
+retry_ms = 500, 3_000  # range of the reconnect delay, so that clients do not all reconnect at once
+PREFIXES = {"prefix": "key", "prefix_text": "key_text"}  # each parameter and the field that it sets
 KEYS = ("key", "key_text", "range_end", "range_end_text", "rangeEnd", "rangeEndText")
 
 
 def read_request(query: str, last_event_id: str | None) -> tuple[WatchRequest, str]:
-    """Return the request in a URL's query, and the hint that json_codec.decode gives.
+    """Parse a URL query into a request; also return the hint from json_codec.decode.
 
-    Its parameters are the fields of a WatchRequest, and `prefix` for the keys that begin so.
+    The parameters are the fields of a WatchRequest, plus `prefix` to select keys by prefix.
     """
     fields = json_codec.fields_of(query)
     has_prefix = _name_prefix(fields)
@@ -51,13 +51,13 @@ def read_request(query: str, last_event_id: str | None) -> tuple[WatchRequest, s
 
 
 def _name_prefix(fields: dict[str, str]) -> bool:
-    """Rename the parameter of a prefix to that of a key; return whether there is one."""
+    """Rename a prefix parameter to the matching key parameter; return whether there was one."""
     given = [name for name in fields if name in PREFIXES]
     if not given:
         return False
     others = [name for name in fields if name in (*PREFIXES, *KEYS) and name != given[0]]
     if others:
-        raise InvalidArgument(f"{given[0]}: {others[0]} is set, too; leave out one of them")
+        raise InvalidArgument(f"{given[0]}: cannot be combined with {others[0]}; set only one")
     fields[PREFIXES[given[0]]] = fields.pop(given[0])
     return True
 
@@ -68,7 +68,7 @@ def end_of_prefix(prefix: bytes) -> bytes:
 
 
 def continue_after(request: WatchRequest, event_id: str) -> None:
-    """Make a request resume after the event with this id, whatever position it names itself."""
+    """Make a request resume after the event with this id, overriding its own position."""
     position = parse_token(event_id, last_id_header)
     # Without a token the first response has no changes, so that pages get a progress event first.
     request.since_revision, request.incarnation = position.revision, position.incarnation
@@ -78,9 +78,9 @@ def continue_after(request: WatchRequest, event_id: str) -> None:
 async def events(
     responses: AsyncGenerator[bytes], first: bytes, form: Form
 ) -> AsyncGenerator[bytes]:
-    """Yield the events for *first* and all further *responses* of a watch, which it closes.
+    """Yield the events for *first* and the remaining *responses* of a watch, then close it.
 
-    An error is the last event.
+    An error is sent as the last event.
     """
     encoder = Encoder(form)
     try:
@@ -93,14 +93,14 @@ async def events(
 
 
 class Encoder:
-    """Converts the responses of one watch."""
+    """Converts the responses of one watch to events."""
 
     def __init__(self, form: Form) -> None:
         self._form = form
         self._state_token = ""  # while the state is being sent
 
     async def encode(self, encoded: bytes) -> bytes:
-        """Return a response as an event or two; a long one is converted in a thread."""
+        """Encode a response as one or two events; a large one is converted in a thread."""
         arguments = encoded, self._form, self._state_token
         if len(encoded) <= limits.slice_bytes_max:
             response, pairs, last = convert_small(*arguments)
@@ -115,9 +115,10 @@ class Encoder:
 def convert(
     encoded: bytes, form: Form, state_token: str
 ) -> tuple[WatchResponse, bytes, tuple[str, bytes] | None]:
-    """Return a response without its list, the JSON of its pairs, and name and JSON of the rest.
+    """Split a response into its list-free message, the JSON of its pairs, and a trailing event.
 
-    Only the last pairs of the state come with something else, so pairs always get *state_token*.
+    The trailing event is a name and JSON, or None. Only the last pairs of the state share a
+    response with another event, so pairs always get *state_token*.
     """
     response = json_codec.without_list(WatchResponse, encoded)
     listed = json_codec.list_in(WatchResponse, encoded)
@@ -136,5 +137,5 @@ def convert(
     return response, pairs, (name, json_codec.encode(response, encoded, form))
 
 
-# All who follow the same keys get the same responses, one soon after the other.
+# Watchers of the same keys receive identical responses in quick succession.
 convert_small = functools.lru_cache(maxsize=32)(convert)

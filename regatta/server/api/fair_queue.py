@@ -1,4 +1,4 @@
-"""Fair queueing: limits the calls that begin in one iteration of the event loop, by client."""
+"""Fair queueing between clients: limits the requests started per event loop iteration."""
 
 import asyncio
 from typing import Protocol
@@ -8,21 +8,21 @@ from regatta.base.http2 import Scheduler
 
 
 class Queued(Protocol):
-    """A session with calls that have not begun, or with requests to be decompressed."""
+    """A session with requests that are waiting to start or to be decompressed."""
 
     def resume(self) -> bool:
-        """Begin or continue one of them; return whether there are more."""
+        """Start or continue one request; return whether more are waiting."""
 
 
 class QueuedCall:
-    """A call that has begun, and waits to continue."""
+    """A request that has started and is waiting to continue."""
 
     def __init__(self, scheduler: Scheduler, size: int) -> None:
         self.scheduler, self.size = scheduler, size
         self.granted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def resume(self) -> bool:
-        """Let the call continue."""
+        """Let the request continue."""
         if not self.granted.done():
             self.scheduler.count(self.size)
             self.granted.set_result(None)
@@ -30,16 +30,16 @@ class QueuedCall:
 
 
 class FairQueue(Scheduler):
-    """Admits calls up to the limits of one iteration of the event loop; the others wait undecoded.
+    """Admits a limited number of requests per event loop iteration; the others wait undecoded.
 
-    There is a limit for the number of Python calls, and one for the bytes of large requests.
-    Connections take turns, with one call or 16 KiB each, so that a client with a thousand calls
-    does not delay others. The limits exist because calls that begin together delay all native
-    reads.
+    One limit applies to the number of requests handled in Python, another to the bytes of large
+    requests. Connections take turns, with one request or 16 KiB each, so that a client with a
+    thousand requests does not delay others. The limits exist because requests that start together
+    delay all native reads.
     """
 
     def __init__(self, busy_calls_max: int = limits.connection_busy_calls_max) -> None:
-        """*busy_calls_max* limits the concurrent calls of one connection."""
+        """*busy_calls_max* limits the concurrent requests of one connection."""
         super().__init__()
         self.busy_calls_max = busy_calls_max
         self._left = limits.calls_begun_together_max
@@ -47,7 +47,7 @@ class FairQueue(Scheduler):
         self._is_scheduled = False
 
     def admit(self, session: Queued) -> bool:
-        """Return whether *session* may begin a call now; if not, resume it later."""
+        """Return whether *session* may start a request now; if not, resume it later."""
         if self._left and not self._queue and not self.is_exhausted:
             self.reset_soon()
             self._left -= 1
@@ -61,9 +61,9 @@ class FairQueue(Scheduler):
         self._queue[session] = None
 
     async def until_admitted(self, size: int) -> None:
-        """Wait until a call may continue whose request, of *size* bytes, has just become complete.
+        """Wait until a fully received request of *size* bytes may continue.
 
-        Many requests may become complete at once.
+        Many requests may finish arriving at the same time.
         """
         admission = QueuedCall(self, size)
         if not self.admit(admission):

@@ -1,4 +1,4 @@
-"""Names that REST requests do not have, but that would change the result if they were ignored.
+"""Unknown field names that REST must reject, because ignoring them would change the result.
 
 They come from the command line, the Python client, etcd, Consul, Redis and other stores.
 """
@@ -8,15 +8,15 @@ import re
 from typing import Any, NamedTuple
 
 name_characters_max = 40
-# The words of a name in snake case, camel case or with dashes.
+# Matches the words of a name in snake case, camel case or kebab case.
 WORD = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+")
-# Last words that do not change which field is meant.
+# Trailing words that do not change which field is meant.
 SUFFIXES = frozenset(
     ("text", "s", "sec", "secs", "second", "seconds", "ms", "millis", "milliseconds")
 )
 UNSET = (False, "", "0", "false")  # False equals 0
-EMPTY: tuple[Any, ...] = (False, "", [], {})  # of a name that may hold data, which "0" is
-# Names that clients and gateways add to describe the call, without underscores.
+EMPTY: tuple[Any, ...] = (False, "", [], {})  # for fields that may hold data, where "0" is data
+# Request metadata that clients and gateways add, spelled without underscores.
 HARMLESS = re.compile(
     r"(api|access|auth|client|idempotency|license|subscription)key|(rate|time|retry)limit"
     r"|(request|trace|span|correlation|client)id|trace(parent|state)|useragent"
@@ -24,13 +24,13 @@ HARMLESS = re.compile(
 
 
 class Hint(NamedTuple):
-    """What to use in place of some names."""
+    """What to use instead of a group of unknown names."""
 
     names: str  # separated by spaces; `ttl*` matches any name with a word that begins with ttl
-    field: str = ""  # that does the same; the names are ignored if the request has it
-    advice: str = ""  # in place of "do you mean FIELD?"
-    ignored: tuple[Any, ...] = UNSET  # values that ask for nothing
-    is_bound: bool = False  # beside the field, the names are ignored only if they agree with it
+    field: str = ""  # the equivalent field; the names are ignored if the request sets it
+    advice: str = ""  # replaces "did you mean FIELD?"
+    ignored: tuple[Any, ...] = UNSET  # values that would have no effect
+    is_bound: bool = False  # if the field is set, the names are ignored only if they agree with it
 
 
 TTL_NAMES = (
@@ -41,7 +41,7 @@ IN_TXN = "conditions need a transaction: use regatta.v1.KV/Txn over gRPC, or `re
 
 TABLE = Hint("tables table_name bucket namespace collection db database", "table")
 KEY = Hint("k key_name name path", "key")
-TTL = Hint(TTL_NAMES, "ttl_ms", "do you mean ttl_ms, the TTL in milliseconds?")
+TTL = Hint(TTL_NAMES, "ttl_ms", "did you mean ttl_ms, the TTL in milliseconds?")
 PREVIOUS = Hint(
     "prev previous show_previous prev_kvs return_previous return_old return_values get", "prev_kv"
 )
@@ -63,7 +63,7 @@ BOUNDS = (
     Hint(
         "all everything from_key",
         "range_end",
-        "a range_end of one zero byte (AA==) selects all keys from key on",
+        "a range_end of one zero byte (AA==) selects all keys starting at key",
     ),
 )
 RANGE = (Hint(PREFIX_NAMES, "range_end", PREFIX_ADVICE, ignored=(False, "false")), *BOUNDS)
@@ -75,14 +75,14 @@ LINEARIZABLE = (
 )
 ASCENDING = "keys are returned in ascending order"
 NEXT_PAGE = "to continue, set key to the last key that was returned, with a zero byte appended"
-DRY_RUN = Hint("dry_run", advice="the request would take effect; leave it out to go ahead")
+DRY_RUN = Hint("dry_run", advice="dry runs are not supported; omit it to run the request")
 
 PUT = (
     *(TABLE, KEY, PREVIOUS, DRY_RUN),
     Hint("keep_ttl keepttl preserve_ttl ignore_lease", "keep_ttl"),
     TTL,
     Hint("v val data content body payload", "value", ignored=("",)),
-    Hint("ignore_value", advice="a put replaces the value; /v1/kv/touch renews a key without it"),
+    Hint("ignore_value", advice="a put replaces the value; to only renew a key, use /v1/kv/touch"),
     *CONDITIONS,
 )
 GET = (
@@ -117,7 +117,7 @@ INCREMENT = "regatta.v1.IncrementRequest"
 BY = Hint("delta amount value step add inc incr*", "by")
 WHOLE_TABLES = "a reset empties whole tables; to delete keys, use /v1/kv/deleterange"
 
-# By the full name of the request. The first hint that matches counts.
+# Keyed by the full name of the request type. The first matching hint wins.
 HINTS: dict[str, tuple[Hint, ...]] = {
     "regatta.v1.PutRequest": PUT,
     "mvcc.v1.RequestOp.Put": PUT,
@@ -150,7 +150,7 @@ HINTS: dict[str, tuple[Hint, ...]] = {
         Hint(
             PREFIX_NAMES,
             "range_end",
-            "use prefix (base64) or prefix_text in place of key",
+            "use prefix (base64) or prefix_text instead of key",
             (False, "false"),
         ),
         *(TABLE, KEY, *BOUNDS, KEYS_ONLY, *LINEARIZABLE),
@@ -204,7 +204,7 @@ def hint_for(request: str, name: str, value: Any) -> Hint | None:
 
 
 def is_listed(request: str, name: str) -> bool:
-    """Tell whether a name is known to be harmless, or has a hint that says when it is."""
+    """Return whether a name is known to be harmless, or has a hint that decides whether it is."""
     if len(name) > name_characters_max:
         return False
     words = words_of(name)
@@ -212,7 +212,7 @@ def is_listed(request: str, name: str) -> bool:
 
 
 def words_of(name: str) -> list[str]:
-    """Return the words of a name in lower case, without a unit or `text` at the end."""
+    """Return the words of a name in lower case, without a trailing unit or `text`."""
     words = [word.lower() for word in WORD.findall(name)]
     return words[:-1] if len(words) > 1 and words[-1] in SUFFIXES else words
 
@@ -229,6 +229,6 @@ def _all_names(request: str) -> str:
 
 @functools.cache
 def _patterns(names: str) -> tuple[frozenset[str], tuple[str, ...]]:
-    """Return the whole names without underscores, and the beginnings of words."""
+    """Return the exact names without underscores, and the word prefixes."""
     listed = names.replace("_", "").split()
     return frozenset(listed), tuple(name[:-1] for name in listed if name.endswith("*"))

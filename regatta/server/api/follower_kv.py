@@ -1,4 +1,4 @@
-"""The service regatta.v1.KV of a follower: writes go to the leader's cluster, reads stay here."""
+"""regatta.v1.KV on a follower cluster: forwards writes to the leader cluster, reads locally."""
 
 import asyncio
 from typing import TYPE_CHECKING
@@ -20,12 +20,12 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.kv import KV, SingleRequest, ttl_field
 from regatta.tables.engine import Engine, TxnBytes
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 
 class FollowerKV(KV):
-    """Handlers of regatta.v1.KV that pass on the writes to all tables but local ones."""
+    """Handlers of regatta.v1.KV that forward writes, except those to local tables."""
 
     def __init__(
         self, engine: Engine, follower: "Follower", read_only: frozenset[bytes], age_s_max: float
@@ -34,20 +34,20 @@ class FollowerKV(KV):
         self._follower, self._forwarder = follower, UpstreamWriter(engine, follower)
 
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
-        """Store one pair."""
+        """Store a key and its value."""
         is_mistake = context.hint and not self._engine.tables.has(request.table)
         if self._is_local(request.table) or is_mistake:
             return await super().put(request, context)
         return PutResponse.FromString(await self._forward("Put", request, context))
 
     async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
-        """Delete one pair or a range of them."""
+        """Delete a key or a range of keys."""
         if self._is_local(request.table):
             return await super().delete_range(request, context)
         return await self._forward("DeleteRange", request, context)
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
-        """Extend the TTL of a key or of those in a range, or add one."""
+        """Extend or add the TTL of a key or a range of keys."""
         if self._is_local(request.table):
             return await super().touch(request, context)
         try:
@@ -58,7 +58,7 @@ class FollowerKV(KV):
             raise
 
     async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
-        """Add to the number that a value is."""
+        """Add to the integer stored in a key."""
         if self._is_local(request.table):
             return await super().increment(request, context)
         method = "IncrementWithTtl" if request.ttl_ms else "Increment"
@@ -76,7 +76,7 @@ class FollowerKV(KV):
         return await self._forward("Txn", request, context)
 
     def _is_local(self, table: bytes) -> bool:
-        """Return whether this node handles a write: also one without a table, which is invalid."""
+        """Return whether to handle a write locally; one without a table is rejected locally."""
         return not table or self._follower.is_local(table)
 
     async def _forward(
@@ -94,8 +94,8 @@ class FollowerKV(KV):
 
 
 def leader_too_old(request: SingleRequest) -> FailedPrecondition:
-    """Return the error for a write that adds a TTL, which the leader's version has refused."""
+    """Return the error for a write that adds a TTL if the leader cluster is too old for that."""
     return FailedPrecondition(
-        f"{ttl_field(request)}: the leader runs a version that cannot add a TTL to a key, and "
-        "nothing was written: upgrade the leader's cluster"
+        f"{ttl_field(request)}: the leader cluster runs a version that cannot add a TTL to a key, "
+        "and nothing was written: upgrade the leader cluster"
     )

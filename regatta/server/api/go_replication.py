@@ -1,4 +1,4 @@
-"""The services of replication.v1, which followers call that are the Regatta written in Go."""
+"""The replication.v1 services, which serve follower clusters that run Go Regatta."""
 
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing, suppress
@@ -32,16 +32,18 @@ STREAM = Policy(
 
 
 class Handlers:
-    """What the three services have in common."""
+    """The base class of the three services."""
 
     def __init__(self, engine: Engine, offers: Offers) -> None:
         self._engine, self._offers = engine, offers
 
 
 def check_caller(context: Context) -> None:
-    """Raise Unavailable for a follower that has fallen back to this protocol by mistake."""
+    """Raise Unavailable if one of our own follower clusters has fallen back to this protocol."""
     if context.metadata(OWN_FOLLOWER):
-        raise Unavailable("some of its nodes run a version without followers: upgrade them")
+        raise Unavailable(
+            "some nodes of the leader cluster are too old to serve follower clusters: upgrade them"
+        )
 
 
 class Metadata(Handlers):
@@ -57,7 +59,7 @@ class Metadata(Handlers):
     }
 
     async def get(self, request: MetadataRequest, context: Context) -> MetadataResponse:
-        """List the tables, unless some may be missing: the caller deletes those at once."""
+        """List the tables. Fail if the list may be incomplete: callers delete unlisted tables."""
         check_caller(context)
         if lack := self._offers.lack:
             raise Unavailable(lack)
@@ -68,7 +70,9 @@ class Metadata(Handlers):
                 with suppress(UnicodeDecodeError):
                     response.tables.add(name=name.decode())
         if not response.tables:
-            raise Unavailable("there is no table that the caller may read: it keeps those it has")
+            raise Unavailable(
+                "the caller may not read any table; no list is sent, so that it keeps its tables"
+            )
         return response
 
 
@@ -81,7 +85,7 @@ class SnapshotService(Handlers):
     async def stream(
         self, request: SnapshotRequest, context: Context
     ) -> AsyncGenerator[SnapshotChunk]:
-        """Send the pairs of a table."""
+        """Send all keys and values of a table."""
         check_caller(context)
         server = TableServer(self._engine, self._offers, request.table)
         with self._offers.copy_slot(context.subject, may_take_all=context.reads_everything):
@@ -99,7 +103,7 @@ class LogService(Handlers):
     def replicate(
         self, request: ReplicateRequest, context: Context
     ) -> AsyncGenerator[ReplicateResponse]:
-        """Send the entries of a table from an index on."""
+        """Send the log entries of a table, starting at an index."""
         check_caller(context)
         if not request.leader_index:
             raise InvalidArgument("invalid leaderIndex: leaderIndex must be greater than 0")

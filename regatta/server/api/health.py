@@ -15,7 +15,7 @@ Status = pb.HealthCheckResponse.ServingStatus
 
 
 class HealthService:
-    """Reports whether the node serves, under the name "", and whether each of its services does."""
+    """Reports the serving status of the node, under the name "", and of each of its services."""
 
     descriptor = pb.DESCRIPTOR.services_by_name["Health"]
     policies: ClassVar[Mapping[str, Policy]] = {
@@ -30,15 +30,15 @@ class HealthService:
         self._changed = asyncio.Event()
 
     def add_services(self, names: Iterable[str]) -> None:
-        """Add services by their full names, before the first call."""
+        """Add services by their full names. Must be called before the first request."""
         self._names.update(names)
 
     def set_serving(self, serving: bool) -> None:
-        """Set whether all services serve, and notify watchers."""
+        """Set the serving status of all services, and notify watchers."""
         if serving != self._serving:
             self._serving = serving
             self._changed.set()
-            # Present watchers have the old event; new ones wait for the next change.
+            # Current watchers hold the old event; new ones wait for the next change.
             self._changed = asyncio.Event()
 
     async def check(

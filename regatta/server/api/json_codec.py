@@ -1,16 +1,15 @@
 """Protobuf messages as JSON, as lenient on input as the clients of the REST routes expect.
 
-The mapping is protobuf's JSON mapping with these differences. Output has the field names of the
-schema, except for PRINTED_NAMES. Input may have either. Base64 may be URL-safe or unpadded. Unknown
-fields are skipped, unless one seems to be meant for a field that is missing, or `field_hints` lists
-it. Beside each field of bytes there is one for text: `key_text` for `key`.
+The mapping is protobuf's JSON mapping with these differences. Output uses the field names of the
+schema, except for PRINTED_NAMES; input may use either. Base64 may be URL-safe or unpadded. Unknown
+fields are skipped, unless one looks like a misspelling of a missing field or `field_hints` lists
+it. Every bytes field has a text variant: `key_text` for `key`.
 
-Only what the REST routes need is supported: no maps, no floating point and no well-known types but
-google.protobuf.Struct, an object whose content is ignored.
+Only what the REST routes need is supported: no maps, no floating point and no well-known types
+except google.protobuf.Struct, an object whose content is ignored.
 """
 
 import base64
-import difflib
 import functools
 import json
 import re
@@ -27,6 +26,7 @@ from google.protobuf.struct_pb2 import Struct
 
 from regatta.base import limits
 from regatta.base.errors import InvalidArgument
+from regatta.base.suggestions import closest
 from regatta.base.wire._json import (
     base64_decode,
     changes_encode,
@@ -40,13 +40,13 @@ from regatta.pb.mvcc_pb2 import KeyValue
 from regatta.pb.regatta_pb2 import Change
 from regatta.server.api import field_hints
 
-# Full field name to the name in output; input may have both.
+# Maps a full field name to its name in output; input accepts both.
 PRINTED_NAMES = {
     "regatta.v1.ResponseHeader.shard_id": "cluster_id",
     "regatta.v1.ResponseHeader.replica_id": "member_id",
 }
 
-# Type to its smallest and largest value.
+# Maps an integer type to its smallest and largest value.
 INTEGERS = {
     FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
     FieldDescriptor.CPPTYPE_INT64: (-(2**63), 2**63 - 1),
@@ -55,24 +55,24 @@ INTEGERS = {
 }
 WIDE = {FieldDescriptor.CPPTYPE_INT64, FieldDescriptor.CPPTYPE_UINT64}
 
-shown_characters_max = 100  # of a client's text, in an error text
-TEXT = "_text"  # suffix of the text form of a field of bytes
+shown_characters_max = 100  # of client input quoted in an error message
+TEXT = "_text"  # suffix of the text variant of a bytes field
 
-# Which unknown names are typos: `val` is one for `value`, `lease` is none. Checking a name takes up
-# to 0.3 ms, so only the first two are checked.
+# Typo detection: `val` is a typo for `value`, but `lease` is not. Checking a name takes up to
+# 0.3 ms, so only the first two unknown names are checked.
 typo_similarity = 0.7  # from 0 for any name to 1 for the exact name
 typo_names_max = 2
 typo_characters_max = 24
-query_names_max = 100  # parameters in the URL of a POST that are checked
+query_names_max = 100  # number of URL parameters of a POST that are checked
 
-FORM_OPTIONS = ("text", "defaults")  # parameters of a URL that choose a Form
+FORM_OPTIONS = ("text", "defaults")  # URL parameters that select a Form
 BOOLEANS = {"true": True, "1": True, "false": False, "0": False}  # in a URL
 
 NUMBER = re.compile(r"-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?")
 
 
 class Form(NamedTuple):
-    """The options that a client has for the JSON of responses."""
+    """The client's formatting options for JSON responses."""
 
     as_text: bool = False  # print bytes that are text as text, in fields with the suffix _text
     defaults: bool = False  # also print fields with default values, such as 0 or false
@@ -84,8 +84,8 @@ PLAIN = Form()
 def encode(message: Message, encoded: bytes = b"", form: Form = PLAIN) -> bytes:
     """Return *message* as compact JSON, with fields in the order of their numbers.
 
-    If *encoded* is given, its list of pairs or changes is converted directly from this encoded form
-    of the message.
+    If *encoded*, the serialized message, is given, its list of key-value pairs or changes is
+    converted directly from those bytes.
     """
     listed = list_in(type(message), encoded)
     if listed is None:
@@ -103,7 +103,7 @@ def encode(message: Message, encoded: bytes = b"", form: Form = PLAIN) -> bytes:
 
 
 def without_list(message_class: type[Message], encoded: bytes) -> Any:
-    """Decode a message without its list of pairs or changes, which may be long."""
+    """Decode a message without its list of key-value pairs or changes, which may be long."""
     listed = list_in(message_class, encoded)
     return message_class.FromString(
         encoded if listed is None else without_field(encoded, listed.number)
@@ -111,7 +111,7 @@ def without_list(message_class: type[Message], encoded: bytes) -> Any:
 
 
 def list_in(message_class: type[Message], encoded: bytes) -> FieldDescriptor | None:
-    """Return the field of the list of pairs or changes that an encoded message has, or None."""
+    """Return the field that lists key-value pairs or changes in an encoded message, or None."""
     found = (
         field for field in _lists_of(message_class.DESCRIPTOR) if has_field(encoded, field.number)
     )
@@ -120,7 +120,7 @@ def list_in(message_class: type[Message], encoded: bytes) -> FieldDescriptor | N
 
 @functools.cache
 def _lists_of(descriptor: Descriptor) -> tuple[FieldDescriptor, ...]:
-    """Return the fields that are lists of pairs or changes; no message has two of them at once."""
+    """Return the fields that list key-value pairs or changes; a message sets at most one."""
     listed = (KeyValue.DESCRIPTOR, Change.DESCRIPTOR)
     return tuple(
         field for field in descriptor.fields if field.is_repeated and field.message_type in listed
@@ -128,10 +128,10 @@ def _lists_of(descriptor: Descriptor) -> tuple[FieldDescriptor, ...]:
 
 
 def decode(message: Message, body: bytes) -> str:
-    """Fill *message*, which is empty, from JSON; an empty *body* is an empty message.
+    """Fill the empty *message* from JSON; an empty *body* is an empty message.
 
-    Returns a hint for the error that the table does not exist, or "" if the table's name is UTF-8.
-    The hint is for clients that sent text where base64 belongs: many words are also valid base64.
+    Returns a hint to append to a "table not found" error, or "" if the table name is UTF-8. The
+    hint is for clients that sent text instead of base64: many words are also valid base64.
     Raises InvalidArgument, which names the invalid field.
     """
     value = _parsed(body)
@@ -139,16 +139,16 @@ def decode(message: Message, body: bytes) -> str:
 
 
 def fields_of(query: str) -> dict[str, str]:
-    """Return the parameters of a URL's query, but for those of class Form."""
+    """Return the parameters of a URL query, except for the Form options."""
     pairs = parse_qsl(query, keep_blank_values=True, errors="surrogateescape")
     try:
         return _object([pair for pair in pairs if pair[0] not in FORM_OPTIONS])
     except ValueError as error:
-        raise InvalidArgument(f"illegal query: {error}") from None
+        raise InvalidArgument(f"invalid query: {error}") from None
 
 
 def decode_texts(message: Message, fields: dict[str, str]) -> str:
-    """Do the same as decode() for the parameters of a URL, in which each value is text."""
+    """Decode URL parameters, whose values are all strings, in the same way as decode()."""
     names = _names(message.DESCRIPTOR)
     value: dict[str, Any] = dict(fields)
     for name, text in fields.items():
@@ -157,7 +157,7 @@ def decode_texts(message: Message, fields: dict[str, str]) -> str:
         if names[name].field.type == FieldDescriptor.TYPE_BOOL:
             value[name] = BOOLEANS.get(text, text)
         elif names[name].field.type == FieldDescriptor.TYPE_BYTES:
-            value[name] = text.replace(" ", "+")  # which an unescaped + stands for
+            value[name] = text.replace(" ", "+")  # an unescaped + is parsed as a space
     return _decode(message, value)
 
 
@@ -207,12 +207,12 @@ def _parsed(body: bytes) -> Any:
             object_pairs_hook=_object,
         )
     except (ValueError, InvalidOperation) as error:
-        raise InvalidArgument(f"illegal JSON: {error}") from None
+        raise InvalidArgument(f"invalid JSON: {error}") from None
     return value
 
 
 def _check_measures(body: bytes) -> None:
-    """Raise InvalidArgument for a body that would take long to parse, which holds the GIL."""
+    """Raise InvalidArgument if the body would be slow to parse, since parsing holds the GIL."""
     values, depth, converted, number_bytes = measure(body)
     if depth > limits.json_depth_max:
         raise _illegal(f"nested deeper than {limits.json_depth_max} levels")
@@ -222,13 +222,13 @@ def _check_measures(body: bytes) -> None:
         raise _illegal(f"a number of more than {limits.json_number_bytes_max} characters")
     if converted > limits.json_converted_max:
         raise _illegal(
-            f"more than {limits.json_converted_max} escapes and bytes that are not ASCII; "
-            "base64 has none"
+            f"more than {limits.json_converted_max} escapes and non-ASCII bytes; "
+            "send long text as base64"
         )
 
 
 def _illegal(what: str) -> InvalidArgument:
-    return InvalidArgument(f"illegal JSON: {what}")
+    return InvalidArgument(f"invalid JSON: {what}")
 
 
 def _refuse_constant(name: str) -> None:
@@ -236,7 +236,7 @@ def _refuse_constant(name: str) -> None:
 
 
 def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Return an object, whose names must differ: parsers disagree on which of two values counts."""
+    """Build an object, rejecting duplicate names: parsers disagree on which value wins."""
     found = dict(pairs)
     if len(found) < len(pairs):
         counts = Counter(name for name, _ in pairs)
@@ -284,7 +284,7 @@ def _object_of(message: Message, form: Form) -> dict[str, Any]:
 
 
 def _printed_fields(message: Message, form: Form) -> Sequence[tuple[FieldDescriptor, Any]]:
-    """Return the fields to print; also with `defaults`, absent optional fields are left out."""
+    """Return the fields to print. Absent optional fields are omitted, even with `defaults`."""
     if not form.defaults:
         return message.ListFields()
     fields: list[Any] = sorted(message.DESCRIPTOR.fields, key=attrgetter("number"))
@@ -354,7 +354,7 @@ def _fill(message: Message, value: Any, where: str) -> None:
 def _check_unknown(
     descriptor: Any, unknown: dict[str, Any], given: Mapping[str, Any], where: str
 ) -> None:
-    """Raise InvalidArgument if an unknown field must not be ignored; the best advice is first."""
+    """Raise InvalidArgument if an unknown field must not be ignored, with the best advice."""
     for check in (_problem_with, _resemblance, _lost_value):
         for name, item in unknown.items():
             if problem := check(descriptor, name, item, given):
@@ -366,7 +366,7 @@ def _check_unknown(
 
 
 def _problem_with(descriptor: Any, name: str, item: Any, given: Mapping[str, Any]) -> str:
-    """Return why an unknown name must not be ignored beside the fields *given*, or ""."""
+    """Return why an unknown name must not be ignored alongside the *given* fields, or ""."""
     if len(name) > field_hints.name_characters_max:
         return ""
     hint = field_hints.hint_for(descriptor.full_name, name, item)
@@ -378,13 +378,13 @@ def _problem_with(descriptor: Any, name: str, item: Any, given: Mapping[str, Any
         hint = field_hints.Hint(name, field)
     if hint.field in given:
         if hint.is_bound and "range_end" in given and item != given[hint.field]:
-            return f"there is no field {_shown(name)}: only key and range_end bound a range"
+            return f"unknown field {_shown(name)}: a range is selected only by key and range_end"
         return ""
     return _no_field(descriptor, name, hint)
 
 
 def _resemblance(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
-    """Return a problem if an unknown name has the words of a missing field, as value_json does."""
+    """Return an error if an unknown name contains that of a missing field, as value_json does."""
     if len(name) > field_hints.name_characters_max:
         return ""
     words = _spaced(name)
@@ -397,14 +397,14 @@ def _resemblance(descriptor: Any, name: str, item: Any, given: Container[str]) -
 
 
 def _lost_value(descriptor: Any, name: str, item: Any, given: Container[str]) -> str:
-    """Return a problem if a put has no value: any unknown field may be meant to hold it."""
+    """Return an error if a put has no value, since any unknown field may be meant as its value."""
     request = descriptor.full_name
     if field_hints.HINTS.get(request) is not field_hints.PUT or "value" in given:
         return ""
     if item in field_hints.EMPTY or field_hints.is_listed(request, name):
         return ""
-    advice = 'the put has no value; give value (base64) or value_text, "" for an empty one'
-    return f"there is no field {_shown(name)}: {advice}"
+    advice = 'the put has no value; set value (base64) or value_text, using "" for an empty value'
+    return f"unknown field {_shown(name)}: {advice}"
 
 
 def _spaced(name: str) -> str:
@@ -413,13 +413,13 @@ def _spaced(name: str) -> str:
 
 @functools.cache
 def _worded(descriptor: Descriptor) -> tuple[tuple[str, FieldDescriptor], ...]:
-    """Return the fields with their words; those with the most specific names are first."""
+    """Return the fields with their words, most specific name first."""
     fields: list[Any] = sorted(descriptor.fields, key=lambda field: -len(field.name))
     return tuple((_spaced(field.name), field) for field in fields)
 
 
 def _could_set(field: FieldDescriptor, item: Any) -> bool:
-    """Tell whether *item* would change a field; `retry_count: 3` is not meant for a bool."""
+    """Return whether *item* would change a field; `retry_count: 3` is not meant for a bool."""
     if field.type == FieldDescriptor.TYPE_BOOL:
         return item in (True, "true", "1")
     if field.cpp_type in INTEGERS:
@@ -438,17 +438,17 @@ def _shown(name: str) -> str:
 
 
 def _no_field(descriptor: Any, name: str, hint: field_hints.Hint) -> str:
-    """Return the text that refuses an unknown name."""
+    """Return the error message for an unknown name."""
     shown = _shown(name)
     if hint.field and hint.field not in descriptor.fields_by_name:
-        return f"there is no field {shown}: an operation of a transaction has no {hint.field}"
+        return f"unknown field {shown}: transaction operations do not support {hint.field}"
     as_text = f" (base64) or {hint.field}{TEXT}" if hint.field + TEXT in _names(descriptor) else ""
-    return f"there is no field {shown}: {hint.advice or f'do you mean {hint.field}{as_text}?'}"
+    return f"unknown field {shown}: {hint.advice or f'did you mean {hint.field}{as_text}?'}"
 
 
 @functools.cache
 def _spellings(descriptor: Descriptor) -> dict[str, str]:
-    """Return the field of each accepted name, which is in lower case and without underscores."""
+    """Map each accepted name, in lower case and without underscores, to its field."""
     names = _names(descriptor)
     return {name.lower().replace("_", ""): named.field.name for name, named in names.items()}
 
@@ -457,10 +457,10 @@ def _refuse_typos(unknown: list[str], left_out: list[str]) -> None:
     """Raise InvalidArgument if an unknown name is probably a typo for one in *left_out*."""
     for name in unknown[:typo_names_max]:
         if len(name) <= typo_characters_max:
-            near = difflib.get_close_matches(name.lower(), left_out, n=1, cutoff=typo_similarity)
+            near = closest(name.lower(), left_out, typo_similarity)
             if near:
-                as_text = f" (base64) or {near[0]}{TEXT}" if near[0] + TEXT in left_out else ""
-                raise InvalidArgument(f"there is no field {name}: do you mean {near[0]}{as_text}?")
+                as_text = f" (base64) or {near}{TEXT}" if near + TEXT in left_out else ""
+                raise InvalidArgument(f"unknown field {name}: did you mean {near}{as_text}?")
 
 
 def _set(message: Message, field: FieldDescriptor, item: Any, where: str) -> None:
@@ -523,10 +523,10 @@ def _integer(item: Any, smallest: int, largest: int, where: str) -> int:
 
 
 def _enum(enum: EnumDescriptor, item: Any, where: str) -> int:
-    """Return the number of an enum value. Unknown numbers are accepted, as from newer clients."""
+    """Return the number of an enum value. Unknown numbers are accepted, for newer clients."""
     if not isinstance(item, str):
         return _integer(item, *INTEGERS[FieldDescriptor.CPPTYPE_INT32], where)
-    # protobuf's look-up fails for text that can't be encoded in UTF-8.
+    # protobuf's lookup fails for text that cannot be encoded as UTF-8.
     value = enum.values_by_name.get(_string(item, where))
     if value is None:
         raise _wrong(where, f"unknown value {_quoted(item)}")
@@ -545,7 +545,7 @@ def _bytes(item: Any, where: str) -> bytes:
 
 
 def _advice(name: str, sent: str) -> str:
-    """Return advice for a client that has *sent* text in the field *name*, which takes base64."""
+    """Return advice for a client that *sent* text in the base64 field *name*."""
     example = ""
     if len(sent) <= shown_characters_max and sent.isprintable():
         example = f" ({base64.b64encode(sent.encode()).decode()} for {sent})"
@@ -562,12 +562,12 @@ def _string(item: str, where: str) -> str:
     try:
         item.encode()
     except UnicodeEncodeError:
-        raise _wrong(where, "a lone surrogate is no character") from None
+        raise _wrong(where, "contains an unpaired surrogate") from None
     return item
 
 
 def _quoted(item: str) -> str:
-    """Quote a client's text for an error text, cut to shown_characters_max."""
+    """Quote client input for an error message, truncated to shown_characters_max."""
     if len(item) > shown_characters_max:
         item = f"{item[:shown_characters_max]}..."
     return json.dumps(item)

@@ -1,6 +1,6 @@
-"""The service regatta.v1.KV: checks requests, reads from snapshots and proposes writes.
+"""The service regatta.v1.KV: validates requests, serves reads and proposes writes.
 
-The native handlers in `regatta.tables.kv` answer most calls before they get here.
+The native handlers in `regatta.tables.kv` serve most requests before they get here.
 """
 
 from collections.abc import AsyncGenerator, Mapping
@@ -97,7 +97,7 @@ class KV:
     # Reads.
 
     async def range(self, request: RangeRequest, context: Context) -> bytes:
-        """Return the first page of the pairs in a range."""
+        """Return the first page of a range."""
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
@@ -105,7 +105,7 @@ class KV:
             group, scan = self._scan(snapshot, request)
             if scan.step():
                 return self._page(group, scan)
-        # The range is too long for the event loop: read it again from the beginning, in a thread.
+        # The range is too long to read on the event loop: restart the scan in a thread.
         async with self._engine.reading(context.client) as reading:
             group, scan = await reading.begin(lambda snapshot: self._scan(snapshot, request))
             return self._page(group, scan)
@@ -113,7 +113,7 @@ class KV:
     async def iterate_range(
         self, request: RangeRequest, context: Context
     ) -> AsyncGenerator[bytes, None]:
-        """Return all pages of the pairs in a range, from one snapshot."""
+        """Return all pages of a range, from one read snapshot."""
         check_range(request)
         check_names(request)
         await self._recency.wait_for(request.table, context, linearizable=request.linearizable)
@@ -134,7 +134,7 @@ class KV:
         yield page
 
     def _only_page(self, request: RangeRequest) -> bytes | None:
-        """Return the page of a short range, read at once, or None if the range is longer."""
+        """Read a short range immediately and return its page; return None for a longer one."""
         with self._engine.snapshot() as snapshot:
             group, scan = self._scan(snapshot, request)
             if scan.step() and scan.exhausted:
@@ -147,7 +147,7 @@ class KV:
         return table.group, snapshot.scan(table.table_id, request)
 
     def _page(self, group: int, scan: RangeScan, *, is_last: bool = False) -> bytes:
-        """Return the pairs that a scan has read; *is_last* marks the last page of a stream."""
+        """Return the page that a scan has read; *is_last* marks the last page of a stream."""
         pairs, count, more = scan.take_page()
         head = RangeResponse(header=self._header(group)).SerializeToString()
         end = RangeResponse(more=more and not is_last, count=count).SerializeToString()
@@ -156,7 +156,7 @@ class KV:
     # Writes.
 
     async def put(self, request: PutRequest, context: Context) -> PutResponse:
-        """Store one pair."""
+        """Store a key and its value."""
         write = self._checked(request)
         if context.hint and not self._engine.tables.has(request.table):
             raise InvalidArgument(f"table: a new table's name must be UTF-8: {context.hint}")
@@ -169,7 +169,7 @@ class KV:
         return response
 
     async def delete_range(self, request: DeleteRangeRequest, context: Context) -> bytes:
-        """Delete one pair or a range of them."""
+        """Delete a key or a range of keys."""
         write = self._checked(request)
         try:
             group, applied = await self._write(request.table, write, context, empties=write.empties)
@@ -190,7 +190,7 @@ class KV:
         return head.SerializeToString()
 
     async def touch(self, request: TouchRequest, context: Context) -> TouchResponse:
-        """Extend the TTL of a key or of those in a range, or add one."""
+        """Extend or add the TTL of a key or a range of keys."""
         write = self._checked(request)
         try:
             group, applied = await self._write(request.table, write, context)
@@ -208,7 +208,7 @@ class KV:
         return TouchResponse(header=self._header(group.id, applied.revision), touched=touched)
 
     async def increment(self, request: IncrementRequest, context: Context) -> IncrementResponse:
-        """Add to the number that a value is."""
+        """Add to the integer stored in a key."""
         write = self._checked(request)
         group, applied = await self._write(request.table, write, context)
         value = CommandResult.FromString(applied.result).number
@@ -217,14 +217,14 @@ class KV:
     async def increment_with_ttl(
         self, request: IncrementRequest, context: Context
     ) -> IncrementResponse:
-        """Do the same under a name that nodes which would ignore the TTL don't know."""
+        """Run Increment under a method name unknown to old nodes, which would ignore the TTL."""
         return await self.increment(request, context)
 
     def _checked(self, request: SingleRequest) -> SingleWrite:
         """Return *request* as a command for the log. Raises an error if it is invalid."""
         method = type(request).__name__.removesuffix("Request")
         write = SingleWrite(method, request.SerializeToString())
-        if request.key:  # write.check() first reports a missing key, and too long fields last
+        if request.key:  # errors come in this order: missing key, read-only table, oversized field
             self._check_writable(request.table)
         write.check()
         if write.adds_ttl and not self._engine.peers.all_have(ADDED_TTLS):
@@ -232,14 +232,14 @@ class KV:
         return write
 
     async def _next_step(self, group: Replica, write: SingleWrite, done: str) -> Applied:
-        """Propose a write to what is left of a range; *done* says what happened to the rest."""
+        """Propose the write for the rest of a range; *done* describes the completed part."""
         try:
             return await self._engine.propose(group, self._command(write), adds_data=write.adds_ttl)
         except RegattaError as error:
-            raise type(error)(f"{error}: a part of the range is {done}") from None
+            raise type(error)(f"{error}: part of the range was already {done}") from None
 
     def _command(self, write: SingleWrite | TxnBytes) -> bytes:
-        """Return a write's command. Raises an error if some node wouldn't understand it."""
+        """Return a write's command. Raises an error if any node is too old to apply it."""
         return write.command(self._engine.time_ms() if write.is_new else 0)
 
     async def txn(self, request: TxnBytes, context: Context) -> bytes:
@@ -281,7 +281,7 @@ class KV:
         return txn_answer(head.SerializeToString(), payload)
 
     def _is_created_by_put(self, table: bytes, context: Context) -> bool:
-        """Return whether a put of the same caller would make the table, which is missing."""
+        """Return whether a put by the same caller would create the missing table."""
         return not context.hint and self._engine.tables.is_created_by_put(table)
 
     def _check_writable(self, table: bytes) -> None:
@@ -320,7 +320,7 @@ def ttl_field(request: SingleRequest) -> str:
 
 
 def deleted_by(result: CommandResult) -> int:
-    """Return how many pairs a step has deleted, or 0 if they are not counted."""
+    """Return how many keys a step deleted, or 0 if they were not counted."""
     return result.responses[0].response_delete_range.deleted
 
 

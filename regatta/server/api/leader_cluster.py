@@ -1,4 +1,4 @@
-"""The service regatta.following.v1.Leader, which sends tables to clusters that follow."""
+"""The service regatta.following.v1.Leader, which sends tables to follower clusters."""
 
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
@@ -47,18 +47,21 @@ class Leader:
 
     def __init__(self, engine: Engine, offers: Offers) -> None:
         self._engine, self.offers = engine, offers
-        self.stream_count = 0  # of nodes that follow
+        self.stream_count = 0  # one stream per connected follower node
         self.reports = FollowerReports()
 
     async def follow(
         self, request: FollowRequest, context: Context
     ) -> AsyncGenerator[FollowResponse]:
-        """List the tables, and send the entries of those that the caller has."""
+        """List the tables, and stream log entries for the tables that the caller already has."""
         if self.stream_count >= limits.followers_max:
-            raise ResourceExhausted(f"{self.stream_count} nodes follow it: follow one of those")
+            raise ResourceExhausted(
+                f"the node already serves {self.stream_count} follower nodes: "
+                "follow one of those instead"
+            )
         if not all(position.revision for position in request.positions):
             raise InvalidArgument("positions: each must have a revision")
-        # Only a cluster that can copy every table can take the place of this one.
+        # Only a cluster that can copy every table can be promoted to replace this one.
         is_trusted = context.reads_everything or context.is_administrator
         self.offers.note_origin(request.origin, context.caller_name, is_trusted=is_trusted)
         stream = ChangeStream(self._engine, self.offers, request, context.may_read)
@@ -71,7 +74,7 @@ class Leader:
             self.stream_count -= 1
 
     async def copy(self, request: CopyRequest, context: Context) -> AsyncGenerator[CopyResponse]:
-        """Send a table in pieces."""
+        """Send a table in chunks."""
         check(request)
         with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             async with aclosing(TableSender(self._engine, self.offers, request).pieces()) as found:
@@ -79,19 +82,19 @@ class Leader:
                     yield piece
 
     async def digests(self, request: DigestsRequest, context: Context) -> DigestsResponse:
-        """Tell a digest of each of the next pairs of a table."""
+        """Return a digest of each of the next records of a table."""
         check(request)
         with self.offers.copy_slot(context.subject, may_take_all=context.reads_everything):
             return await digests(self._engine, self.offers, request)
 
     async def report(self, request: ReportRequest, context: Context) -> ReportResponse:
-        """Take note of how a follower is doing."""
+        """Record the status that a follower node reports."""
         self.reports.add(client_name(context.peer), request, context.subject)
         return ReportResponse()
 
 
 def check(request: CopyRequest | DigestsRequest) -> None:
-    """Raise InvalidArgument if a request for pairs is malformed."""
+    """Raise InvalidArgument if a Copy or Digests request is malformed."""
     if not request.position.table:
         raise InvalidArgument("position.table must be set")
     if len(request.last_key) > limits.key_bytes_max:

@@ -26,7 +26,7 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import META_GROUP, Engine
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 log = logging.getLogger("regatta.following")
@@ -59,9 +59,9 @@ class Maintenance:
         return HashResponse(header=self._header(), hash=value)
 
     async def reset(self, request: ResetRequest, context: Context) -> ResetResponse:
-        """Empty one table or all on all nodes; with NODE, copy them again from other nodes."""
+        """Empty one or all tables on all nodes; with NODE, copy them again from other nodes."""
         if request.operation not in ResetRequest.Operation.values():
-            raise InvalidArgument(f"operation {request.operation} is not known")
+            raise InvalidArgument(f"unknown operation {request.operation}")
         if request.member_id not in (0, self._engine.node):
             raise NotFound(f"member_id {request.member_id} is not in this cluster")
         if request.HasField("table") and not request.table:
@@ -81,19 +81,19 @@ class Maintenance:
         return ResetResponse(header=self._header())
 
     async def hold(self, request: HoldRequest, context: Context) -> HoldResponse:
-        """Keep tables of a follower as they are, or let them follow again."""
+        """Pause or resume the replication of tables on a follower cluster."""
         context.proposed = True
         count = await hold(self._engine, request.tables, releases=request.release)
         done = "released" if request.release else "held"
-        log.info("%s has %s tables: %d", client_name(context.peer), done, count)
+        log.info("%s %s tables: %d", client_name(context.peer), done, count)
         return HoldResponse(table_count=count)
 
     async def promote(self, request: PromoteRequest, context: Context) -> PromoteResponse:
-        """Have this cluster take the writes in the place of its leader."""
+        """Promote this follower cluster, so that it accepts writes instead of its leader."""
         context.proposed = True
         has_leader = self._follower is not None and self._follower.reaches_origin
         revisions = await promote(self._engine, has_leader=has_leader and not request.force)
-        log.warning("%s has promoted this cluster: it takes the writes", client_name(context.peer))
+        log.warning("%s promoted this cluster: it now accepts writes", client_name(context.peer))
         response = PromoteResponse()
         for name, revision in revisions.items():
             response.tables.add(name=name.decode(errors="backslashreplace"), revision=revision)

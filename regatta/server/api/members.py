@@ -25,7 +25,7 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine
 
-unfinished_named_max = 10  # tables whose names are listed
+unfinished_named_max = 10  # unfinished tables that are listed by name
 
 Change = Callable[[members_pb2.Members], members_pb2.Members]
 
@@ -45,11 +45,11 @@ class Members:
         self._own = own
 
     async def list(self, request: ListMembersRequest, context: Context) -> MembersResponse:
-        """Return all members, and how many tables have adopted them."""
+        """Return all members, and the progress of membership changes across the tables."""
         return self._listed()
 
     async def add(self, request: AddMemberRequest, context: Context) -> MembersResponse:
-        """Add a node, which may be started before or after that."""
+        """Add a node, which may be started before or after the request."""
         learns = bool(request.learner)
         change = partial(
             member_changes.add, node=request.id, address=request.address, learns=learns
@@ -57,39 +57,39 @@ class Members:
         return await self._change(change, context)
 
     async def remove(self, request: RemoveMemberRequest, context: Context) -> MembersResponse:
-        """Remove a node for good."""
+        """Remove a node permanently."""
         return await self._change(
             partial(member_changes.remove, node=request.id), context, shrinks=True
         )
 
     async def replace(self, request: ReplaceMemberRequest, context: Context) -> MembersResponse:
-        """Add a node and remove another, whose votes it takes over."""
+        """Add a node that takes over the votes of another, which is removed."""
         change = partial(
             member_changes.replace, old=request.id, new=request.new_id, address=request.new_address
         )
         return await self._change(change, context)
 
     async def promote(self, request: PromoteMemberRequest, context: Context) -> MembersResponse:
-        """Give a node a vote."""
+        """Make a node a voter."""
         return await self._change(partial(member_changes.promote, node=request.id), context)
 
     async def drain(self, request: DrainMemberRequest, context: Context) -> MembersResponse:
-        """Move all leaders off a node, until this is undone."""
+        """Move all leaders off a node and keep them off, or undo that."""
         change = partial(member_changes.drain, node=request.id, undo=request.undo)
         return await self._change(change, context)
 
     async def transfer(self, request: TransferRequest, context: Context) -> TransferResponse:
-        """Make a node the leader of one table or of all."""
+        """Make a node the leader of one table or of all tables."""
         reconciler = self._reconciler()
         member = next((one for one in reconciler.members if one.id == request.id), None)
         if member is None:
-            raise NotFound(f"there is no node {request.id} in this cluster")
+            raise NotFound(f"node {request.id} is not a member of this cluster")
         if member.role != members_pb2.Member.VOTER or not reconciler.is_reachable(request.id):
             raise FailedPrecondition(
-                f"node {request.id} can't lead now: it doesn't vote, or is gone"
+                f"node {request.id} cannot lead now: it is not a voter, or is unreachable"
             )
         if obstacle := reconciler.obstacle(request.id):
-            raise FailedPrecondition(f"node {request.id} can't lead now: {obstacle}")
+            raise FailedPrecondition(f"node {request.id} cannot lead now: {obstacle}")
         name = request.table.encode()
         if name and name not in self._engine.tables:
             raise NotFound(TABLE_NOT_FOUND)
@@ -98,7 +98,7 @@ class Members:
     def _reconciler(self) -> Reconciler:
         if self._engine.peers.reconciler is None:
             raise FailedPrecondition(
-                "this node is alone: to let others join it, start it with "
+                "this node runs standalone: to let other nodes join it, start it with "
                 f"--raft.initial-members={self._own.id}=<its address>"
             )
         return self._engine.peers.reconciler
@@ -154,7 +154,7 @@ class Members:
 
 
 def problem_of(engine: Engine) -> str:
-    """Return why a node that serves is not ready, in one line, or ""."""
+    """Return why a serving node is not ready, in one line, or ""."""
     if engine.status.failure:
         return f"storage has failed: {engine.status.failure}"
     if engine.status.stall:
@@ -163,5 +163,5 @@ def problem_of(engine: Engine) -> str:
 
 
 def room_of(engine: Engine) -> tuple[int, int]:
-    """Return the free bytes and the size of the disk with less free space."""
+    """Return the free bytes and the size of the disk with the least free space."""
     return min(writer.environment.disk_bytes() for writer in engine.status.writers.values())

@@ -1,4 +1,4 @@
-"""Limits the memory of responses that are being built, for each connection and for all together."""
+"""Limits the memory of responses that are being built, per connection and per process."""
 
 import asyncio
 from collections import deque
@@ -35,7 +35,7 @@ class ByteSemaphore:
         self._queue: deque[tuple[int, asyncio.Future[None]]] = deque()
 
     async def acquire(self, size: int) -> int:
-        """Wait for *size* bytes, or for all if there are fewer; return the number for release()."""
+        """Wait for *size* bytes, capped at the limit; return the amount to pass to release()."""
         taken = min(size, self._bytes_max)
         if taken == 0:
             return 0
@@ -68,7 +68,7 @@ class ByteSemaphore:
     def _admit(self) -> None:
         while self._queue and self._bytes_taken + self._queue[0][0] <= self._bytes_max:
             taken, granted = self._queue.popleft()
-            # The waiter may be cancelled, and not have run since.
+            # The waiter may have been cancelled without having run yet.
             if not granted.cancelled():
                 self._change(taken)
                 granted.set_result(None)
@@ -80,11 +80,11 @@ def process_semaphore() -> ByteSemaphore:
 
 
 class MemoryBudget:
-    """The memory for responses that one connection is building, as a part of the process's.
+    """One connection's share of the process's memory for responses that are being built.
 
-    It is released when the response is passed to the session, which counts it from then on. So a
-    connection takes at most *bytes_max*, the unsent bytes that its session allows, and the waiting
-    requests, which are limited as well, however many calls it has.
+    Memory is released when the response is passed to the session, which accounts for it from then
+    on. So however many requests a connection has, it uses at most *bytes_max*, plus the unsent
+    bytes that its session allows, plus its waiting requests, which are also limited.
     """
 
     def __init__(
@@ -102,20 +102,20 @@ class MemoryBudget:
     ) -> AsyncIterator[None]:
         """Reserve *answer_bytes_max* for one response while the body of the `with` builds it.
 
-        The body begins when *output* is writable. The caller keeps a request of *request_bytes* in
-        memory meanwhile. Raises ResourceExhausted if too many bytes wait on this connection
-        already, or on all connections together.
+        The body starts when *output* is writable. Meanwhile the caller keeps a request of
+        *request_bytes* in memory. Raises ResourceExhausted if too many bytes are already waiting,
+        on this connection or on all connections together.
         """
         if self._bytes_waiting and self._bytes_waiting + request_bytes > waiting_bytes_max:
             raise ResourceExhausted("too many requests are waiting on this connection")
         if request_bytes > limits.slice_bytes_max and memory_is_spent():
             count_refusal()
-            raise ResourceExhausted("the memory for requests and answers is used up: try again")
+            raise ResourceExhausted("the memory for requests and responses is exhausted: retry")
         self._wait(request_bytes)
         try:
             taken = await self._acquire(answer_bytes_max)
-            # The memory is released while the client reads nothing: a call whose responses it does
-            # not read must not block its other calls.
+            # Release the memory while the client is not reading: a call with unread responses must
+            # not block the client's other calls.
             while not output.writable:
                 self._release(*taken)
                 await output.until_writable()

@@ -1,4 +1,4 @@
-"""Makes sure that the data for a read is as new as the client or the node's settings require."""
+"""Ensures that a read sees data as fresh as the client or the node's settings require."""
 
 import asyncio
 import re
@@ -15,7 +15,7 @@ SECONDS = re.compile(r"[0-9]{1,9}(\.[0-9]{1,9})?")
 
 
 class Recency:
-    """Delays a read until this node's copy of the table is new enough."""
+    """Delays a read until the local replica of the table is fresh enough."""
 
     def __init__(self, engine: Engine, age_s_max: float = 0.0) -> None:
         """*age_s_max* is the limit for all reads, 0 for none; a client may ask for a lower one."""
@@ -41,13 +41,13 @@ class Recency:
                 await self._engine.catch_up(table, age_s)
                 return
         except TimeoutError:
-            cause = "who leads it has not answered in time"
+            cause = "the table's leader did not respond in time"
         except (Internal, Unavailable) as error:
             cause = str(error)
         bound = max_age_header if age_s != self._age_s_max else "--api.max-read-age"
         raise Unavailable(
-            f"this node may lack what was written to the table over {age_s:g} s ago: {cause}; "
-            f"ask another node, or allow for more with {bound}"
+            f"this node may be missing writes to the table made more than {age_s:g} s ago: "
+            f"{cause}; use another node, or raise {bound}"
         )
 
 
@@ -62,7 +62,7 @@ def min_revision(context: Context) -> int:
 
 
 def max_age_s(context: Context) -> float | None:
-    """Return how old the data may be by the client's request, None for any age.
+    """Return the maximum age of the data that the client accepts, or None for any age.
 
     Raises InvalidArgument.
     """
@@ -71,6 +71,6 @@ def max_age_s(context: Context) -> float | None:
         return None
     if not SECONDS.fullmatch(text):
         raise InvalidArgument(
-            f"{max_age_header} must be seconds, such as 5 or 0.5, got {text!r:.40}"
+            f"{max_age_header} must be a number of seconds, such as 5 or 0.5, got {text!r:.40}"
         )
     return float(text)

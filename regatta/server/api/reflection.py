@@ -48,7 +48,7 @@ def _v1_file() -> FileDescriptor:
     for method in file.service[0].method:
         method.input_type = method.input_type.replace(f".{ALPHA}.", f".{V1}.")
         method.output_type = method.output_type.replace(f".{ALPHA}.", f".{V1}.")
-    # A pool of its own avoids clashes with other definitions of v1 in the process.
+    # A separate pool avoids clashes with other definitions of v1 in the process.
     pool = DescriptorPool()
     pool.Add(file)
     return pool.FindFileByName(file.name)
@@ -166,7 +166,7 @@ class Reflection:
     async def server_reflection_info(
         self, requests: AsyncIterator[Any], context: Context
     ) -> AsyncGenerator[Any, None]:
-        """Answer each request with one message, which has the files or an error."""
+        """Respond to each request with one message that contains the files or an error."""
         async for request in requests:
             response = self._response_class(valid_host=request.host)
             response.original_request.CopyFrom(request)

@@ -1,4 +1,4 @@
-"""The service regatta.v1.Replication: whom a node follows, and who follows it."""
+"""The service regatta.v1.Replication: reports a node's leader cluster and follower clusters."""
 
 import asyncio
 from collections.abc import Mapping
@@ -13,7 +13,7 @@ from regatta.server.api.leader_cluster import Leader
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 
@@ -30,25 +30,25 @@ class Replication:
     }
 
     def __init__(self, engine: Engine, follower: "Follower | None", bytes_per_s: int) -> None:
-        """*follower* is None unless the settings name a leader; see Offers for *bytes_per_s*."""
+        """*follower* is None unless a leader cluster is set; see Offers for *bytes_per_s*."""
         self.follower = follower
         self.leader = Leader(engine, Offers(engine, follower, bytes_per_s))
 
     @property
     def following(self) -> "Follower | None":
-        """The follower, unless this cluster was promoted; for any thread."""
+        """The follower, or None once this cluster is promoted. Safe to read from any thread."""
         return None if self.follower is None or self.follower.is_promoted else self.follower
 
     @property
     def notice(self) -> str:
-        """What is wrong between this node and other clusters, or nothing; for any thread."""
+        """A warning about replication between clusters, or "". Safe to read from any thread."""
         follower = self.following
         return follower.notice if follower else self.leader.offers.notice
 
     async def status(
         self, request: ReplicationStatusRequest, context: Context
     ) -> ReplicationStatusResponse:
-        """Tell whom this node follows, how far behind it is, and who follows it."""
+        """Return this node's leader cluster, its lag, and the nodes that follow it."""
         response = ReplicationStatusResponse()
         if context.is_administrator:
             response.followers.extend(self.leader.reports.lines())
@@ -63,7 +63,7 @@ class Replication:
 async def add_tables(
     response: ReplicationStatusResponse, follower: "Follower", context: Context
 ) -> None:
-    """Add the leader, and the tables that the caller may see."""
+    """Add the leader cluster, and the tables that the caller may see, to *response*."""
     now_s = clock.monotonic()
     response.leader, response.problem = follower.link.address, follower.problem
     response.lag_ms = int((now_s - follower.heard_s) * 1000)
@@ -74,7 +74,7 @@ async def add_tables(
             if not (follower.problem or table.is_stopped):
                 waits_for = follower.poller.problem_of(name) or waits_for
             if table.difference and not context.may_read(name):  # the difference names a key
-                waits_for = waits_for.replace(table.difference, "the node's log has the details")
+                waits_for = waits_for.replace(table.difference, "see the node's log for details")
             response.tables.add(
                 name=name.decode(errors="backslashreplace"),
                 revision=origin.revision if origin else 0,

@@ -32,40 +32,40 @@ def accepts_large(context: Context) -> bool:
 
 
 def forwarded_limit(context: Context) -> tuple[str, str]:
-    """Return the metadata that tells the leader's cluster what a follower's caller can receive."""
+    """Return the metadata that forwards the caller's response size limit to the leader cluster."""
     size = 2 * limits.txn_answer_bytes_max if accepts_large(context) else limits.page_bytes_max
     return max_response_header, str(size)
 
 
 def of_range(request: regatta_pb2.RangeRequest) -> int:
-    """Return the size of a page, or of a pair for a read of one key."""
+    """Return the size of a page, or of one key-value pair for a single-key read."""
     if request.count_only:
         return 0
     return limits.page_bytes_max if request.range_end else pair_bytes_max
 
 
 def of_tables(request: regatta_pb2.ListTablesRequest) -> int:
-    """Return the size of a page, for the names of very many tables."""
+    """Return the size of a page, which is enough for the names of very many tables."""
     return limits.page_bytes_max
 
 
 def of_put(request: regatta_pb2.PutRequest) -> int:
-    """Return the size of the previous pair, if it is requested."""
+    """Return the size of the previous key and value, if they are requested."""
     return pair_bytes_max if request.prev_kv else 0
 
 
 def of_delete_range(request: regatta_pb2.DeleteRangeRequest) -> int:
-    """Return the size of the deleted pairs, if they are requested."""
+    """Return the size of the deleted keys and values, if they are requested."""
     if not request.prev_kv:
         return 0
     return limits.page_bytes_max if request.range_end else pair_bytes_max
 
 
 def of_txn(request: TxnBytes) -> int:
-    """Return the size of the responses to all operations, for the branch with the larger ones.
+    """Return the total response size of the larger of the transaction's two branches.
 
-    A large read-only transaction counts with at least its own size, since it is kept while it waits
-    for a snapshot.
+    A large read-only transaction counts at least its own size, since it stays in memory while it
+    waits for a read snapshot.
     """
     if request.reads_only and request.size > limits.slice_bytes_max:
         return max(request.answer_bytes_max, request.size)

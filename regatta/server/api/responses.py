@@ -14,12 +14,12 @@ stopping = "the server is stopping"
 
 
 def explain(error: Exception, name: str) -> tuple[Code, str]:
-    """Return the code and text with which the call *name* ends after an *error*.
+    """Return the status code and message for the request *name* that failed with *error*.
 
     Damaged data and unexpected exceptions are also logged.
     """
     if not isinstance(error, RegattaError):
-        log.error("handling a call failed: %s", name, exc_info=error)
+        log.error("request failed unexpectedly: %s", name, exc_info=error)
         return Code.INTERNAL, "internal error"
     if error.code is Code.DATA_LOSS:
         log.error("DATA_LOSS in %s: %s", name, error)
@@ -27,7 +27,7 @@ def explain(error: Exception, name: str) -> tuple[Code, str]:
 
 
 def why_unknown(path: bytes, methods: Collection[bytes]) -> str:
-    """Return the text for a *path* that is not one of the *methods* served."""
+    """Return the error message for a *path* that is not one of the served *methods*."""
     root, _, rest = path.partition(b"/")
     service, slash, method = rest.rpartition(b"/")
     if root or not slash:

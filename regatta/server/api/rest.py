@@ -1,4 +1,4 @@
-"""The REST routes, which convert JSON for the handlers of gRPC calls."""
+"""The REST routes, which convert JSON to and from the messages of the gRPC handlers."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ from regatta.server.api.timeouts import TimerWheel
 from regatta.server.net.client_identity import Peer
 
 Response = tuple[int, list[tuple[str, str]], bytes]  # status, headers, body
-# In place of the body, server-sent events come one by one.
+# The body is a stream of server-sent events.
 EventResponse = tuple[int, list[tuple[str, str]], AsyncGenerator[bytes]]
 # Reserves memory, given the largest size of the response and the size of the request.
 Reserve = Callable[[int, int], AbstractAsyncContextManager[None]]
@@ -31,10 +31,10 @@ Reserve = Callable[[int, int], AbstractAsyncContextManager[None]]
 TIMEOUT = re.compile(r"([0-9]{1,8})([HMSmun])")
 UNIT_S = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 METADATA_PREFIX = "grpc-metadata-"
-# Headers that need no prefix.
+# Headers that are passed on as metadata without METADATA_PREFIX.
 METADATA = ("authorization", min_revision_header, max_age_header, event_stream.last_id_header)
 
-# The JSON of a response is in memory beside the message, and longer.
+# A response's JSON is longer than the protobuf message, and both are in memory at once.
 json_size_factor = 3
 
 
@@ -43,7 +43,7 @@ def _unchanged(*messages: Any) -> None:
 
 
 def _ask_for_the_count(request: Any) -> None:
-    """Make the response to a delete of one key say whether the key existed."""
+    """Make the response to a single-key delete report whether the key existed."""
     if not request.range_end:
         request.count = True
 
@@ -61,7 +61,7 @@ def _leave_out_header(request: Any, response: Any) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """The gRPC method of a path, and how its request and response differ."""
+    """The gRPC method behind a path, and how REST adjusts its request and response."""
 
     grpc_path: str
     prepare: Callable[[Any], None] = _unchanged  # changes the request
@@ -83,7 +83,7 @@ ROUTES = {
 }
 
 
-WATCH = "/v1/watch"  # answers GET with server-sent events
+WATCH = "/v1/watch"  # responds to GET with server-sent events
 
 
 def no_such_path(paths: Iterable[str]) -> str:
@@ -102,7 +102,7 @@ class AlwaysWritable:
     writable = True
 
     async def until_writable(self) -> None:
-        """Return at once."""
+        """Return immediately."""
 
 
 class Rest:
@@ -112,7 +112,7 @@ class Rest:
         self._routes = {
             path: (route, methods[route.grpc_path])
             for path, route in ROUTES.items()
-            if route.grpc_path in methods  # a service may be switched off
+            if route.grpc_path in methods  # a service may be disabled
         }
         self._watch = methods.get("/regatta.v1.Watch/Watch")
         self._wheel = wheel
@@ -134,11 +134,11 @@ class Rest:
         client: Hashable = None,
         reserve: Reserve | None = None,
     ) -> Response | EventResponse:
-        """Return the response to an HTTP request, also for errors.
+        """Return the response to an HTTP request, including error responses.
 
-        Calls with the same *client* share its limits; without it the call has its own. *reserve*
-        reserves memory on the client's connection; without it, large responses only count for the
-        limit of all connections.
+        Requests with the same *client* share its limits; without *client*, the request has its own.
+        *reserve* reserves memory on the client's connection; without it, large responses only count
+        towards the process-wide limit.
         """
         if reserve is None:
             memory = MemoryBudget(limits.txn_answer_bytes_max, self.response_memory)
@@ -248,7 +248,7 @@ class Rest:
             return await asyncio.to_thread(_encoded, route, method, form, request, response)
 
     async def _decoded(self, method: Method, body: bytes, reserve: Reserve) -> tuple[Message, str]:
-        """Return the request, and the hint that json_codec.decode gives."""
+        """Return the request, and the hint from json_codec.decode."""
         request = method.request_class()
         if len(body) <= limits.json_on_loop_bytes_max:
             return request, json_codec.decode(request, body)
@@ -259,7 +259,7 @@ class Rest:
 def _context(
     method: Method, headers: Mapping[str, str], peer: Peer, client: Hashable
 ) -> tuple[Context, float | None]:
-    """Return the context of a call, and how long it may take."""
+    """Return the context of a request, and its timeout."""
     lowered = {name.lower(): value for name, value in headers.items()}
     timeout_s = _timeout_s(lowered.get("grpc-timeout"))
     if timeout_s is None:
@@ -270,7 +270,7 @@ def _context(
 
 @contextmanager
 def _explaining(context: Context) -> Iterator[None]:
-    """Add the hint of the request to the error that the table does not exist."""
+    """Append the request's hint to a "table not found" error."""
     try:
         yield
     except NotFound as error:
@@ -280,7 +280,7 @@ def _explaining(context: Context) -> Iterator[None]:
 
 
 def form_of(query: str) -> Form:
-    """Return the options for the response's JSON from the URL: `text=1` and `defaults=1`."""
+    """Return the JSON formatting options in a URL query: `text=1` and `defaults=1`."""
     options = query.split("&")
     return Form(as_text="text=1" in options, defaults="defaults=1" in options)
 
@@ -288,7 +288,7 @@ def form_of(query: str) -> Form:
 def _encoded(
     route: Route, method: Method, form: Form, request: Any, response: Message | bytes
 ) -> bytes:
-    """Return the JSON of a response; pairs of an encoded response are converted without objects."""
+    """Return the JSON of a response; encoded key-value pairs are converted without decoding."""
     if isinstance(response, bytes):
         shell, encoded = json_codec.without_list(method.response_class, response), response
     else:

@@ -1,4 +1,4 @@
-"""Delays a watch that resumes at a position which this node lacks, so that it never goes back."""
+"""Delays a resumed watch until this node has its position, so that it never goes back in time."""
 
 import asyncio
 from contextlib import suppress
@@ -9,23 +9,23 @@ from regatta.base.errors import Unavailable
 from regatta.pb.regatta_pb2 import WatchRequest
 from regatta.tables.engine import Engine, WatchPosition, patience_s
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
-first_pause_s, pause_s_max = 0.005, 0.2  # between two checks; each is twice the one before
+first_pause_s, pause_s_max = 0.005, 0.2  # between checks; the pause doubles each time
 
 
 class Resuming:
-    """Distinguishes a node that is behind from a position that the table's history lacks."""
+    """Distinguishes a lagging node from a position that is not in the table's history."""
 
     def __init__(self, engine: Engine, follower: "Follower | None") -> None:
-        """*follower* is None unless the settings name a leader."""
+        """*follower* is None unless a leader cluster is configured."""
         self._engine, self._follower = engine, follower
 
     async def wait_for(
         self, request: WatchRequest, position: WatchPosition, deadline_s: float | None
     ) -> None:
-        """Return once this node has *position*, or knows that the table does not.
+        """Return once this node has *position*, or knows that the table's history lacks it.
 
         Raises Unavailable if that takes too long. *deadline_s* is on the event loop's clock.
         """
@@ -40,25 +40,25 @@ class Resuming:
                 if request.linearizable:
                     await self._engine.catch_up(request.table)
         except TimeoutError:
-            problem = self._lack(request.table, position) or "the table's leader has not answered"
+            problem = self._lack(request.table, position) or "the table's leader did not respond"
             raise Unavailable(f"{problem}: retry, or resume the watch at another node") from None
 
     def _lack(self, name: bytes, position: WatchPosition) -> str:
-        """Return what this node lacks for a position, or "" if it has it."""
+        """Return why this node does not have a position, or "" if it does."""
         revision, incarnation = self._engine.revision_of(name)
         if not revision:
             return "this node does not have the table yet"
         if position.incarnation not in (b"", incarnation):
-            return "this node has another incarnation of the table, and may be behind"
+            return "this node has a different incarnation of the table and may be behind"
         if revision < position.revision:
             return (
-                f"this node has revision {revision} of the table, and {position.revision} is "
-                "asked for"
+                f"this node has revision {revision} of the table, but {position.revision} was "
+                "requested"
             )
         return ""
 
     def _is_superseded(self, name: bytes, position: WatchPosition) -> bool:
-        """Return whether a position comes from a cluster that was promoted in this one's place."""
+        """Return whether a position comes from a cluster that was promoted to replace this one."""
         revision, incarnation = self._engine.revision_of(name)
         is_far_ahead = position.revision > revision + limits.lost_writes_max
         return is_far_ahead and revision > 0 and position.incarnation == incarnation
@@ -66,10 +66,10 @@ class Resuming:
     async def _is_current(
         self, request: WatchRequest, position: WatchPosition, asked_s: float
     ) -> bool:
-        """Return whether this node has all that the table's origin had at *asked_s*."""
+        """Return whether this node has every write that the table's origin had at *asked_s*."""
         engine, follower, name = self._engine, self._follower, request.table
         if name in engine.tables and not (position.incarnation or request.linearizable):
-            return False  # a bare revision needn't come from a response: it may be about to exist
+            return False  # a bare revision need not come from a response: it may be a future one
         if self._is_superseded(name, position):
             return False
         if follower is not None and not follower.is_local(name):
@@ -78,7 +78,7 @@ class Resuming:
                 return follower.heard_s >= asked_s
             return not table.is_stopped and follower.as_of(table) >= asked_s
         if engine.tables.is_followed(name):
-            return False  # this node was started without the address of its leader
+            return False  # this node was started without the address of its leader cluster
         with suppress(Unavailable, TimeoutError):
             async with asyncio.timeout(limits.watch_progress_wait_s):
                 await engine.tables.refresh()  # the table may have been deleted and created again

@@ -40,8 +40,7 @@ class Router:
         self.stopped = False
         self.exchanges: set[Exchange] = set()
         self.scheduler = FairQueue()
-        # Large messages are decompressed in a thread, one at a time, since few bytes may become
-        # many.
+        # Large messages are decompressed in a thread, one at a time, since they may expand a lot.
         self.decompressing = asyncio.Lock()
 
     def connection(self, peer: Peer = NOBODY) -> "CallDispatcher":
@@ -49,13 +48,13 @@ class Router:
         return CallDispatcher(self, peer)
 
     def end_endless_calls(self) -> None:
-        """Cancel the calls without a time limit, since a graceful stop can't wait for them."""
+        """Cancel the long-lived streams, since a graceful shutdown cannot wait for them."""
         for exchange in list(self.exchanges):
             if exchange.endless:
                 exchange.task.cancel()
 
     async def close(self) -> None:
-        """Cancel all calls in flight, refuse new ones, and wait for the end of all tasks."""
+        """Cancel all calls in flight, reject new ones, and wait for all tasks to finish."""
         self.stopped = True
         tasks = [exchange.task for exchange in self.exchanges]
         for task in tasks:
@@ -64,7 +63,7 @@ class Router:
 
 
 class CallDispatcher:
-    """Starts an Exchange for each call of one HTTP/2 connection; the session calls it."""
+    """Starts an Exchange for each call on one HTTP/2 connection. Invoked by the session."""
 
     def __init__(self, router: Router, peer: Peer) -> None:
         self.router = router
@@ -75,7 +74,7 @@ class CallDispatcher:
         self.admitting = asyncio.Lock()
 
     def __call__(self, call: "Call") -> None:
-        """Start a task that answers *call*, or refuse it if its method does not exist."""
+        """Start a task that handles *call*, or reject the call if its method does not exist."""
         if not call.is_grpc:
             RestExchange(self, call).start()
             return
@@ -88,7 +87,7 @@ class CallDispatcher:
 
 
 class Exchange:
-    """One call and the task that answers it."""
+    """One call and the task that handles it."""
 
     endless = False
 
@@ -164,8 +163,8 @@ class Exchange:
     def _done(self, task: "asyncio.Task[None]") -> None:
         self.connection.router.exchanges.discard(self)
         self.call.listener = None
-        # A cancelled task keeps its frames, which refer to this object and to snapshots: avoid a
-        # cycle.
+        # A cancelled task keeps its frames, which refer to this object and to read snapshots: avoid
+        # a reference cycle.
         del self.task
         if task.cancelled() and self.call.cancelled:
             self.on_cancelled()
@@ -173,10 +172,10 @@ class Exchange:
             self.refuse(Code.UNAVAILABLE, self.stopped_text())
 
     def on_cancelled(self) -> None:
-        """Called when the client has cancelled the call."""
+        """Handle the client's cancellation of the call."""
 
     def stopped_text(self) -> str:
-        """Return the error text for calls that a stop of the node ends."""
+        """Return the error message for a call that is ended by shutdown."""
         return stopping
 
 
@@ -195,7 +194,7 @@ class GrpcExchange(Exchange):
         if method.streams_requests:
             call.allow_silence()
         self.timeout_s = method.policy.timeout_s if client_timeout_s is None else client_timeout_s
-        # The default timeout of a stream is for its first response only.
+        # The default timeout of a stream applies only to its first response.
         self.timeout_is_for_opening = client_timeout_s is None and method.streams_answers
         deadline_s = None
         if self.timeout_s is not None and not self.timeout_is_for_opening:
@@ -228,7 +227,7 @@ class GrpcExchange(Exchange):
         self.method.counts.finish(code, clock.monotonic() - self.context.begun_s)
 
     def stopped_text(self) -> str:
-        """Return the error text for calls that a stop of the node ends."""
+        """Return the error message for a call that is ended by shutdown."""
         return f"{stopping}: the write may still take effect" if self.context.proposed else stopping
 
     async def _answer_once(self) -> None:
@@ -263,7 +262,7 @@ class GrpcExchange(Exchange):
         """Return the request, the largest size of its response, and the request's size."""
         if self.method.streams_requests:
             return self._requests(), 0, 0
-        # Incomplete requests stay in the session, which counts their memory and limits their time.
+        # Incomplete requests stay in the session, which enforces their memory and time limits.
         await self.until_complete()
         first = await self._next_message()
         if first is None or await self._next_message() is not None:
@@ -330,7 +329,7 @@ class RestExchange(Exchange):
     async def _respond_with_events(
         self, status: int, headers: Iterable[tuple[str, str]], events: AsyncGenerator[bytes]
     ) -> None:
-        """Send each event once the client has read those before it."""
+        """Send each event once the client has read the previous ones."""
         self.has_begun = self.endless = True
         self.call.set_endless()
         self.call.send_head(status, encoded(headers))
@@ -343,7 +342,7 @@ class RestExchange(Exchange):
     async def _respond_in_pieces(
         self, status: int, headers: Iterable[tuple[str, str]], body: bytes
     ) -> None:
-        """Send a large body in pieces, one in each iteration of the event loop."""
+        """Send a large body in chunks, one per event loop iteration."""
         self.has_begun, is_complete = True, False
         self.call.send_head(status, encoded(headers))
         try:
@@ -355,7 +354,7 @@ class RestExchange(Exchange):
             self.call.end_response(complete=is_complete)
 
     def refuse(self, code: Code, text: str) -> None:
-        """Respond with an error; of a response that has begun, only events can tell it."""
+        """Respond with an error. Once a response has begun, only an event stream can report it."""
         if self.endless:
             self.call.send_data(last_event(code, text), encoded=False)
             self.call.end_response()
@@ -380,7 +379,7 @@ def _too_slow() -> RegattaError:
 
 
 def _unread() -> RegattaError:
-    return ResourceExhausted("the answers before this one are not read")
+    return ResourceExhausted("the client is not reading earlier responses")
 
 
 def _snapshot_expired() -> RegattaError:

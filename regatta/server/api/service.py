@@ -37,15 +37,15 @@ def small(request: Any) -> int:
 class Policy:
     """The timeouts and limits of a method."""
 
-    # For calls without a timeout of the client; for a server stream, the time until its first
-    # response. Calls with None have no limit, and are cancelled first when the node stops.
+    # Used if the client sets no timeout; for a server stream, the time until its first response.
+    # None means no limit; such calls are cancelled first at shutdown.
     timeout_s: float | None
-    # The largest size of a response, given its request. Responses with 0 are built at once; others
-    # wait for memory for them.
+    # The largest size of a response, given its request. If it is 0 the response is built
+    # immediately; otherwise the call first waits for that much memory.
     answer_bytes_max: Callable[[Any], int] = small
     # For one request message.
     request_bytes_max: int = limits.request_bytes_max
-    # Decodes a request in place of protobuf. Raises ValueError if it is invalid.
+    # A custom request decoder to use instead of protobuf. Raises ValueError for invalid input.
     decode: Callable[[bytes], Any] | None = None
     # Server streams only: the time for the client to read a response, and for the whole stream.
     # After that the call ends with RESOURCE_EXHAUSTED.
@@ -54,7 +54,7 @@ class Policy:
 
 
 class Service(Protocol):
-    """The members that all services have beside their handlers."""
+    """The attributes that every service has in addition to its handlers."""
 
     @property
     def descriptor(self) -> ServiceDescriptor:
@@ -76,13 +76,13 @@ class Method:
     streams_answers: bool
     handler: Callable[..., Any]
     policy: Policy
-    counts: CallCounts  # of gRPC calls, without REST
+    counts: CallCounts  # gRPC only; REST is counted separately
 
     def decode(self, data: bytes) -> Any:
         """Decode a request. Raises InvalidArgument, which names the invalid field."""
         bytes_max = self.policy.request_bytes_max
         if len(data) > bytes_max:
-            raise self._undecodable(f"it has more than {bytes_max} bytes")
+            raise self._undecodable(f"the message is larger than {bytes_max} bytes")
         try:
             if self.policy.decode is not None:
                 return self.policy.decode(data)
@@ -95,7 +95,7 @@ class Method:
     def _decode_large(self, data: bytes) -> Message:
         check_fields(data)
         found, kept = self.request_class.FromString(data), self.request_class()
-        # The copy is without unknown and repeated fields, which would take memory during the call.
+        # The copy drops unknown and duplicate fields, which would hold memory during the call.
         found.DiscardUnknownFields()
         kept.CopyFrom(found)
         return kept

@@ -9,11 +9,11 @@ from regatta.server.api.service import Service
 def with_standard_services(
     services: Iterable[Service], *, reflection: bool
 ) -> tuple[list[Service], HealthService]:
-    """Return *services* with health and optionally reflection, and the health service."""
+    """Return *services* plus health and optionally reflection; also return the health service."""
     health = HealthService()
     served: list[Service] = [*services, health]
     if reflection:
-        # Imported here, since it slows down the start.
+        # Imported here, since it slows down startup.
         from regatta.server.api.reflection import reflection_services
 
         served += reflection_services([service.descriptor for service in served])

@@ -29,7 +29,7 @@ from regatta.server.api.call_context import Context
 from regatta.server.api.service import Policy
 from regatta.tables.engine import Engine
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 
@@ -73,7 +73,7 @@ class TablesService:
         return CreateTableResponse(id=str(group.id))
 
     async def delete(self, request: DeleteTableRequest, context: Context) -> DeleteTableResponse:
-        """Delete a table with all its pairs, whose disk space is freed later."""
+        """Delete a table and all its keys. The disk space is freed later."""
         name = name_in(request)
         if name in self._read_only:
             raise InvalidArgument(TABLE_READ_ONLY)
@@ -89,7 +89,7 @@ class TablesService:
     async def raise_revision(
         self, request: RaiseRevisionRequest, context: Context
     ) -> RaiseRevisionResponse:
-        """Make the revisions of a table continue above a number."""
+        """Raise a table's revision, so that later writes get revisions above a given number."""
         name = name_in(request)
         if not 1 <= request.above <= limits.raised_revision_max:
             raise InvalidArgument(f"above must be between 1 and {limits.raised_revision_max}")
@@ -98,7 +98,7 @@ class TablesService:
         return RaiseRevisionResponse(revision=revision)
 
     async def list(self, request: ListTablesRequest, context: Context) -> ListTablesResponse:
-        """Return all tables that the caller may see, in the order of their names."""
+        """Return all tables that the caller may see, sorted by name."""
         await self._engine.tables.refresh(limits.learn_tables_s_max)
         tables = [
             table for table in self._engine.tables.groups().items() if context.may_see(table[0])
@@ -116,8 +116,8 @@ def name_in(request: CreateTableRequest | DeleteTableRequest | RaiseRevisionRequ
 def list_response(tables: list[tuple[bytes, int]]) -> ListTablesResponse:
     """Return the response with *tables*, given as name and group.
 
-    Called in a thread, since many tables take long. Names are text in the response: bytes that are
-    not UTF-8 are shown as ``\\\\xff``.
+    Runs in a thread, since it is slow with many tables. Names are text in the response: bytes that
+    are not UTF-8 are shown as ``\\\\xff``.
     """
     return ListTablesResponse(
         tables=[

@@ -1,4 +1,4 @@
-"""Timeouts for calls, with one timer for the process however many calls are in flight."""
+"""Request timeouts, driven by one timer per process regardless of the number of requests."""
 
 import asyncio
 from collections.abc import Callable
@@ -76,7 +76,7 @@ class Timeout:
         self._error = error
         self._expired = False
         self._task: asyncio.Task[object] | None = None
-        self.tick = 0  # in which it expires; 0 while it is not in the wheel
+        self.tick = 0  # the tick in which it expires; 0 while it is not in the wheel
 
     async def __aenter__(self) -> "Timeout":
         if self._seconds is None:
@@ -98,7 +98,7 @@ class Timeout:
         traceback: TracebackType | None,
     ) -> None:
         self.cancel()
-        # Removed, since a cancelled task keeps its frames, which refer to this object.
+        # Drop the reference: a cancelled task keeps its frames, which refer to this object.
         task, self._task = self._task, None
         if (
             self._expired

@@ -15,14 +15,14 @@ from regatta.server.api.router import CallDispatcher, GrpcExchange
 from regatta.server.api.service import Method, Policy
 from regatta.tables.engine import Engine, ProgressTimer, TableWatch, position_of
 
-if TYPE_CHECKING:  # only followers load gRPC's client
+if TYPE_CHECKING:  # only follower clusters load the gRPC client
     from regatta.replication.follower_node import Follower
 
 EVERY_KEY = (b"\0", b"\0")  # key and range_end that select all keys
 
 
 class WatchOptions(NamedTuple):
-    """What many waiting watchers of a table have in common."""
+    """The options that many idle watchers of a table can share."""
 
     request: bytes  # without the selected keys and the revision
     authorization: bytes
@@ -35,14 +35,14 @@ class Watch:
     policies: Mapping[str, Policy] = {"Watch": Policy(timeout_s=None)}
 
     def __init__(self, engine: Engine, follower: "Follower | None" = None) -> None:
-        """*follower* is None unless the settings name a leader."""
+        """*follower* is None unless a leader cluster is configured."""
         self._engine, self._resuming = engine, Resuming(engine, follower)
 
     async def watch(self, request: WatchRequest, context: Context) -> AsyncGenerator[bytes]:
-        """Send the selected pairs if they are wanted, and then their changes.
+        """Send the current state of the selected keys if requested, and then their changes.
 
-        A call that has everything waits in native code, see `regatta.tables.watch.watches`. If it is a gRPC
-        stream without a time limit, it is handed over as a whole.
+        A watcher that has caught up waits in native code; see `regatta.tables.watch.watches`. A
+        gRPC stream without a timeout is handed over to native code entirely.
         """
         check(request)
         request.key, request.range_end = selected(request)
@@ -68,10 +68,10 @@ class Watch:
             elif self._hand_over(watch, request, context, timer.told_s):
                 return
             else:
-                await asyncio.sleep(0)  # the node has newer data than it has told yet
+                await asyncio.sleep(0)  # the node has newer data that it has not yet published
 
     async def _catch_up(self, request: WatchRequest, context: Context) -> None:
-        """Wait until this node's data is new enough for the start of a watch."""
+        """Wait until this node's data is fresh enough to start the watch."""
         position = position_of(request)
         if position.revision:
             await self._resuming.wait_for(request, position, context.deadline_s)
@@ -83,7 +83,7 @@ class Watch:
     def _hand_over(
         self, watch: TableWatch, request: WatchRequest, context: Context, told_s: float
     ) -> bool:
-        """Have a watcher that has everything wait for changes. Returns False if it can't."""
+        """Hand a caught-up watcher over to native code. Returns False if that is not possible."""
         assert context.call is not None
         table = self._engine.watches.of(watch.replica)
         if not table.join(watch):
@@ -108,13 +108,13 @@ class Watch:
 
 
 class ContinuedContext(Context):
-    """The context of a watcher that native code has given back."""
+    """The context of a watcher that native code has handed back."""
 
-    told_s: float  # when it was last sent the progress
+    told_s: float  # when the last progress response was sent
 
 
 class ContinuedWatch(GrpcExchange):
-    """Continues the call of such a watcher."""
+    """Continues the call of a watcher that native code has handed back."""
 
     def __init__(
         self,
@@ -137,7 +137,7 @@ class ContinuedWatch(GrpcExchange):
 
 
 class WatchContinuer:
-    """Continues watchers that are behind, with the rights that they have now."""
+    """Continues watchers that have fallen behind, with their current permissions."""
 
     def __init__(self, method: Method) -> None:
         """*method* is Watch, as the router calls it."""
@@ -156,7 +156,7 @@ class WatchContinuer:
         assert isinstance(options, WatchOptions)
         connection = call.connection
         if not isinstance(connection, CallDispatcher):
-            return None  # it is being closed
+            return None  # the connection is closing
         request = WatchRequest.FromString(options.request)
         request.key, request.range_end = selected
         request.since_revision = revision
@@ -183,9 +183,9 @@ def check(request: WatchRequest) -> None:
     if not request.table:
         raise InvalidArgument("table must be set")
     if request.range_end and not request.key:
-        raise InvalidArgument("key must be set if range_end is")
+        raise InvalidArgument("key must be set if range_end is set")
     if len(request.incarnation) not in (0, 16):
-        raise InvalidArgument("incarnation must be that of an earlier response, with 16 bytes")
+        raise InvalidArgument("incarnation must be the 16 bytes from an earlier response")
     for field in ("key", "range_end"):
         size = len(getattr(request, field))
         if size > limits.key_bytes_max:

@@ -1,4 +1,4 @@
-"""The console: pages that show people a node, on the operators' port, and the JSON behind them.
+"""The web console on the admin port: its pages, and the JSON API behind them.
 
-Nothing here is loaded before somebody asks for a page.
+Nothing here is loaded until the first console request.
 """

@@ -1,4 +1,4 @@
-"""The files that the console consists of, packed once and kept in memory."""
+"""The console's static files, compressed once and kept in memory."""
 
 import gzip
 from hashlib import sha256
@@ -14,11 +14,11 @@ TYPES = {
 
 
 class File(NamedTuple):
-    """A file as it is sent."""
+    """A static file, ready to be sent."""
 
     content_type: str
     plain: bytes
-    packed: bytes  # with gzip
+    packed: bytes  # compressed with gzip
     etag: str
 
 

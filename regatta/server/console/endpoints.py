@@ -1,4 +1,4 @@
-"""The calls of the pages; a caller has the same rights as at the clients' port."""
+"""The console's JSON API. A caller has the same permissions as on the API port."""
 
 import asyncio
 from base64 import b64decode, b64encode
@@ -46,18 +46,18 @@ from regatta.server.api.json_codec import PLAIN
 from regatta.server.console import health, key_browser as keys
 from regatta.tables.engine import TableFigures
 
-value_bytes_max = 256 * limits.KIB  # that are shown, and that can be edited
-tables_max = 1_000  # of an answer
-partitions_max = 1_000  # of a topic
-CHANGED = "somebody else has changed this key: look at it again"
-EXISTS = "there is such a key already: choose it in the list to change it"
-READ_ONLY = "the console only reads: start the node with --console.write to change data here"
+value_bytes_max = 256 * limits.KIB  # the most that is shown, and the largest editable value
+tables_max = 1_000  # per response
+partitions_max = 1_000  # per topic
+CHANGED = "this key was changed by another client: reload it"
+EXISTS = "this key already exists: select it in the list to edit it"
+READ_ONLY = "the console is read-only: start the node with --console.write to change data here"
 
 Json = dict[str, Any]
 Events = AsyncGenerator[bytes]
 Fields = Mapping[str, Any]
 
-# How tables can be sorted.
+# The sort orders for tables.
 ORDERS: dict[str, Callable[[TableFigures], Any]] = {
     "name": lambda table: table.name,
     "size": lambda table: (-table.data_bytes, table.name),
@@ -71,7 +71,7 @@ ORDERS: dict[str, Callable[[TableFigures], Any]] = {
 
 
 class Endpoints:
-    """Answers the routes below /console/api, each by the method of its name."""
+    """Handles the routes below /console/api, each with the method of the same name."""
 
     routes = (
         *("health", "overview", "rates", "tables", "revision"),
@@ -82,27 +82,27 @@ class Endpoints:
     def __init__(self, status: NodeStatus, settings: Settings) -> None:
         self._status = status
         self._settings = settings
-        self._all_tables = asyncio.Lock()  # one call at a time reads them, for the sake of clients
+        self._all_tables = asyncio.Lock()  # one listing at a time, so as not to slow down clients
 
     async def identify(self, context: Context) -> None:
-        """Find the caller's rights. Raises Unauthenticated, PermissionDenied or Unavailable."""
+        """Authenticate the caller. Raises Unauthenticated, PermissionDenied or Unavailable."""
         await self._call("Cluster/MemberList", MemberListRequest(), context)
 
     async def answer(self, route: str, fields: Fields, context: Context) -> Json | Events:
-        """Answer a call of who was identified. Raises RegattaError."""
+        """Handle the request of an authenticated caller. Raises RegattaError."""
         if route not in self.routes:
-            raise NotFound(f"no such path; there are {', '.join(self.routes)}")
+            raise NotFound(f"no such path; valid paths are {', '.join(self.routes)}")
         handler: Callable[[Fields, Context], Awaitable[Json | Events]] = getattr(self, route)
         return await handler(fields, context)
 
     # The node.
 
     async def health(self, fields: Fields, context: Context) -> Json:
-        """Answer which node this is, and what is wrong with it or with others."""
+        """Return this node's identity, and any problems with it or with other members."""
         return await asyncio.to_thread(health.describe, self._status, self._node, self._settings)
 
     async def overview(self, fields: Fields, context: Context) -> Json:
-        """Answer what the node has, and what it does."""
+        """Return the node's resource usage and request counts."""
         return await asyncio.to_thread(self._describe, self._node)
 
     def _describe(self, node: NodeParts) -> Json:
@@ -131,13 +131,13 @@ class Endpoints:
         return found | {"minute": period(*rates.last_minute(now))} if rates else found
 
     async def rates(self, fields: Fields, context: Context) -> Json:
-        """Answer how busy the node was in the last hour, the oldest first."""
+        """Return the request rates of the last hour, oldest first."""
         now_s, rates = clock.monotonic(), self._status.rates
         looks = rates.hour if rates else ()
         return {"looks": [one._asdict() | {"age_s": now_s - one.at_s} for one in looks]}
 
     def _client(self, node: NodeParts) -> Json:
-        """Return what commands need to reach the clients' port."""
+        """Return the details that example commands need to connect to the API port."""
         api = self._settings.api
         addresses = node.listener.addresses
         return {
@@ -150,9 +150,9 @@ class Endpoints:
         }
 
     async def settings(self, fields: Fields, context: Context) -> Json:
-        """Answer every flag: its value, without secrets, and where that is from."""
+        """Return every flag with its value and the value's source, without secrets."""
         if not context.is_administrator:
-            raise PermissionDenied("only those may see the settings who administer all tables")
+            raise PermissionDenied("viewing the settings requires admin permission on all tables")
         given, shown = self._settings.given, self._settings.shown
         return {
             "groups": [
@@ -174,16 +174,16 @@ class Endpoints:
         }
 
     async def members(self, fields: Fields, context: Context) -> Json:
-        """Answer the nodes; only their names and addresses to who may not administer them."""
+        """Return the members. Non-administrators get only their names and addresses."""
         found = await self._call("Cluster/MemberList", MemberListRequest(), context)
         if context.is_administrator:
-            with suppress(Unauthenticated):  # --maintenance.token may ask for another token
+            with suppress(Unauthenticated):  # --maintenance.token may require a different token
                 found = await self._call("Members/List", ListMembersRequest(), context)
         own = self._node.engine.node
         return {"own": own, "members": [as_json(member) for member in found.members]}
 
     async def topics(self, fields: Fields, context: Context) -> Json:
-        """Answer how far this node has consumed its topics."""
+        """Return this node's progress in consuming its Kafka topics."""
         consumer = self._node.consumer
         if consumer is None:
             return {"topics": []}
@@ -206,7 +206,7 @@ class Endpoints:
         return {"group": consumer.group_id, "is_connected": is_connected, "topics": found}
 
     async def replication(self, fields: Fields, context: Context) -> Json:
-        """Answer whom this node follows, with the tables that wait or lag most, and who follows."""
+        """Return the leader cluster, the most delayed tables, and the nodes following this one."""
         found = await self._call("Replication/Status", ReplicationStatusRequest(), context)
         tables = sorted(found.tables, key=lambda one: (not one.waits_for, -(one.lag_ms // 5000)))
         return {
@@ -222,9 +222,9 @@ class Endpoints:
     # Tables.
 
     async def tables(self, fields: Fields, context: Context) -> Json:
-        """Answer how tables are on this node, the first *limit* in an order, or after a name.
+        """Return the local state of the first *limit* tables in *order*, or after a given name.
 
-        With a *text* these are the tables that have it in their names.
+        With *text*, return only tables whose names contain it.
         """
         engine, limit = self._node.engine, number_in(fields, "limit", tables_max)
         after, order = bytes_in(fields, "after"), str(fields.get("order", "name"))
@@ -265,7 +265,7 @@ class Endpoints:
         }
 
     async def keys(self, fields: Fields, context: Context) -> Json:
-        """Answer a page of keys and folders directly below a prefix."""
+        """Return a page of the keys and folders directly below a prefix."""
         found = await keys.page(
             partial(self._range, context=context),
             bytes_in(fields, "table"),
@@ -283,10 +283,10 @@ class Endpoints:
         }
 
     async def search(self, fields: Fields, context: Context) -> Json:
-        """Answer some of the keys that have a text in them, and how many were looked at."""
+        """Return a page of the keys that contain a text, and how many keys were searched."""
         text = fields.get("text")
         if not isinstance(text, str) or not text:
-            raise InvalidArgument("text must be set, and be a string")
+            raise InvalidArgument("text must be a non-empty string")
         found = await keys.search(
             partial(self._range, context=context),
             bytes_in(fields, "table"),
@@ -301,7 +301,7 @@ class Endpoints:
         }
 
     async def revision(self, fields: Fields, context: Context) -> Json:
-        """Answer how far a table is, by which pages know whether it has changed."""
+        """Return a table's revision, from which the pages detect changes."""
         return {"revision": self._applied(bytes_in(fields, "table"), context)}
 
     def _applied(self, table: bytes, context: Context) -> int:
@@ -311,7 +311,7 @@ class Endpoints:
         return replica.applied
 
     async def pair(self, fields: Fields, context: Context) -> Json:
-        """Answer one key with its value, of a long one with a part from *offset* on."""
+        """Return one key and its value; for a long value, one chunk starting at *offset*."""
         offset = number_in({"offset": 0} | dict(fields), "offset", limits.value_bytes_max, 0)
         request = RangeRequest(table=bytes_in(fields, "table"), key=bytes_in(fields, "key"))
         response = await self._range(request, context)
@@ -328,7 +328,7 @@ class Endpoints:
         }
 
     async def changes(self, fields: Fields, context: Context) -> Events:
-        """Answer the changes of keys that begin with a prefix as server-sent events."""
+        """Stream the changes of keys with a prefix as server-sent events."""
         if self._status.phase:
             raise Unavailable(self._status.phase)
         prefix = bytes_in(fields, "prefix")
@@ -346,35 +346,35 @@ class Endpoints:
         return event_stream.events(responses, await anext(responses), PLAIN)
 
     async def put(self, fields: Fields, context: Context) -> Json:
-        """Store one pair, if the key still has the *revision* that the caller knows, 0 for none.
+        """Store a value if the key still has the given *revision* (0 if it must not exist).
 
-        It keeps the deadline that it has.
+        The key keeps its expiry time.
         """
         put = RequestOp.Put(key=bytes_in(fields, "key"), value=bytes_in(fields, "value"))
         answer = await self._change(RequestOp(request_put=put), fields, context)
         return {"revision": answer.header.revision}
 
     async def delete(self, fields: Fields, context: Context) -> Json:
-        """Delete one key, if it still has the *revision* that the caller knows."""
+        """Delete a key if it still has the given *revision*."""
         deletion = RequestOp.DeleteRange(key=bytes_in(fields, "key"))
         await self._change(RequestOp(request_delete_range=deletion), fields, context)
         return {}
 
     async def _change(self, operation: RequestOp, fields: Fields, context: Context) -> TxnResponse:
-        """Do it if the key is as the caller knows it. Raises Aborted."""
+        """Run *operation* if the key is unchanged since the caller read it. Raises Aborted."""
         if not self._settings.console.write:
             raise PermissionDenied(READ_ONLY)
         table, key = bytes_in(fields, "table"), bytes_in(fields, "key")
         known = fields.get("revision")
         old: KeyValue | None = None
-        with suppress(NotFound):  # then this makes the table
+        with suppress(NotFound):  # a put will create the table
             response = await self._range(RangeRequest(table=table, key=key), context)
             old = next(iter(response.kvs), None)
         if old is None and operation.HasField("request_delete_range"):
             raise NotFound("key not found")
         if known != (old.mod_revision if old else 0):
             raise Aborted(EXISTS if known == 0 else CHANGED)
-        # Without a value the comparison is true if there is such a key.
+        # Without a value, the comparison is true if the key exists.
         request = TxnRequest(table=table, compare=[Compare(key=key)])
         if old is not None:
             request.compare[0].value = old.value
@@ -386,7 +386,7 @@ class Endpoints:
             raise Aborted(EXISTS if known == 0 else CHANGED)
         return answer
 
-    # How they are answered.
+    # Helpers.
 
     @property
     def _node(self) -> NodeParts:
@@ -398,25 +398,25 @@ class Endpoints:
         return RangeResponse.FromString(await self._call("KV/Range", request, context))
 
     async def _call(self, name: str, request: Message, context: Context) -> Any:
-        """Call a method as a client would, who is judged there."""
+        """Call a gRPC method on the caller's behalf; the method checks the permissions."""
         method = self._node.router.methods[f"/regatta.v1.{name}".encode()]
         return await method.handler(method.decode(request.SerializeToString()), context)
 
 
 def period(elapsed_s: float, calls: Counts) -> Json:
-    """Return what became of calls in some time."""
+    """Return the request statistics for a period."""
     named = [{"name": name, "kind": kind_of(name), **asdict(one)} for name, one in calls.items()]
     return {"elapsed_s": elapsed_s, "calls": named}
 
 
 def used_bytes(environment: Any) -> int:
-    """Return how much of an environment's file is in use."""
+    """Return the number of bytes in use in an environment's file."""
     state = environment.state()
     return int((state.page_count - state.free_page_count) * state.page_bytes)
 
 
 def as_json(message: Message) -> Json:
-    """Return the fields of a message that has no other messages in it."""
+    """Return the fields of a message that has no nested messages."""
     return {
         field.name: list(value) if field.is_repeated else value
         for field in message.DESCRIPTOR.fields
@@ -425,12 +425,12 @@ def as_json(message: Message) -> Json:
 
 
 def encoded(data: bytes) -> str:
-    """Return bytes as JSON has them here."""
+    """Encode bytes as base64 for JSON."""
     return b64encode(data).decode()
 
 
 def bytes_in(fields: Fields, name: str) -> bytes:
-    """Return a field of bytes, empty if it is not there. Raises InvalidArgument."""
+    """Return a bytes field, or b"" if it is absent. Raises InvalidArgument."""
     try:
         return b64decode(fields.get(name, ""), validate=True)
     except (TypeError, ValueError):
@@ -438,8 +438,8 @@ def bytes_in(fields: Fields, name: str) -> bytes:
 
 
 def number_in(fields: Fields, name: str, most: int, least: int = 1) -> int:
-    """Return a number between *least* and *most*, which it is if it is not there."""
+    """Return an integer field of at least *least*; *most* is both its default and its cap."""
     value = fields.get(name, most)
     if type(value) is not int or value < least:
-        raise InvalidArgument(f"{name} must be a number from {least} on")
+        raise InvalidArgument(f"{name} must be an integer of at least {least}")
     return min(value, most)

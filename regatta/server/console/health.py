@@ -1,4 +1,4 @@
-"""How the node is, and how the others of its cluster are as far as it knows: said on every page."""
+"""The health of this node and, as far as it knows, of the other members; shown on every page."""
 
 from contextlib import suppress
 from ipaddress import ip_address
@@ -12,11 +12,11 @@ from regatta.config.flags import Address, parse_address
 from regatta.config.settings import OperatorsSettings
 from regatta.server.admin import NodeParts, NodeStatus
 
-NO_BROKER = "no Kafka broker is connected: the tables of topics get no records"
+NO_BROKER = "no Kafka broker is connected: topic tables are not receiving records"
 
 
 def describe(status: NodeStatus, node: NodeParts, settings: Settings) -> dict[str, Any]:
-    """Return what people are to know before they believe anything else; for any thread."""
+    """Return the health summary that every page shows. Safe to call from any thread."""
     problem = status.problem()
     return {
         "node": node.engine.node,
@@ -33,7 +33,7 @@ def describe(status: NodeStatus, node: NodeParts, settings: Settings) -> dict[st
 
 
 def warnings_of(status: NodeStatus, node: NodeParts) -> list[str]:
-    """Return what is wrong although the node is ready."""
+    """Return the warnings that do not affect readiness."""
     consumer, notice = node.consumer, status.notice()
     found = notice.split("; ") if notice else []
     if consumer is not None and not consumer.is_cut_off and not consumer.metrics.broker_count:
@@ -42,9 +42,9 @@ def warnings_of(status: NodeStatus, node: NodeParts) -> list[str]:
 
 
 def members_of(node: NodeParts, settings: Settings, problem: str) -> list[dict[str, Any]]:
-    """Return what is wrong with each node of the cluster, and where its console is.
+    """Return each member's problem, if any, and the URL of its console.
 
-    *problem* is what is wrong with this one.
+    *problem* is this node's own problem.
     """
     reconciler = node.engine.peers.reconciler
     if reconciler is None:
@@ -64,16 +64,16 @@ def members_of(node: NodeParts, settings: Settings, problem: str) -> list[dict[s
 
 
 def console_of(address: str, own: str, operators: OperatorsSettings) -> str:
-    """Return the URL of the console of a node that others call at *address*, "" if it has none.
+    """Return the console URL of the node with the peer *address*, or "" if it is unknown.
 
-    Nodes don't tell each other where that is. Most have the same port on all hosts: this assumes
-    so, and knows of none on the host that this node is called at, *own*.
+    Nodes do not exchange their admin addresses, so this assumes the same port on every host. That
+    gives no URL for a node on the same host as *own*, this node's peer address.
     """
     if operators.address is None:
         return ""
     try:
         host, own_host = parse_address(address).host, parse_address(own).host
-    except ValueError:  # nothing was heard of it yet
+    except ValueError:  # the node's address is not known yet
         return ""
     if host == own_host or (is_local(operators.address.host) and not is_local(host)):
         return ""
@@ -82,7 +82,7 @@ def console_of(address: str, own: str, operators: OperatorsSettings) -> str:
 
 
 def is_local(host: str) -> bool:
-    """Tell whether only the node's own machine can reach a host."""
+    """Return whether a host is a loopback address."""
     with suppress(ValueError):
         return ip_address(host).is_loopback
     return host == "localhost"

@@ -1,4 +1,4 @@
-"""A table's keys as people look at them: one level of a tree at a time, or by a word, in pages."""
+"""Paged browsing of a table's keys: one level of a tree at a time, or by substring search."""
 
 import asyncio
 import unicodedata
@@ -9,11 +9,11 @@ from regatta.base import limits
 from regatta.pb.regatta_pb2 import RangeRequest, RangeResponse
 from regatta.server.api.event_stream import end_of_prefix
 
-entries_max = 1_000  # of a page
-page_bytes_max = 256 * 1024  # of the keys in it
-read_keys = 100  # at a time where keys have folders. So many are counted, and the rest passed over
-reads_max = 200  # for a page
-search_reads_max = 10  # for a page of what is searched for, of entries_max keys each
+entries_max = 1_000  # per page
+page_bytes_max = 256 * 1024  # total size of the keys in a page
+read_keys = 100  # per read when keys have folders; further keys of a folder are skipped uncounted
+reads_max = 200  # per page
+search_reads_max = 10  # per page of search results, with entries_max keys per read
 
 ALL = b"\0"  # as the end of a range
 Read = Callable[[RangeRequest], Awaitable[RangeResponse]]
@@ -21,34 +21,34 @@ Read = Callable[[RangeRequest], Awaitable[RangeResponse]]
 
 @dataclass
 class KeyOrFolder:
-    """A key, or the beginning that the keys of a folder have in common."""
+    """A key, or the common prefix of the keys in a folder."""
 
     name: bytes
-    revision: int = 0  # that last wrote the key; 0 of a folder
-    key_count: int = 0  # in the folder; 0 of a key
-    has_more: bool = False  # keys in the folder than were counted
+    revision: int = 0  # of the key's last write; 0 for a folder
+    key_count: int = 0  # keys in the folder; 0 for a key
+    has_more: bool = False  # the folder has more keys than were counted
 
     def pass_over(self) -> bytes:
-        """Count no more of a folder; return where the next one may begin."""
+        """Skip the rest of a folder; return the first possible key after it."""
         self.key_count, self.has_more = min(self.key_count, read_keys), True
         return end_of_prefix(self.name)
 
 
 @dataclass
 class Page:
-    """Some entries, and where the next page begins: empty after the last."""
+    """A page of entries, and the key where the next page starts (empty on the last page)."""
 
-    limit: int  # of entries
+    limit: int  # maximum number of entries
     entries: list[KeyOrFolder] = field(default_factory=list)
     after: bytes = b""
-    size_bytes: int = 0  # of the names
+    size_bytes: int = 0  # total size of the names
 
     def take_key(self, name: bytes, revision: int) -> bool:
-        """Add a key; return whether there was room for it."""
+        """Add a key; return False if the page is full."""
         return self._take(KeyOrFolder(name, revision=revision))
 
     def take_into_folder(self, name: bytes) -> bool:
-        """Count a key for its folder; return whether there was room for that."""
+        """Count a key towards its folder; return False if the page is full."""
         last = self.entries[-1] if self.entries else None
         if last is not None and last.key_count and last.name == name:
             last.key_count += 1
@@ -66,9 +66,9 @@ class Page:
 async def page(
     read: Read, table: bytes, prefix: bytes, separator: bytes, begin: bytes, limit: int
 ) -> Page:
-    """Return what comes in a table directly below *prefix*, from the key *begin* on if it is given.
+    """Return the keys and folders directly below *prefix*, starting at the key *begin* if given.
 
-    Keys that have the *separator* after the prefix are in folders; without one there are none.
+    Keys that contain *separator* after the prefix form folders. Without a separator there are none.
     """
     found = Page(min(limit, entries_max))
     request = RangeRequest(table=table, range_end=end_of_prefix(prefix), keys_only=True)
@@ -96,7 +96,7 @@ async def page(
         if len(found.entries) == found.limit and (last.has_more or not last.key_count):
             break
         await asyncio.sleep(0)
-    # No page begins within a folder.
+    # A page never starts inside a folder.
     is_within = last.key_count and not last.has_more
     found.after = last.pass_over() if is_within else request.key
     return found
@@ -104,17 +104,17 @@ async def page(
 
 @dataclass
 class Found:
-    """Some of the keys that a search is for."""
+    """One page of search results."""
 
     keys: list[bytes] = field(default_factory=list)
-    searched_count: int = 0  # keys that were looked at
-    after: bytes = b""  # where to go on; empty after the last
+    searched_count: int = 0  # keys examined
+    after: bytes = b""  # where to resume; empty on the last page
 
 
 async def search(read: Read, table: bytes, prefix: bytes, text: str, begin: bytes) -> Found:
-    """Return keys that begin with *prefix* and have a *text* in them, whatever its case.
+    """Return keys that start with *prefix* and contain *text*, ignoring case.
 
-    It looks at some thousand keys, from *begin* on if that is given.
+    Examines several thousand keys, starting at *begin* if given.
     """
     found, wanted, size_bytes = Found(), folded(text), 0
     request = RangeRequest(table=table, range_end=end_of_prefix(prefix), keys_only=True)
@@ -137,10 +137,10 @@ async def search(read: Read, table: bytes, prefix: bytes, text: str, begin: byte
 
 
 def folded(text: str) -> str:
-    """Return a text without what means nothing to people: case, and how accents are stored."""
+    """Normalize case and the encoding of accents, for searching."""
     return text.casefold() if text.isascii() else unicodedata.normalize("NFC", text).casefold()
 
 
 def next_key(key: bytes) -> bytes:
-    """Return the least key that comes after *key*, which may be as long as keys can be."""
+    """Return the smallest valid key after *key*, which may have the maximum length."""
     return key + b"\0" if len(key) < limits.key_bytes_max else end_of_prefix(key)

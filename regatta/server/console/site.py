@@ -1,4 +1,4 @@
-"""The console on the operators' port: its files, and the calls below /console/api."""
+"""Serves the console on the admin port: its static files, and the API below /console/api."""
 
 import asyncio
 import json
@@ -26,14 +26,14 @@ from regatta.server.net.http1 import protocol_of, send_events
 
 ROOT = "/console"
 API = f"{ROOT}/api/"
-body_bytes_max = 2 * value_bytes_max  # a value in base64, and what names it
+body_bytes_max = 2 * value_bytes_max  # a value in base64, plus its table and key
 call_s_max = 20.0
-events_s_max = 50.0  # then the page asks again: the port closes connections after a minute
-calls_max = 8  # that are answered at once: each may take a few megabytes for a while
+events_s_max = 50.0  # then the page reconnects: the port closes connections after a minute
+calls_max = 8  # concurrent requests; each may briefly use a few megabytes
 HOW_TO_ASK = "use POST, with a JSON object as the body and Content-Type: application/json"
 TOO_LONG = (
-    f"what the console is sent needs a Content-Length, of {body_bytes_max} bytes at most: store "
-    "longer values with `regatta put`"
+    f"console requests need a Content-Length of at most {body_bytes_max} bytes: store "
+    "larger values with `regatta put`"
 )
 JSON = {"Content-Type": "application/json", "Cache-Control": "no-store"}
 
@@ -62,12 +62,12 @@ HEADERS = {
 
 
 class Site:
-    """Answers requests that the port's own rules have let by."""
+    """Handles console requests that have passed the admin port's own checks."""
 
     def __init__(
         self, status: NodeStatus, settings: Settings, admission: ConsoleAuthorizer
     ) -> None:
-        """Read the files of the pages."""
+        """Load the static files."""
         self._files = assets.load()
         self._calls = Endpoints(status, settings)
         self._admission = admission
@@ -75,7 +75,7 @@ class Site:
         self._call_slots = asyncio.Semaphore(calls_max)
 
     async def answer(self, request: web.BaseRequest) -> web.StreamResponse:
-        """Answer a request for a path from /console on."""
+        """Handle a request for /console or a path below it."""
         if request.path.startswith(API):
             response = await self._answer_call(request)
         else:
@@ -90,7 +90,7 @@ class Site:
             return web.Response(status=404, text="Not Found\n")
         if request.method not in ("GET", "HEAD"):
             return web.Response(status=405, headers={"Allow": "GET, HEAD"})
-        # A new version is there after a restart: browsers ask each time whether there is one.
+        # A restart may bring a new version, so browsers must revalidate on every load.
         headers = {"ETag": file.etag, "Cache-Control": "no-cache", "Vary": "Accept-Encoding"}
         if file.etag in request.headers.get("If-None-Match", ""):
             return web.Response(status=304, headers=headers)
@@ -144,7 +144,7 @@ class Site:
 
 
 async def read_fields(request: web.BaseRequest) -> Json:
-    """Return the JSON object in a request's body, nothing for an empty one."""
+    """Return the JSON object in a request's body; an empty body is an empty object."""
     size = request.content_length
     if size is None or size > body_bytes_max:
         raise ResourceExhausted(TOO_LONG)
@@ -153,7 +153,7 @@ async def read_fields(request: web.BaseRequest) -> Json:
     try:
         fields = json.loads(await request.content.readexactly(size) or b"{}")
     except (EOFError, OSError):
-        raise InvalidArgument("the body ends too early") from None
+        raise InvalidArgument("the body is truncated") from None
     except (ValueError, RecursionError):
         raise InvalidArgument("the body is not JSON") from None
     finally:
@@ -164,5 +164,5 @@ async def read_fields(request: web.BaseRequest) -> Json:
 
 
 def refusal(code: Code, text: str) -> web.Response:
-    """Return the answer that tells of an error."""
+    """Return an error response."""
     return web.Response(status=HTTP_STATUS[code], body=as_json(code, text), headers=JSON)

@@ -1,9 +1,9 @@
-// Calls of the node, with the token of who looks if the node asks for one.
+// Requests to the node, with the user's token if the node requires one.
 
 const place = "regatta-token";
-const answer_ms_max = 25_000; // the node itself gives up before
+const answer_ms_max = 25_000; // longer than the node's own timeout
 
-// Whether the node answers, and when it last did. Who listens for "change" hears when that changes.
+// Whether the node is responding, and when it last did. Dispatches "change" when the former changes.
 export const contact = Object.assign(new EventTarget(), { heard: new Date(), problem: "" });
 
 function noteContact(problem) {
@@ -25,9 +25,9 @@ export async function call(route, fields = {}, wait_ms = answer_ms_max) {
     const token = sessionStorage.getItem(place);
     const { status, text } = await send(route, fields, token, wait_ms);
     if (status === 200) return JSON.parse(text);
-    const problem = problemIn(text) ?? `The node answers with ${status}.`;
+    const problem = problemIn(text) ?? `The node responded with status ${status}.`;
     if (status !== 401) throw new CallError(status, problem);
-    // Another call may have asked for one meanwhile.
+    // Another request may have prompted for a token in the meantime.
     if (token === sessionStorage.getItem(place)) await identify(token ? problem : "");
   }
 }
@@ -38,7 +38,7 @@ function post(route, fields, token, signal) {
   return fetch(`/console/api/${route}`, { method: "POST", headers, body: JSON.stringify(fields), signal });
 }
 
-// Yields the server-sent events that a route answers with.
+// Yields the server-sent events of a route.
 export async function* events(route, fields, signal) {
   const response = await post(route, fields, sessionStorage.getItem(place), signal);
   if (!response.ok) throw new CallError(response.status, "");
@@ -54,7 +54,7 @@ export async function* events(route, fields, signal) {
   }
 }
 
-// Not all browsers can loop over a stream itself.
+// Not all browsers can iterate over a stream directly.
 async function* readAll(stream) {
   const reader = stream.getReader();
   for (;;) {
@@ -72,12 +72,12 @@ async function send(route, fields, token, wait_ms) {
     return { status: response.status, text };
   } catch (error) {
     const isLate = error.name === "TimeoutError";
-    noteContact(isLate ? "doesn't answer" : "can't be reached");
-    throw new CallError(0, isLate ? "The node doesn't answer." : "The node can't be reached. Is it running?");
+    noteContact(isLate ? "is not responding" : "is unreachable");
+    throw new CallError(0, `The node is ${isLate ? "not responding." : "unreachable. Is it running?"}`);
   }
 }
 
-// Returns what an answer says that went wrong, nothing if it is not the node's own.
+// Returns the error message in a response body, or nothing if the body did not come from the node.
 function problemIn(text) {
   try {
     return JSON.parse(text).message;
@@ -88,7 +88,7 @@ function problemIn(text) {
 
 let asking = null;
 
-// Asks for a token, once for all calls that need one.
+// Prompts for a token, once for all requests that need one.
 export function identify(problem = "") {
   asking ??= ask(problem).finally(() => (asking = null));
   return asking;
@@ -103,7 +103,7 @@ function ask(problem) {
   dialog.showModal();
   return new Promise((resolve) => {
     dialog.onclose = () => {
-      // Who gives none is asked again by the calls that need one.
+      // If the user enters no token, the requests that need one prompt again.
       if (input.value) sessionStorage.setItem(place, input.value);
       input.value = "";
       showForget();
@@ -112,7 +112,7 @@ function ask(problem) {
   });
 }
 
-// Shows the button that forgets the token while there is one.
+// Shows the "Forget token" button while a token is stored.
 export function showForget() {
   const button = document.getElementById("forget");
   button.hidden = !sessionStorage.getItem(place);

@@ -1,4 +1,4 @@
-// Tables, the keys of one, and the value of one of these, side by side; on a phone one after the other.
+// The Browse page: tables, keys and one value side by side; on a phone, one pane at a time.
 
 import { call, contact } from "./api.js";
 import { fill, h, note, repeat } from "./dom.js";
@@ -8,9 +8,9 @@ import { Live, isOf } from "./live.js";
 import { listTables } from "./tables.js";
 import { openKey, refreshValue } from "./value.js";
 
-const every_ms = 3000; // while changes don't come by themselves
-const live_ms = 500; // between looks at what has changed, however much that is
-const tables_every = 4; // looks, for each 1,000 of them
+const every_ms = 3000; // polling interval, for when there is no change stream
+const live_ms = 500; // minimum time between refreshes, however many changes arrive
+const tables_every = 4; // polls between refreshes of the table list, per 1,000 tables
 
 export async function show(place, path, signal) {
   const node = await call("overview");
@@ -21,7 +21,7 @@ export async function show(place, path, signal) {
   };
   place.append(h("h1", { class: "unseen" }, "Browse"), panes.tables, panes.keys, panes.value);
   const state = { node, panes, place, table: undefined, key: null };
-  // Goes to a key, or reads it anew where it is shown.
+  // Navigates to a key, or reloads it if it is already shown.
   state.open = (table, key) => {
     if (key && same(table, state.table) && same(key, state.key)) openKey(state, key);
     else location.hash = address(table, key);
@@ -30,7 +30,7 @@ export async function show(place, path, signal) {
   signal.addEventListener("abort", () => state.live.follow(null));
   await listTables(state);
   go(state, path);
-  // What could not be read while the node was gone is read then, too.
+  // When contact returns, reload whatever could not be read while the node was down.
   const readAgain = () => {
     state.tableRevision = 0;
     state.live.forget();
@@ -43,11 +43,11 @@ export async function show(place, path, signal) {
     await refresh(state);
     if (state.deadline_ms && state.deadline_ms <= Date.now()) await refreshValue(state);
   };
-  repeat(look, every_ms, signal, h("div")); // what goes wrong is said where it is missing
+  repeat(look, every_ms, signal, h("div")); // each pane shows its own errors
   return (next) => go(state, next);
 }
 
-// Returns what does something soon, at most once in some time. What goes wrong is left to the next look.
+// Returns a throttled version of *act* that runs at most once per interval. The next poll reports errors.
 function paced(act, every_ms) {
   let isWaiting = false;
   let isWanted = false;
@@ -65,13 +65,13 @@ function paced(act, every_ms) {
   };
 }
 
-// Shows what has changed in the table, if anything has.
+// Shows the table's changes, if there are any.
 async function refresh(state) {
   const { table, live, tableRevision: since } = state;
   if (!table || !live.isBehind(state.key)) return;
   const changes = live.take();
   const { revision } = await call("revision", { table: toBase64(table) }).catch((error) => {
-    if (error.status === 404) return { revision: null }; // there is no such table any more
+    if (error.status === 404) return { revision: null }; // the table was deleted
     live.forget();
     throw error;
   });
@@ -92,7 +92,7 @@ function go(state, [table, key]) {
   const wantedKey = key ? fromPath(key) : null;
   if (!same(wanted, state.table)) {
     state.table = wanted;
-    state.seek = state.refreshKeys = state.reload = null; // until the keys are there
+    state.seek = state.refreshKeys = state.reload = null; // until the keys have loaded
     state.tableRevision = 0;
     state.live.follow(null);
     openKey(state, wantedKey);
@@ -101,7 +101,7 @@ function go(state, [table, key]) {
     state.markTable();
   } else if (!same(wantedKey, state.key)) {
     const { keys, value } = state.panes;
-    // What had the focus there is gone with the key.
+    // The focused element in the value pane is about to be removed.
     if (!wantedKey && value.contains(document.activeElement)) keys.querySelector("[role=tree]")?.focus();
     openKey(state, wantedKey);
     if (wantedKey) state.seek?.(wantedKey);

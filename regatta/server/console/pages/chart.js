@@ -1,4 +1,4 @@
-// What a number has been in the last hour, with axes.
+// A chart of one value over the last hour, with axes.
 
 import { h } from "./dom.js";
 import { rate } from "./format.js";
@@ -9,7 +9,7 @@ const height = 72;
 const hour_s = 3600;
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "short" });
 
-// Draws points, each [age in seconds, value], the oldest first.
+// Draws *points*, each [age in seconds, value], oldest first.
 export function chart(title, points) {
   const most = ceiling(Math.max(0, ...points.map(([, value]) => value)));
   const places = points.map(([age_s, value]) => {
@@ -36,7 +36,7 @@ export function chart(title, points) {
   const values = points.map(([, value]) => value);
   const said = values.length
     ? `${title} in the last hour: ${rate(Math.min(...values))} to ${rate(Math.max(...values))}`
-    : `${title} in the last hour: nothing is known yet`;
+    : `${title} in the last hour: no data yet`;
   return h(
     "div",
     { class: "chart", role: "img", "aria-label": said },
@@ -50,7 +50,7 @@ export function chart(title, points) {
   );
 }
 
-// Returns the least round number that is no less than a value, and at least 1.
+// Rounds a value up to a round number of at least 1.
 function ceiling(value) {
   const unit = 10 ** Math.floor(Math.log10(Math.max(value, 1)));
   return [1, 2, 3, 4, 5, 6, 8].map((times) => times * unit).find((one) => one >= value) ?? 10 * unit;

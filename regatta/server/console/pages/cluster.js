@@ -1,4 +1,4 @@
-// Who belongs to the cluster, and how each table is in it as this node sees it.
+// The Cluster page: the members, and the Raft state of each table as seen by this node.
 
 import { call, identify } from "./api.js";
 import { h, note, renew, repeat, table } from "./dom.js";
@@ -19,10 +19,10 @@ export async function show(place, _path, signal) {
   const more = h(
     "p",
     { class: "facts", hidden: true },
-    "The rest is for those who administer the nodes: by their rights, or with the token of ",
+    "Further details require admin permission, or the token set with ",
     h("code", null, "--maintenance.token"),
     ". ",
-    h("button", { type: "button", onclick: () => identify() }, "Give such a token"),
+    h("button", { type: "button", onclick: () => identify() }, "Enter a token"),
   );
   place.append(notice, members, more, h("section", null, heading, tables));
   const look = async () => {
@@ -31,7 +31,7 @@ export async function show(place, _path, signal) {
       call("members"),
       call("tables", { order: "trouble", limit: tables_max, text }),
     ]);
-    if (text !== filter.value) return; // it goes on
+    if (text !== filter.value) return; // the user is still typing
     const isAlone = nodes.members.length < 2;
     more.hidden = nodes.members.some((one) => one.role);
     const names = new Map(nodes.members.map((one) => [Number(one.id), one.name]));
@@ -43,7 +43,7 @@ export async function show(place, _path, signal) {
   let timer = 0;
   filter.oninput = () => {
     clearTimeout(timer);
-    timer = setTimeout(() => look().catch(() => {}), typing_ms); // the next look says what goes wrong
+    timer = setTimeout(() => look().catch(() => {}), typing_ms); // the next poll reports errors
   };
   await repeat(look, every_ms, signal, notice);
 }
@@ -57,13 +57,13 @@ function listMembers({ own, members }, tables, isAlone) {
     !isAlone && ["Version", ""],
     ["Leads", "number"],
     !isAlone && ["Entries behind", "number"],
-    !isAlone && ["Tables to follow", "number"],
+    !isAlone && ["Pending tables", "number"],
   ];
   const rows = members.map((one) => {
     const id = Number(one.id);
     const behind = Math.max(-1, ...tables.map((of) => of.behind[id] ?? -1));
     return [
-      [nodeLink(id), id === own && h("small", null, " this one")],
+      [nodeLink(id), id === own && h("small", null, " this node")],
       nodeState(id),
       one.role ?? "–",
       one.address || one.peerURLs?.[0] || "–",
@@ -82,8 +82,8 @@ function listMembers({ own, members }, tables, isAlone) {
 
 function describe({ count: all, tables }, isAlone) {
   const facts = [
-    all > tables.length && `${count(tables.length)} of ${count(all)} are here, those in trouble first.`,
-    !isAlone && "How far others are behind is known of the tables that this node leads.",
+    all > tables.length && `Showing ${count(tables.length)} of ${count(all)}, tables with problems first.`,
+    !isAlone && "The lag of other nodes is known only for the tables that this node leads.",
   ];
   const failures = tables
     .filter((one) => one.failure)
@@ -100,14 +100,14 @@ function describeBehind(behind, nameOf) {
 }
 
 function listTables(tables, isAlone, nameOf, text) {
-  if (!tables.length) return note(text ? "No table is called so." : "There are no tables yet.");
+  if (!tables.length) return note(text ? "No tables match the filter." : "There are no tables yet.");
   const columns = [
     ["Table", "code"],
     ["Leader", ""],
     ["Term", "number"],
     ["Last entry", "number"],
     ["Not yet applied here", "number"],
-    !isAlone && ["Others behind", "number"],
+    !isAlone && ["Follower lag", "number"],
   ];
   const rows = tables.map((one) => [
     h("a", { href: address(fromBase64(one.name)) }, name(fromBase64(one.name))),

@@ -3,7 +3,7 @@
 import { isText, toBase64, toText } from "./format.js";
 
 const anywhere = /^(?:0\.0\.0\.0|\[::\]|)$/;
-const here = "https://localhost:8443"; // what `regatta get` asks by itself
+const here = "https://localhost:8443"; // the default address of `regatta get`
 
 export function commands(client, table, key) {
   const found = { curl: curl(client, table, key), grpcurl: grpcurl(client, table, key) };
@@ -14,7 +14,7 @@ export function commands(client, table, key) {
 const quoted = (text) => (/^[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
 const words = (...found) => found.flat().filter(Boolean).join(" ");
 
-// Returns where the clients' port is, as this browser would call it.
+// Returns the address of the API port, as seen from this browser.
 function target({ address, port }) {
   const [, scheme, place] = address.match(/^(\w+):\/\/(.*)$/s);
   if (scheme.startsWith("unix")) return { scheme, path: place, host: "localhost" };

@@ -1,4 +1,4 @@
-// Every flag with its value, and the place where that is from.
+// The Configuration page: every flag with its value and the source of that value.
 
 import { call } from "./api.js";
 import { h, note, renew } from "./dom.js";
@@ -27,7 +27,7 @@ export async function show(place) {
       .filter(([, flags]) => flags.length);
     renew(
       list,
-      found.length ? found.map(([title, flags]) => describe(title, flags)) : note("No flag is like that."),
+      found.length ? found.map(([title, flags]) => describe(title, flags)) : note("No flags match."),
     );
   }
 

@@ -1,4 +1,4 @@
-// Takes texts and values out of the browser.
+// Copies text to the clipboard and saves values to files.
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
@@ -7,7 +7,7 @@ import { formatJson } from "./json.js";
 
 const said_ms = 2000;
 
-// Returns a button that copies what *read* returns, or a promise of it.
+// Returns a button that copies the result of *read*, which may be a promise.
 export const copyButton = (read, title = "Copy") => button(title, "Copied", async () => copy(await read()));
 
 // Returns a button that saves a value as a file.
@@ -32,7 +32,7 @@ function button(title, done, act) {
 
 async function copy(text) {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
-  // Browsers have no clipboard for pages that came without TLS from another machine, but know this.
+  // The clipboard API is unavailable on remote pages without TLS, but execCommand still works.
   const area = h("textarea", { class: "unseen" });
   area.value = text;
   document.body.append(area);
@@ -44,7 +44,7 @@ async function copy(text) {
 function save(bytes, key) {
   const text = toText(bytes);
   const kind = text === null ? "bin" : formatJson(text) ? "json" : "txt";
-  // No character may turn a name around, so that it seems to end in another way.
+  // Replace bidi controls, which could disguise the file extension.
   const stem =
     nameText(key)
       .split("/")
@@ -58,12 +58,12 @@ function save(bytes, key) {
   setTimeout(() => URL.revokeObjectURL(link.href), said_ms);
 }
 
-// Returns all of a value, of which *pair* has the beginning.
+// Returns a complete value, given its first chunk in *pair*.
 export async function readValue(table, key, pair) {
   const pieces = [fromBase64(pair.value)];
   for (let offset = pieces[0].length; offset < pair.size; offset += pieces.at(-1).length) {
     const next = await call("pair", { table: toBase64(table), key: toBase64(key), offset });
-    if (next.mod_revision !== pair.mod_revision) throw new Error("the value has changed meanwhile");
+    if (next.mod_revision !== pair.mod_revision) throw new Error("the value changed while it was being read");
     pieces.push(fromBase64(next.value));
   }
   return new Uint8Array(await new Blob(pieces).arrayBuffer());

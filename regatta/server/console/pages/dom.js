@@ -1,8 +1,8 @@
-// Elements made of text and other elements: nothing here ever reads markup.
+// Builds elements from text and other elements. Nothing here ever parses markup.
 
 import { time } from "./format.js";
 
-// Makes an element. Properties that begin with "on" are listeners, and false ones are left out.
+// Creates an element. Properties that start with "on" are listeners, and false properties are omitted.
 export function h(tag, properties, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(properties ?? {})) {
@@ -14,10 +14,10 @@ export function h(tag, properties, ...children) {
   return element;
 }
 
-// What there is in nested lists: null and false stand for nothing.
+// Flattens nested lists of children, dropping null and false.
 const present = (children) => children.flat(Infinity).filter((child) => child != null && child !== false);
 
-// Has *place* hold such children in place of what it has.
+// Replaces the children of *place*.
 export function fill(place, ...children) {
   const at = document.activeElement;
   const hadFocus = at !== place && place.contains(at);
@@ -25,15 +25,14 @@ export function fill(place, ...children) {
   if (hadFocus) focusLike(at, place);
 }
 
-// Puts the focus on what has come in place of an element that was there, or else on another one.
+// Focuses the element that replaced *gone*, or *other* if there is none.
 export function focusLike(gone, place, other = place.closest("[tabindex]")) {
   const said = (one) => one.getAttribute("aria-label") ?? one.textContent;
   const like = [...place.querySelectorAll(gone.localName)].find((one) => said(one) === said(gone));
   (like ?? other).focus();
 }
 
-// A table of rows, whose cells are texts or elements. Columns are [title, class], and false ones are
-// left out.
+// Returns a table whose cells are text or elements. Columns are [title, class]; false columns are omitted.
 export function table(caption, columns, rows) {
   const heads = columns.map(
     (column) => column && h("th", { scope: "col", class: column[1] || null }, column[0]),
@@ -52,15 +51,15 @@ export function table(caption, columns, rows) {
   );
 }
 
-// Some facts in a line, which breaks only between them. False ones are left out.
+// Returns a line of facts that wraps only between them. False entries are omitted.
 export function facts(...texts) {
   return h("p", { class: "facts" }, texts.filter(Boolean).map(whole).join(" · "));
 }
 
-// Returns a text that doesn't break.
+// Returns the text with non-breaking spaces.
 export const whole = (text) => text.replaceAll(" ", "\u00a0");
 
-// Marks a row as changed at some time, null for none, with a dot that fades away.
+// Marks a row with a fading dot if it has changed. *changed* is the time of the change, or null.
 export function markChange(row, changed) {
   if (!changed) return row;
   row.classList.add("changed");
@@ -69,12 +68,12 @@ export function markChange(row, changed) {
   return row;
 }
 
-// What is said in place of a page, or of a part of it.
+// Returns a message to show instead of a page or a part of one.
 export function note(text, kind = "empty") {
   return h("p", { class: kind, role: kind === "problem" ? "alert" : null }, text);
 }
 
-// Does the same, and changes only what differs: focus and selection stay. Not for what has listeners.
+// Like fill(), but patches only what differs, which keeps focus and selection. Does not copy listeners.
 export function renew(place, ...children) {
   const there = [...place.childNodes];
   const wanted = present(children);
@@ -93,7 +92,7 @@ export function renew(place, ...children) {
   for (const old of there.slice(wanted.length)) old.remove();
 }
 
-// Returns buttons of which one is pressed, at first that of the title *chosen*; *onchoose* hears of another.
+// Returns a group of toggle buttons, with *chosen* pressed initially. *onchoose* is called on each press.
 export function choose(label, titles, chosen, onchoose) {
   const buttons = titles.map((title) =>
     h("button", { type: "button", "aria-pressed": String(title === chosen), onclick: press }, title),
@@ -105,8 +104,8 @@ export function choose(label, titles, chosen, onchoose) {
   return h("div", { role: "group", "aria-label": label, class: "buttons" }, buttons);
 }
 
-// Calls *look* now and every so often while the page is seen, until the signal ends that; it may return
-// a shorter time. *notice* is where it says what goes wrong.
+// Calls *look* now, and then periodically while the page is visible, until *signal* aborts. *look* may return
+// a shorter delay. Errors are shown in *notice*.
 export function repeat(look, every_ms, signal, notice) {
   let timer = 0;
   async function next() {
@@ -117,7 +116,7 @@ export function repeat(look, every_ms, signal, notice) {
       wait_ms = (await look()) ?? every_ms;
       renew(notice);
     } catch (error) {
-      // That the node doesn't answer is said on every page.
+      // Every page already shows a banner when the node is not responding.
       renew(notice, error.status !== 0 && note(error.message, "problem"));
       if (error.status === 403) return;
     }

@@ -1,4 +1,4 @@
-// What changes data: forms that ask, and say what goes wrong.
+// Dialogs that change data: they ask for input or confirmation, and show errors.
 
 import { call } from "./api.js";
 import { facts, focusLike, h, note, renew } from "./dom.js";
@@ -7,19 +7,19 @@ import { health } from "./health.js";
 import { flawOf } from "./json.js";
 import { marked, name } from "./marks.js";
 
-// Returns why keys of the table can't be changed here, "" if they can.
+// Returns why the table's keys cannot be changed here, or "" if they can.
 export function whyReadOnly(state) {
-  if (!state.node.can_write) return "read only without --console.write";
+  if (!state.node.can_write) return "read-only without --console.write";
   return state.tables.find((one) => same(one.key, state.table))?.is_read_only ? "written by Kafka" : "";
 }
 
-// Returns how all lines of a text end, nothing if not all are alike: a browser would make them so.
+// Returns the line ending of a text, or undefined for mixed endings, which a browser would normalize.
 const lineEndOf = (text) => ["\n", "\r\n", "\r"].find((end) => text.replace(/\r\n?|\n/g, end) === text);
 
-// Returns whether a value, null if it is no text, would stay as it is but for what somebody edits.
+// Returns whether a value (null if it is not text) can be edited without any other bytes changing.
 export const canEdit = (text) => isText(text) && Boolean(lineEndOf(text));
 
-// Asks for a value, and for its table and key if there is none yet, and stores it.
+// Prompts for a value, and for its table and key unless they are given, and stores it.
 export function edit(state, { table, key, text = "", revision = 0 } = {}) {
   const tableInput = h("input", { class: "code", required: true, autocomplete: "off" });
   const keyInput = h("input", { class: "code", required: true, autocomplete: "off" });
@@ -27,11 +27,11 @@ export function edit(state, { table, key, text = "", revision = 0 } = {}) {
   value.value = text;
   const title = key ? "Edit the value" : table ? ["New key in ", name(table)] : "New table";
   const contents = [
-    !table && [note("A table is made with its first key."), h("label", null, "Table ", tableInput)],
+    !table && [note("A table is created with its first key."), h("label", null, "Table ", tableInput)],
     key ? h("p", { class: "code" }, name(key)) : h("label", null, "Key ", keyInput),
     h("label", null, "Value ", value),
     marked(text).some((piece) => piece instanceof Node) &&
-      note("It has characters that can't be seen here: they stay unless you delete them."),
+      note("The value contains invisible characters. They are kept unless you delete them."),
   ];
   const store = async () => {
     const place = { table: table ?? fromText(tableInput.value), key: key ?? fromText(keyInput.value) };
@@ -51,14 +51,14 @@ export function remove(state, { table, key, revision }) {
 
 const inBase64 = ({ table, key }) => ({ table: toBase64(table), key: toBase64(key) });
 
-// Shows what has become of a key, and all keys anew if there is one more or less.
+// Shows a key after a write, and reloads the key list if a key was added or deleted.
 async function changed(state, { table, key = null }, areOthers) {
   if (areOthers && same(table, state.table)) state.reload?.();
   state.open(table, key);
   if (areOthers) await state.loadTables();
 }
 
-// *doubt* returns what speaks against it, which is asked once, and then done nonetheless.
+// *doubt* returns a warning, if any. It is shown once, and submitting again overrides it.
 function ask(state, title, contents, action, act, doubt = () => "") {
   const end = new AbortController();
   const opener = document.activeElement;
@@ -74,7 +74,7 @@ function ask(state, title, contents, action, act, doubt = () => "") {
   const typed = () => Array.from(form.elements, (field) => field.value).join("\0");
   const before = typed();
   const isUnsaved = () => typed() !== before;
-  // The browser tells of the end only later, and would ask until then whether to leave the page.
+  // The close event fires late, and until then the browser would prompt before leaving the page.
   const close = () => {
     end.abort();
     dialog.close();
@@ -82,17 +82,17 @@ function ask(state, title, contents, action, act, doubt = () => "") {
   const leave = (event) => {
     event.preventDefault();
     if (!isUnsaved()) return close();
-    renew(problem, "What you have typed is not stored.");
-    cancel.textContent = "Discard it";
+    renew(problem, "You have unsaved changes.");
+    cancel.textContent = "Discard";
   };
   cancel.onclick = (event) => (cancel.textContent === "Cancel" ? leave(event) : close());
-  // A browser lets a page keep a dialog open once, and closes it by the second Escape.
+  // A page may cancel the closing of a dialog only once: a second Escape would close it.
   dialog.onkeydown = (event) => {
     if (event.key === "Escape") leave(event);
   };
   dialog.oncancel = leave;
   window.addEventListener("beforeunload", (event) => isUnsaved() && event.preventDefault(), end);
-  state.onnews = (what) => submit.disabled || renew(problem, `This key ${what} meanwhile: look at it again.`);
+  state.onnews = (what) => submit.disabled || renew(problem, `This key ${what} in the meantime: reload it.`);
   dialog.onclose = () => {
     state.onnews = null;
     dialog.remove();
@@ -106,10 +106,10 @@ function ask(state, title, contents, action, act, doubt = () => "") {
     const flaw = doubt();
     if (flaw && submit.textContent === action) {
       renew(problem, flaw);
-      submit.textContent = `${action} it anyway`;
+      submit.textContent = `${action} anyway`;
       return;
     }
-    submit.disabled = true; // a cluster without a majority takes its time to refuse
+    submit.disabled = true; // a cluster without a majority is slow to reject the write
     try {
       await act();
       close();

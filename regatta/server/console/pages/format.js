@@ -1,12 +1,12 @@
-// Bytes, numbers and times as people read them.
+// Formats bytes, numbers and times for display.
 
 const numbers = new Intl.NumberFormat("en");
 const rates = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
 const encoder = new TextEncoder();
 const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
-const controls = /[^\P{Cc}\n\r\t]/u; // which no text has, in any script
+const controls = /[^\P{Cc}\n\r\t]/u; // control characters that do not occur in text of any script
 
-export const few = 10; // tables or topics, which nobody needs to filter
+export const few = 10; // up to this many tables or topics need no filter
 
 export const count = (value) => numbers.format(value);
 export const rate = (value) => (value >= 100 ? numbers.format(Math.round(value)) : rates.format(value));
@@ -38,7 +38,7 @@ export function plural(value, one, many = `${one}s`) {
   return `${count(value)} ${value === 1 ? one : many}`;
 }
 
-// Bytes travel as base64.
+// The API carries bytes as base64.
 export const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
 export function toBase64(bytes) {
@@ -51,23 +51,23 @@ export function toBase64(bytes) {
 
 export const fromText = (text) => encoder.encode(text);
 
-// Returns whether bytes are the same; null stands for none.
+// Returns whether two byte arrays are equal; either may be null.
 export const same = (one, other) =>
   one === other ||
   Boolean(one && other && one.length === other.length && one.every((byte, index) => byte === other[index]));
 
 export const startsWith = (bytes, prefix) => same(prefix, bytes.subarray(0, prefix.length));
 
-// Returns a number below 0 if one key comes before the other, and 0 if they are the same.
+// Compares two keys: negative if the first sorts before the second, 0 if they are equal.
 export function compare(one, other) {
   const at = one.findIndex((byte, index) => byte !== other[index]);
   return at < 0 ? one.length - other.length : one[at] - (other[at] ?? -1);
 }
 
-// Returns whether a range that ends there has all keys from its beginning on.
+// Returns whether a range end is the single zero byte that means "no upper limit".
 export const isLast = (end) => end.length === 1 && !end[0];
 
-// Returns the text that bytes are, null if they are none. One that goes on may break off in a character.
+// Decodes UTF-8, or returns null if it is invalid. With *goesOn*, the bytes may end within a character.
 export function toText(bytes, goesOn = false) {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: goesOn });
@@ -78,7 +78,7 @@ export function toText(bytes, goesOn = false) {
 
 const hex = (value, digits = 2) => value.toString(16).padStart(digits, "0");
 
-// Returns a name as text, with escapes if it is none.
+// Returns a name as text, with hex escapes if it is not UTF-8.
 export const nameText = (bytes) =>
   toText(bytes) ??
   Array.from(bytes, (byte) => (byte > 32 && byte < 127 ? String.fromCharCode(byte) : `\\x${hex(byte)}`)).join(
@@ -87,14 +87,14 @@ export const nameText = (bytes) =>
 
 export const isText = (text) => text !== null && !controls.test(text);
 
-// In addresses of pages, bytes are as in those of the web.
+// Console URLs percent-encode bytes.
 const toPath = (bytes) =>
   Array.from(bytes, (byte) => {
     const character = String.fromCharCode(byte);
     return /[\w.~-]/.test(character) ? character : `%${hex(byte)}`;
   }).join("");
 
-// Returns the address of a table in the console, or of a key in it.
+// Returns the console URL of a table, or of a key in it.
 export const address = (table, key) => `#browse/${toPath(table)}${key ? `/${toPath(key)}` : ""}`;
 
 export function fromPath(path) {

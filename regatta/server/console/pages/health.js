@@ -1,19 +1,19 @@
-// How the node is that the pages come from, and how others of its cluster are: every page says so.
+// The health of the node that serves the console, and of the other members. Every page shows it.
 
 import { call, contact } from "./api.js";
 import { h, note, renew, repeat } from "./dom.js";
 import { duration, time } from "./format.js";
 
 const every_ms = 2000;
-const answer_ms_max = 5000; // then what is shown is not how the node is
-const old_ms = 10_000; // of what was heard before the window was covered, or the machine asleep
+const answer_ms_max = 5000; // after this, the displayed state counts as stale
+const old_ms = 10_000; // older state dates from before the window was hidden or the machine slept
 const certificate_days_min = 30;
 
-// What the node has said last, as `now`, and why it says no more, as `refusal`. Who listens for "change"
-// hears of each answer, and of silence.
+// `now` is the node's latest health report, and `refusal` its reason for not sending one. Dispatches "change"
+// on each response, and when the node stops responding.
 export const health = Object.assign(new EventTarget(), { now: null, refusal: "" });
 
-let version = null; // of the node that the page came from
+let version = null; // the node's version when the page was loaded
 
 export function watch() {
   const draw = () => {
@@ -27,13 +27,13 @@ export function watch() {
       health.now = await call("health", {}, answer_ms_max);
       health.refusal = "";
     } catch (error) {
-      if (error.status >= 500) health.refusal = error.message; // it is on its way up or down
+      if (error.status >= 500) health.refusal = error.message; // the node is starting or stopping
       throw error;
     } finally {
       draw();
     }
   };
-  // Pages say by themselves why they are empty.
+  // Each page shows its own errors.
   repeat(look, every_ms, new AbortController().signal, h("div"));
 }
 
@@ -42,12 +42,12 @@ function drawHeader() {
   const isLost = Boolean(contact.problem);
   document.getElementById("page").classList.toggle("old", isLost);
   const seen = time(contact.heard);
-  const lost = `This node ${contact.problem}: what you see is from ${seen}.`;
+  const lost = `This node ${contact.problem}. The data shown is from ${seen}.`;
   const isNew = now && now.version !== (version ??= now.version);
   renew(
     document.getElementById("contact"),
     isLost && note(lost, "problem"),
-    isNew && note(`The node has another version than this page now, ${now.version}: reload it.`, "warning"),
+    isNew && note(`The node now runs version ${now.version}: reload this page.`, "warning"),
   );
   renew(
     document.getElementById("node"),
@@ -55,14 +55,14 @@ function drawHeader() {
   );
 }
 
-// Returns how the node is in a word or two.
+// Returns a badge with the node's state.
 export function badge() {
   const { now, refusal } = health;
   const isOld = Date.now() - contact.heard > old_ms;
   const [kind, title] = contact.problem
     ? ["bad", "No contact"]
     : isOld
-      ? ["", "Asking…"]
+      ? ["", "Checking…"]
       : refusal || now.problem
         ? ["bad", "Not ready"]
         : warnings().length
@@ -71,12 +71,12 @@ export function badge() {
   return h("span", { class: `badge ${kind}` }, title);
 }
 
-// Returns what is wrong although the node is ready.
+// Returns the warnings that do not affect readiness.
 export function warnings() {
   const { warnings: own, members, node, certificate_end_s: end_s } = health.now;
   const others = members
     .filter((one) => one.id !== node && one.problem)
-    .map((one) => `${one.name}: ${one.is_there ? one.problem : "can't be reached from here"}`);
+    .map((one) => `${one.name}: ${one.is_there ? one.problem : "unreachable from this node"}`);
   const left_days = (end_s - Date.now() / 1000) / 86_400;
   const certificate =
     left_days < 0
@@ -92,14 +92,14 @@ export function nodeLink(id) {
   return found?.console ? h("a", { href: found.console, rel: "noreferrer" }, name) : name;
 }
 
-// Returns how a node is as this one sees it.
+// Returns a badge with a member's state, as seen by this node.
 export function nodeState(id) {
   const found = health.now?.members.find((one) => one.id === id);
-  if (!found) return h("span", { class: "badge good" }, "reachable"); // this one, which is alone
+  if (!found) return h("span", { class: "badge good" }, "reachable"); // a standalone node
   const [kind, title] = !found.is_there
     ? ["bad", "unreachable"]
     : found.problem
-      ? ["warn", "in trouble"]
+      ? ["warn", "degraded"]
       : ["good", "reachable"];
   return h("span", { class: `badge ${kind}` }, title);
 }

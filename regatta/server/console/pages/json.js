@@ -1,11 +1,11 @@
-// JSON with line breaks and colours. Numbers stay as they are written: a parser would round long ones.
+// Indents and highlights JSON. Numbers stay as written, since a parser would round long ones.
 
 import { h } from "./dom.js";
 import { marked } from "./marks.js";
 
 const token = /("(?:[^"\\]|\\.)*")(\s*:)?|-?\d[\d.eE+-]*|true|false|null|[{}[\],]/g;
 const coloured_max = 64 * 1024; // characters
-// Beyond these a browser takes seconds to lay it out, or all memory for the spaces.
+// Beyond these limits, layout takes seconds or the indentation exhausts the browser's memory.
 const lines_max = 20_000;
 const depth_max = 100;
 
@@ -20,15 +20,15 @@ function parseError(text) {
   }
 }
 
-// Returns why a text is no JSON if it should be: what it replaces was, or it begins as nothing else does.
+// Returns a warning if invalid JSON replaces a JSON value or starts like a JSON object; otherwise "".
 export function flawOf(text, before) {
   const was = beginsLikeJson.test(before) && !parseError(before);
   const problem = was || /^\s*\{\s*"/.test(text) ? parseError(text) : "";
   if (!problem) return "";
-  return `${was ? "The value was JSON, and this isn't" : "This looks like JSON, and isn't"}: ${problem}.`;
+  return `${was ? "The old value was JSON, but this is not" : "This is not valid JSON"}: ${problem}.`;
 }
 
-// Returns the text in pieces for a <pre>, null if it is no object or list, or too long or deep for that.
+// Returns the children for a <pre>, or null if the text is not an object or array, or is too long or deep.
 export function formatJson(text) {
   if (!beginsLikeJson.test(text) || parseError(text)) return null;
   const pieces = [];

@@ -1,4 +1,4 @@
-// How far this node is with the topics that it consumes.
+// The Kafka page: this node's progress in consuming its topics.
 
 import { call } from "./api.js";
 import { facts, h, note, renew, repeat, table } from "./dom.js";
@@ -37,11 +37,11 @@ function draw(found, before, elapsed_s, text) {
         "p",
         { class: "empty" },
         found.group
-          ? "You may see none of the topics that this node consumes."
+          ? "You do not have permission to see any of the topics that this node consumes."
           : [
-              "This node consumes no topics. ",
+              "This node consumes no topics. Use ",
               h("code", null, "--kafka.topics"),
-              " names those that become tables.",
+              " to load topics into tables.",
             ],
       ),
     ];
@@ -51,10 +51,10 @@ function draw(found, before, elapsed_s, text) {
     facts(`Consumer group ${found.group}`),
     (!found.is_connected || found.topics.every((topic) => topic.lag < 0)) &&
       note(
-        "No broker says how far the topics are. If this stays, see --kafka.brokers and the node's log.",
+        "No broker is reporting topic offsets. If this persists, check --kafka.brokers and the node's log.",
         "warning",
       ),
-    !topics.length && note("No topic is called so."),
+    !topics.length && note("No topics match the filter."),
     ...topics.map((topic) => {
       const was = before?.topics.find((one) => one.topic === topic.topic);
       return describe(topic, found.is_connected, was && (topic.record_count - was.record_count) / elapsed_s);
@@ -90,14 +90,14 @@ function describe(topic, isConnected, per_s) {
     ),
     facts(
       per_s !== undefined && `${rate(per_s)} records / s`,
-      `${plural(topic.record_count, "record")} and ${size(topic.byte_count)} since the start`,
-      `${plural(topic.queue_length, "record")} fetched ahead`,
+      `${plural(topic.record_count, "record")} and ${size(topic.byte_count)} since startup`,
+      `${plural(topic.queue_length, "record")} prefetched`,
       topic.error_count > 0 && plural(topic.error_count, "error"),
     ),
     topic.ttl_differs &&
-      note("Some keys were stored with another TTL than --kafka.ttl. The node's log says how to apply it.", "warning"),
+      note("Some keys have a TTL other than --kafka.ttl. See the node's log for how to apply it.", "warning"),
     rows.length
       ? table(`Partitions of ${topic.topic}`, columns, rows)
-      : h("p", { class: "empty" }, "Nothing is applied yet."),
+      : h("p", { class: "empty" }, "No records applied yet."),
   );
 }

@@ -1,4 +1,4 @@
-// The keys of a table, as a tree or one below the other, and what chooses among them.
+// The keys of a table, as a tree or a flat list, with the controls that filter them.
 
 import { fill, h, markChange, note, renew } from "./dom.js";
 import { edit, whyReadOnly } from "./edit.js";
@@ -9,23 +9,23 @@ import { search } from "./search.js";
 import { Tree, guessSeparator } from "./tree.js";
 import { openKey } from "./value.js";
 
-const pause_ms = 120; // before a value is read that keys pass by
+const pause_ms = 120; // delay before loading a value while the user moves through the list
 const typing_ms = 250;
-const indents_max = 12; // more would leave no room for names
+const indents_max = 12; // more would leave no space for names
 const separators = { "": "Flat", "/": "a/b", ":": "a:b", ".": "a.b", "|": "a|b" };
 
 export async function listKeys(state) {
   const { panes, table } = state;
-  const separator = h("select", { "aria-label": "Folders end at" });
+  const separator = h("select", { "aria-label": "Folder separator" });
   const prefix = h("input", {
     type: "search",
-    placeholder: "Keys that begin with",
-    "aria-label": "Keys that begin with",
+    placeholder: "Key prefix",
+    "aria-label": "Key prefix",
   });
   const text = h("input", {
     type: "search",
-    placeholder: "Search in the names",
-    "aria-label": "Search in the names of keys",
+    placeholder: "Search key names",
+    "aria-label": "Search key names",
   });
   const reason = whyReadOnly(state);
   const add = h("button", { type: "button", onclick: () => edit(state, { table }) }, "New key");
@@ -43,8 +43,8 @@ export async function listKeys(state) {
     ),
     place,
   );
-  const guess = await guessSeparator(table).catch(() => ""); // the tree says what is wrong
-  if (!place.isConnected) return; // another table was chosen meanwhile
+  const guess = await guessSeparator(table).catch(() => ""); // the tree shows the error
+  if (!place.isConnected) return; // another table was selected in the meantime
   for (const [value, label] of Object.entries(separators))
     separator.append(h("option", { value, selected: value === guess }, label));
 
@@ -70,7 +70,7 @@ function drawFound(state, prefix, text) {
   state.seek = null;
   const onopen = (key) => (location.hash = address(table, key));
   const found = search({ table, prefix, text, all, onlook: lookSoon(state), onopen });
-  // Without the list of changes, what was found stays.
+  // Without a list of changes, the results stay as they are.
   state.refreshKeys = (changes) => {
     if (changes) found.update(changes);
     return true;
@@ -78,7 +78,7 @@ function drawFound(state, prefix, text) {
   return found.elements;
 }
 
-// Returns what shows the value of a key that somebody stays at, null for none.
+// Returns a function that shows a key's value once the selection rests on it; null cancels that.
 function lookSoon(state) {
   let timer = 0;
   return (key) => {
@@ -90,9 +90,9 @@ function lookSoon(state) {
 
 function drawTree(state, prefix, separator) {
   const look = lookSoon(state);
-  let marked = null; // the row that keys are about
-  let held = -1; // the row that stays where it is while others come and go
-  let sought = state.key; // what the address names, until it is found or somebody moves
+  let marked = null; // the selected row
+  let held = -1; // the row that keeps its position while others are added or removed
+  let sought = state.key; // the key in the URL, until it is found or the user moves the selection
   const notice = h("div");
   const list = new List({
     label: `Keys of ${nameText(state.table)}`,
@@ -126,14 +126,14 @@ function drawTree(state, prefix, separator) {
     prefix,
     separator,
     onchange: (shift) => {
-      if (marked) list.active = tree.rows.indexOf(marked); // rows may have come in above it
+      if (marked) list.active = tree.rows.indexOf(marked); // rows may have been inserted above it
       list.update(tree.rows.length);
       list.shift(shift, held >= 0);
       renew(notice, describe(tree, prefix));
       if (sought) state.seek(sought);
     },
   });
-  // Opens the folders that a key is in, as far as they are there, and marks it.
+  // Opens the folders that contain a key, as far as they are loaded, and selects it.
   state.seek = (key) => {
     sought = key;
     const index = tree.find(key);
@@ -155,10 +155,11 @@ function drawTree(state, prefix, separator) {
 }
 
 function describe({ error, rows }, prefix) {
-  if (!error) return !rows.length && note(prefix.length ? "No key begins so." : "This table has no keys.");
+  if (!error)
+    return !rows.length && note(prefix.length ? "No keys have this prefix." : "This table has no keys.");
   return [
     note(error.message, "problem"),
-    error.status === 403 && note("If you may read some of them, write above how these begin."),
+    error.status === 403 && note("If you may read only some keys, enter their prefix above."),
   ];
 }
 
@@ -173,11 +174,11 @@ function drawRow({ kind, level, prefix, key, keyCount, hasMore, isOpen, changed 
   else if (kind === "failed") row.append("Try again");
   else row.append(h("span", { class: "name" }, name(key.subarray(level ? prefix.length : 0))));
   if (kind === "folder")
-    row.append(h("small", { title: "keys in it" }, `${count(keyCount)}${hasMore ? "+" : ""}`));
+    row.append(h("small", { title: "keys in this folder" }, `${count(keyCount)}${hasMore ? "+" : ""}`));
   return markChange(row, changed);
 }
 
-// Shows a key's value without a step in the browser's history.
+// Shows a key's value without adding an entry to the browser's history.
 function lookAt(state, key) {
   history.replaceState(null, "", address(state.table, key));
   openKey(state, key);

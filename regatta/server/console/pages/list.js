@@ -1,14 +1,14 @@
-// A list of any length, of which only what is seen is in the page. One key press moves one row.
+// A virtualized list: only the visible rows are in the DOM. One key press moves the selection by one row.
 
 import { h } from "./dom.js";
 
 const row_px = 30; // as in the style sheet
-const beyond = 8; // rows above and below what is seen
+const beyond = 8; // extra rows rendered above and below the visible ones
 let lists = 0;
 
 export class List {
-  // *render* returns the row of an index, and *onmove* hears of each move there. *role* is that of the
-  // whole, *item* that of a row.
+  // *render* returns the row for an index, and *onmove* is called when the selection moves. *role* is the
+  // ARIA role of the list, and *item* that of a row.
   constructor({ label, role, item, render, onmove, onopen, onseen = () => {}, onkey = () => false }) {
     Object.assign(this, { item, render, onmove, onopen, onseen, onkey });
     this.id = `list-${++lists}`;
@@ -23,28 +23,28 @@ export class List {
     new ResizeObserver(() => this.draw()).observe(this.element);
   }
 
-  // To be called whenever rows have changed, or their number.
+  // Call this whenever the rows or their number have changed.
   update(count) {
     this.count = count;
     this.active = Math.min(this.active, count - 1);
     this.renew();
   }
 
-  // Returns the first row that is seen, and the one behind the last.
+  // Returns the index of the first visible row, and the index after the last one.
   range() {
     const { scrollTop, clientHeight } = this.element;
-    const height_px = clientHeight || row_px; // a phone shows another pane
+    const height_px = clientHeight || row_px; // 0 while a phone shows another pane
     return [Math.floor(scrollTop / row_px), Math.ceil((scrollTop + height_px) / row_px)];
   }
 
-  // Returns the row that somebody points at or has come to, if it is seen; else -1.
+  // Returns the hovered or selected row if it is visible; otherwise -1.
   held() {
     const [first, last] = this.range();
     const pointed = this.rows.querySelector(".row:hover")?.dataset.index ?? this.active;
     return pointed >= first && pointed < last ? Number(pointed) : -1;
   }
 
-  // Keeps in sight what was, after so many rows have come in above it.
+  // Keeps the visible rows in place after *rows* rows were inserted above them.
   shift(rows, isHeld) {
     if (rows && (isHeld || this.element.scrollTop)) this.element.scrollTop += rows * row_px;
   }
@@ -88,7 +88,7 @@ export class List {
     else this.element.removeAttribute("aria-activedescendant");
   }
 
-  // Makes a row the one that keys are about, and shows it.
+  // Selects a row and scrolls to it.
   move(index) {
     if (!this.count) return;
     this.active = Math.max(0, Math.min(index, this.count - 1));
@@ -97,7 +97,7 @@ export class List {
     this.onmove?.(this.active);
   }
 
-  // Scrolls as far as it takes to see a row, if there is one.
+  // Scrolls just far enough to show a row; a negative index does nothing.
   reveal(index) {
     if (index < 0) return;
     const top = index * row_px;

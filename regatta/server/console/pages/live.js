@@ -1,21 +1,21 @@
-// Follows the changes of a table, so that Browse shows them as they come and needn't ask for them.
+// Watches a table, so that Browse shows changes as they happen without polling.
 
 import { events } from "./api.js";
 import { compare, fromBase64, isLast, same, startsWith, toBase64 } from "./format.js";
 
-const streams_max = 3; // of a browser: it has six connections to a node, and pages need some
-const pause_ms = 5000; // after a stream that broke: until then, Browse asks every few seconds
-const changes_max = 1000; // that are remembered; after more of them, any key may have changed
+const streams_max = 3; // per browser: it allows six connections to a node, and other requests need some
+const pause_ms = 5000; // before reopening a broken stream; until then Browse polls
+const changes_max = 1000; // changes buffered; beyond that, any key counts as changed
 
 export class Live {
-  // *onchange* hears that there is something to take.
+  // *onchange* is called when take() has something to return.
   constructor(onchange) {
     this.onchange = onchange;
     this.end = new AbortController();
     this.lose();
   }
 
-  // Follows the keys of a table that begin with a prefix in place of others. Null is for no table.
+  // Switches to watching the keys of a table that have a prefix. A null table stops the watch.
   follow(table, prefix = new Uint8Array()) {
     if (table && same(table, this.table) && same(prefix, this.prefix)) return;
     this.end.abort();
@@ -24,7 +24,7 @@ export class Live {
     if (table) this.run(this.end.signal);
   }
 
-  // Returns the changes since the last time, null if not all are known.
+  // Returns the changes since the last call, or null if some are unknown.
   take() {
     const { changes, isComplete } = this;
     this.changes = [];
@@ -32,7 +32,7 @@ export class Live {
     return isComplete ? changes : null;
   }
 
-  // Returns whether there may be changes to take, or of a key that is looked at, too.
+  // Returns whether there may be changes to take, or unwatched changes of the displayed *key*.
   isBehind(key) {
     return !this.isComplete || this.changes.length > 0 || !this.covers(key);
   }
@@ -42,11 +42,11 @@ export class Live {
   }
 
   lose() {
-    this.isOn = false; // whether all changes are heard of
+    this.isOn = false; // whether all changes are being received
     this.forget();
   }
 
-  // Has all be read again.
+  // Forces a full reload.
   forget() {
     this.changes = [];
     this.isComplete = false;
@@ -65,18 +65,18 @@ export class Live {
         status = error.status;
       }
       if (signal.aborted) return;
-      if (isWell || until.aborted) continue; // behind what was heard
+      if (isWell || until.aborted) continue; // resume after the last event
       this.lose();
-      if (status === 400) this.after = ""; // the changes after it are no longer known
+      if (status === 400) this.after = ""; // the changes after that position are no longer known
       if (status === 403 || status === 404) {
-        this.table = null; // until somebody asks for it again
+        this.table = null; // until follow() is called again
         return;
       }
       await pause(signal);
     }
   }
 
-  // Hears of changes until the node ends that; returns whether it may be asked again at once.
+  // Receives changes until the node ends the stream; returns whether to reconnect immediately.
   async listen(signal) {
     const fields = { table: toBase64(this.table), prefix: toBase64(this.prefix), after: this.after };
     for await (const { id, name, data } of events("changes", fields, signal)) {
@@ -98,14 +98,14 @@ export class Live {
   }
 }
 
-// Returns whether a change is one of a key, which may be null.
+// Returns whether a change affects the key *wanted*, which may be null.
 export function isOf({ key, end }, wanted) {
   if (!wanted) return false;
   if (!end) return same(key, wanted);
   return compare(key, wanted) <= 0 && (isLast(end) || compare(wanted, end) < 0);
 }
 
-// Does something that takes a connection, if few windows of this browser do so; returns false if not.
+// Runs *work* if one of the browser's stream slots is free; otherwise returns false.
 async function inSlot(work) {
   for (let slot = 0; navigator.locks && slot < streams_max; slot++) {
     const name = `regatta-changes-${slot}`;
@@ -114,7 +114,7 @@ async function inSlot(work) {
     );
     if (found) return found.isWell;
   }
-  return false; // without TLS, pages of other machines have no locks
+  return false; // also on remote pages without TLS, where the Web Locks API is unavailable
 }
 
 function untilSeen(signal) {
@@ -125,7 +125,7 @@ function untilSeen(signal) {
   });
 }
 
-// Returns a signal that the page is hidden.
+// Returns a signal that aborts when the page is hidden.
 function whenHidden(signal) {
   const hidden = new AbortController();
   document.addEventListener("visibilitychange", () => hidden.abort(), { once: true, signal });

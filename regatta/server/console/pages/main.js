@@ -1,4 +1,4 @@
-// Shows the page that the address names; each is a module of its own.
+// Shows the page that the URL names. Each page is a separate module.
 
 import { contact, showForget } from "./api.js";
 import * as browse from "./browse.js";
@@ -12,7 +12,7 @@ import * as replication from "./replication.js";
 
 const pages = { overview, browse, cluster, replication, kafka, configuration };
 const main = document.getElementById("page");
-let shown = null; // the page, what ends it, and what takes another address of the same page
+let shown = null; // the current page: its name, its abort controller, and its handler for URL changes
 
 async function show() {
   const [wanted, ...path] = location.hash.slice(1).split("/");
@@ -31,26 +31,26 @@ async function show() {
   nameWindow();
   const place = document.createElement("div");
   place.className = name;
-  fill(main, place); // who was in the old page is in the new one
+  fill(main, place); // moves the focus from the old page to the new one
   try {
     const go = await pages[name].show(place, path, end.signal);
     if (!end.signal.aborted) shown.go = go;
   } catch (error) {
     if (end.signal.aborted) return;
-    place.className = ""; // this is laid out as text
+    place.className = ""; // lay out the error as plain text
     const again = h("button", { type: "button", onclick: show }, "Try again");
     place.replaceChildren(note(error.message, "problem"), again);
     contact.addEventListener("change", () => contact.problem || show(), end);
   }
 }
 
-// Says which node a window is about: people have several open.
+// Puts the node's name in the window title, since users often have several consoles open.
 function nameWindow() {
   const page = `${shown.name[0].toUpperCase()}${shown.name.slice(1)}`;
   document.title = [page, health.now?.name, "Regatta"].filter(Boolean).join(" · ");
 }
 
-// The address stays that of what is shown.
+// The skip link must not change the URL.
 document.querySelector(".skip").onclick = (event) => {
   event.preventDefault();
   main.focus();

@@ -1,13 +1,13 @@
-// Text of any script as it is. What can't be seen in it, or turns the direction of what is around it, is
-// marked: the character itself stays, so that copies are right.
+// Shows text in any script unchanged, but marks invisible characters and those that change the text
+// direction. The character itself stays in the DOM, so that copied text is exact.
 
 import { h } from "./dom.js";
 import { nameText } from "./format.js";
 
-const marks_max = 5000; // then a browser would take seconds for them
+const marks_max = 5000; // more would take the browser seconds to render
 
-// What joins emoji, or chooses their form, is seen by what it does: these come first and pass. So does a
-// variant of an ideograph, and the end of a line.
+// Emoji joiners and variation selectors have a visible effect, so they are matched first and left unmarked.
+// The same goes for ideographic variation selectors and CRLF.
 const passing =
   String.raw`\p{RGI_Emoji}|\p{Emoji}\uFE0F\u20E3?` +
   String.raw`|\p{ExtPict}[\p{EMod}\uFE0F]*(?:\u200D\p{ExtPict}[\p{EMod}\uFE0F]*)*` +
@@ -15,12 +15,12 @@ const passing =
 const unseen = String.raw`[[\p{Cc}\p{DI}\p{Z}\uFFF9-\uFFFB]--[ \n\t\u3000]]`;
 const inLines = new RegExp(`${passing}|(${unseen})`, "gv");
 const inNames = new RegExp(String.raw`${passing}|(${unseen}|[\n\t\r]|^ | $)`, "gv");
-// These belong to writing, and may be in every word.
+// These characters are part of normal writing, and may occur in every word.
 const common = /[\u{AD}\u{A0}\u200C\u200D\u202F]/u;
 
 const codeOf = (character) => character.codePointAt(0).toString(16).toUpperCase().padStart(4, "0");
 
-// Returns a text in pieces for an element.
+// Returns a text as a list of children for an element.
 export function marked(text, pattern = inLines) {
   const found = [...text.matchAll(pattern)].filter(([, character]) => character);
   if (found.length > marks_max)
@@ -39,5 +39,5 @@ export function marked(text, pattern = inLines) {
   return [...pieces, text.slice(end)].filter((piece) => piece !== "");
 }
 
-// Returns a table's or a key's name in one line, whose direction is its own matter.
+// Returns a table name or key on one line, isolated from the surrounding text direction.
 export const name = (bytes) => h("bdi", null, marked(nameText(bytes), inNames));

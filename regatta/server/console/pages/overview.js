@@ -1,4 +1,4 @@
-// The node at a glance: whether it is well, what it does now and did in the last hour, and what it has.
+// The Overview page: the node's health, its current and recent load, its tables and its resources.
 
 import { call } from "./api.js";
 import { chart } from "./chart.js";
@@ -8,8 +8,8 @@ import { badge, health, nodeLink, nodeState, warnings } from "./health.js";
 import { name } from "./marks.js";
 
 const every_ms = 2000;
-const slow_every_ms = 10_000; // tables, and the points of charts
-const periods = { "Last minute": "minute", "Since the start": "start" };
+const slow_every_ms = 10_000; // for the tables and the charts
+const periods = { "Last minute": "minute", "Since startup": "start" };
 
 export async function show(place, _path, signal) {
   const notice = h("div");
@@ -28,7 +28,7 @@ export async function show(place, _path, signal) {
   const callsSection = h(
     "section",
     null,
-    h("div", { class: "bar" }, h("h2", null, "Calls"), periodButtons),
+    h("div", { class: "bar" }, h("h2", null, "Requests"), periodButtons),
     calls,
   );
   const columns = h(
@@ -76,7 +76,7 @@ function describe({ now, refusal }) {
       `running for ${duration(now.uptime_s)}`,
       plural(now.table_count, "table"),
     ),
-    !refusal && now.problem && note(now.problem, "problem"), // a refusal is said of the whole page
+    !refusal && now.problem && note(now.problem, "problem"), // a refusal is shown for the whole page
     warnings().map((text) => note(text, "warning")),
     now.members.length > 1 && [
       h("h2", { class: "unseen" }, "Nodes"),
@@ -106,11 +106,11 @@ function draw(node, looks) {
   const perSecond = (found, of) => found.reduce((all, one) => all + one[of], 0) / elapsed_s;
   const [reads, writes] = ["read", "write"].map((kind) => calls.filter((one) => one.kind === kind));
   const connections = node.connection_count;
-  const waiting = `now, with ${plural(node.pending_write_count, "waiting write")}`;
+  const waiting = `now, with ${plural(node.pending_write_count, "pending write")}`;
   return [
     tile("Reads", perSecond(reads, "count"), " / s", latency(reads, node.bounds_s), "reads"),
     tile("Writes", perSecond(writes, "count"), " / s", latency(writes, node.bounds_s), "writes"),
-    tile("Failed calls", perSecond(calls, "failed_count"), " / s", "in the last minute", "failed"),
+    tile("Failed requests", perSecond(calls, "failed_count"), " / s", "in the last minute", "failed"),
     tile("Connections", connections, "", waiting, "connections"),
   ];
 }
@@ -121,7 +121,7 @@ function latency(calls, bounds_s) {
   return `in the last minute${sums.at(-1) ? `, ${whole(`99 % within ${within(sums, bounds_s, 0.99)}`)}` : ""}`;
 }
 
-// Returns the least bound within which such a share of calls was answered.
+// Returns the smallest histogram bound that covers the given share of requests.
 function within(cumulated, bounds_s, share) {
   const all = cumulated.at(-1);
   if (!all) return "–";
@@ -133,23 +133,23 @@ function listCalls({ elapsed_s, calls }, bounds_s) {
   const rows = calls
     .filter((one) => one.count)
     .map((one) => [
-      one.name.replace(/^.*\./, ""), // the package
+      one.name.replace(/^.*\./, ""), // strip the package
       rate(one.count / elapsed_s),
       within(one.cumulated, bounds_s, 0.5),
       within(one.cumulated, bounds_s, 0.99),
       count(one.failed_count),
       count(one.count),
     ]);
-  if (!rows.length) return note("Nobody has called the node in this time.");
+  if (!rows.length) return note("No requests in this period.");
   const columns = [
     ["Method or path", "code"],
     ["Per second", "number"],
     ["50 % within", "number"],
     ["99 % within", "number"],
     ["Failed", "number"],
-    ["All", "number"],
+    ["Total", "number"],
   ];
-  return table("Calls", columns, rows);
+  return table("Requests", columns, rows);
 }
 
 function listTables(found) {
@@ -175,7 +175,7 @@ function listResources(node) {
   const lines = {
     Data: size(node.stored_bytes.data),
     "Raft log": size(node.stored_bytes.log),
-    "Free on the disk": `${size(node.disk_free_bytes)} of ${size(node.disk_bytes)}`,
+    "Free disk space": `${size(node.disk_free_bytes)} of ${size(node.disk_bytes)}`,
     "Memory for requests": `${size(node.memory_bytes)} of ${size(node.memory_bytes_max)}`,
     "Certificate valid until": end_s ? new Date(end_s * 1000).toISOString().slice(0, 10) : "no TLS",
   };

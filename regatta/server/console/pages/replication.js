@@ -1,4 +1,4 @@
-// Whom this node follows, how far behind each table is, and who follows it.
+// The Replication page: the leader cluster, the lag of each table, and the nodes that follow this one.
 
 import { call } from "./api.js";
 import { facts, h, note, renew, repeat, table } from "./dom.js";
@@ -21,16 +21,16 @@ export async function show(place, _path, signal) {
 function leader(found) {
   if (!found.leader && found.problem) return note(`Replaced: ${found.problem}`, "warning");
   if (found.is_promoted) {
-    return h("p", { class: "empty" }, "This cluster was promoted, and takes the writes.");
+    return h("p", { class: "empty" }, "This cluster was promoted and now accepts writes.");
   }
   if (!found.leader) {
     const flag = h("code", null, "--replication.leader-address");
-    return h("p", { class: "empty" }, "This node follows no other cluster. ", flag, " names one.");
+    return h("p", { class: "empty" }, "This node has no leader cluster. Use ", flag, " to set one.");
   }
   const columns = [
     ["Table", ""],
     ["Revision", "number"],
-    ["At the leader", "number"],
+    ["Leader revision", "number"],
     ["Lag", "number"],
     ["State", ""],
   ];
@@ -39,22 +39,22 @@ function leader(found) {
     count(one.revision),
     one.leader_revision ? count(one.leader_revision) : "unknown",
     duration(one.lag_ms / 1000),
-    one.waits_for || h("span", { class: "badge good" }, "followed"),
+    one.waits_for || h("span", { class: "badge good" }, "replicating"),
   ]);
   return h(
     "section",
     null,
-    h("h2", null, "Leader"),
+    h("h2", null, "Leader cluster"),
     facts(found.leader, `as of ${duration(found.lag_ms / 1000)} ago`, plural(found.count, "table")),
     found.problem && note(`Not connected: ${found.problem}`, "warning"),
-    rows.length > 0 && table("Tables of the leader", columns, rows),
-    rows.length < found.count && note("Those that wait or lag most are shown."),
+    rows.length > 0 && table("Tables of the leader cluster", columns, rows),
+    rows.length < found.count && note("Only the tables that are waiting or lag the most are shown."),
   );
 }
 
 function state(follower) {
-  if (follower.silent_ms) return `silent for ${duration(follower.silent_ms / 1000)}`;
-  if (follower.stopped_count) return `${plural(follower.stopped_count, "table")} not followed`;
+  if (follower.silent_ms) return `no report for ${duration(follower.silent_ms / 1000)}`;
+  if (follower.stopped_count) return `${plural(follower.stopped_count, "table")} stopped`;
   return h("span", { class: "badge good" }, "following");
 }
 
@@ -62,7 +62,7 @@ function followers(found) {
   const columns = [
     ["Node", ""],
     ["Cluster", ""],
-    ["Tables that it pulls", "number"],
+    ["Replicated tables", "number"],
     ["Lag", "number"],
     ["State", ""],
   ];

@@ -1,4 +1,4 @@
-// Searches the names of keys, page by page, for as long as somebody wants it to.
+// Searches key names page by page, until the user stops it.
 
 import { call } from "./api.js";
 import { h, markChange, note, renew } from "./dom.js";
@@ -6,22 +6,22 @@ import { compare, count, fromBase64, isLast, nameText, plural, same, toBase64 } 
 import { List } from "./list.js";
 import { name } from "./marks.js";
 
-const found_max = 1000; // at a time: then it waits for somebody to go on
+const found_max = 1000; // results at a time; then the search waits for the user to continue
 
-// Returns a text without what means nothing to people, as the node does.
+// Normalizes case and accents, as the node does.
 const folded = (text) => text.normalize("NFC").toLowerCase();
 
-// Returns elements with what is found, and what updates it by a list of changes. *onlook* hears of a key
-// that somebody comes to, *onopen* of one that is opened, and *all* is the number of keys to search, 0 if it
-// is unknown.
+// Returns the elements that show the results, and a function that updates them from a list of changes.
+// *onlook* is called when a key is selected, and *onopen* when it is opened. *all* is the number of keys to
+// search, or 0 if unknown.
 export function search({ table, prefix, text, all, onlook, onopen }) {
-  const found = []; // keys in their order, and when they have changed since
+  const found = []; // the matching keys in order, each with the time of its last change since the search
   let after = new Uint8Array();
   let isComplete = false;
   let searched = 0;
   let isStopped = false;
   const list = new List({
-    label: "Found keys",
+    label: "Search results",
     role: "listbox",
     item: "option",
     render: (index) => {
@@ -45,7 +45,7 @@ export function search({ table, prefix, text, all, onlook, onopen }) {
       do {
         const fields = { table: toBase64(table), prefix: toBase64(prefix), text, after: toBase64(after) };
         const answer = await call("search", fields);
-        if (searched && !list.element.isConnected) return; // something else is looked at now
+        if (searched && !list.element.isConnected) return; // the user has navigated away
         found.push(...answer.keys.map((key) => ({ key: fromBase64(key) })));
         searched += answer.searched_count;
         after = fromBase64(answer.after);
@@ -55,7 +55,7 @@ export function search({ table, prefix, text, all, onlook, onopen }) {
     } catch (error) {
       renew(problem, note(error.message, "problem"));
     }
-    button.textContent = "Go on";
+    button.textContent = "Continue";
     button.hidden = !after.length;
   }
 
@@ -65,7 +65,7 @@ export function search({ table, prefix, text, all, onlook, onopen }) {
     list.update(found.length);
   }
 
-  // Returns where a key is, or would be.
+  // Returns the index of a key, or the index at which it would be inserted.
   function placeOf(key) {
     let [low, high] = [0, found.length];
     while (low < high) {

@@ -7,7 +7,7 @@ import { address, count, fromBase64, nameText, same } from "./format.js";
 import { List } from "./list.js";
 import { name } from "./marks.js";
 
-const tables_max = 1000; // at a time
+const tables_max = 1000; // per request
 
 export async function listTables(state) {
   let shown = [];
@@ -50,8 +50,8 @@ export async function listTables(state) {
     shown = state.tables.filter((one) => one.label.toLowerCase().includes(words));
     list.active = shown.findIndex((one) => same(one.key, state.table));
     list.update(shown.length);
-    const how = writes_make_tables ? "The first put to one makes it." : "`regatta tables create` makes one.";
-    const missing = words ? "No table is called so." : `There are no tables yet. ${how}`;
+    const how = writes_make_tables ? "The first put creates one." : "Use `regatta tables create`.";
+    const missing = words ? "No tables match the filter." : `There are no tables yet. ${how}`;
     renew(notice, !shown.length && note(missing));
   }
   state.markTable = () => {

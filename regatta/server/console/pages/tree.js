@@ -1,20 +1,20 @@
-// The keys of a table as rows of a tree, read page by page as they are looked at.
+// The keys of a table as rows of a tree, loaded page by page as they scroll into view.
 
 import { call } from "./api.js";
 import { fromBase64, nameText, same, startsWith, toBase64 } from "./format.js";
 
-const ahead = 1500; // rows below what is seen that are there before one comes to them
+const ahead = 1500; // rows to preload below the visible ones
 
 export class Tree {
-  // *onchange* hears that rows have changed, and how many have come in above those that are seen.
+  // *onchange* is called when rows change, with the number inserted above the visible ones.
   constructor({ table, prefix, separator, onchange }) {
     Object.assign(this, { table, separator, onchange });
-    this.error = null; // of what was read last
+    this.error = null; // from the last request
     this.rows = [{ kind: "more", level: 0, prefix, after: new Uint8Array() }];
     this.loading = null;
   }
 
-  // Reads what is missing up to some rows below the row *last*.
+  // Loads the next missing page, if it is at most `ahead` rows below the row *last*.
   async read(last) {
     const row = this.rows.slice(0, last + ahead).find(({ kind }) => kind === "more");
     if (!row || this.loading) return;
@@ -26,15 +26,15 @@ export class Tree {
     } catch (error) {
       this.error = error;
     }
-    const at = this.rows.indexOf(row); // what is above may have been opened or closed
+    const at = this.rows.indexOf(row); // folders above may have been opened or closed
     if (at >= 0) this.rows.splice(at, 1, ...fresh);
     this.loading = null;
     this.onchange(0);
   }
 
-  // Reads again what is seen, the rows from *first* to *last*, and keeps what is open in it. Returns whether
-  // it did: it can't while others are read. The row *held* stays where it is, else the first one. What has
-  // changed since a revision, 0 for none, is noted in the rows; folders need the list of changes for that.
+  // Reloads the visible rows, *first* to *last*, keeping open folders open. Returns false if another load is
+  // in progress. The row *held*, or else the first row, keeps its position. Rows changed after the revision
+  // *since* (0 for none) are marked; marking folders requires the list of *changes*.
   async refresh(first, last, held, changes, since) {
     if (this.loading) return false;
     for (const row of this.rows) if (row.kind === "failed") row.kind = "more";
@@ -60,11 +60,11 @@ export class Tree {
     return true;
   }
 
-  // Puts the rows of a page in the place of those that it had. Rows that stay are the same objects.
+  // Replaces the rows of a page. Rows that remain keep their object identity.
   replace(page, fresh, since) {
     const begin = this.rows.findIndex((row) => row.page === page);
-    if (begin < 0) return; // closed meanwhile
-    const old = new Map(); // rows of the page with what is open in them
+    if (begin < 0) return; // its folder was closed in the meantime
+    const old = new Map(); // the page's rows, each with the rows of its open folder
     let end = begin;
     let own = [];
     for (; end < this.rows.length && this.rows[end].level >= page.level; end++) {
@@ -73,10 +73,10 @@ export class Tree {
       else if (row.page !== page) break;
       else old.set(`${row.kind} ${row.key}`, (own = [row]));
     }
-    const next = this.rows[end]; // of the next page, if that was read
+    const next = this.rows[end]; // the first row of the next page, if that is loaded
     const more = fresh.at(-1)?.kind === "more" ? fresh.at(-1) : null;
     if (more && next?.page && next.level === page.level && same(next.page.after, more.after)) fresh.pop();
-    // Other pages begin elsewhere now: they are read anew when somebody looks at them.
+    // The later pages now start at different keys: drop them, to be reloaded on demand.
     else while (end < this.rows.length && this.rows[end].level >= page.level) end++;
     const rows = fresh.flatMap((row) => {
       const [was, ...inside] = old.get(`${row.kind} ${row.key}`) ?? [];
@@ -127,13 +127,13 @@ export class Tree {
     this.onchange(0);
   }
 
-  // Reads again what could not be read.
+  // Retries a page that failed to load.
   retry(index) {
     this.rows[index] = { ...this.rows[index], kind: "more" };
     this.onchange(0);
   }
 
-  // Returns where a key is, or else the closed folder that it is in; -1 if neither is there.
+  // Returns the index of a key, or of the closed folder that contains it; -1 if neither is loaded.
   find(wanted) {
     return this.rows.findIndex(({ kind, key, isOpen }) =>
       kind === "folder"
@@ -142,23 +142,23 @@ export class Tree {
     );
   }
 
-  // Returns the folder that a row is in, -1 if it is in none.
+  // Returns the index of the folder that contains a row, or -1 at the top level.
   above(index) {
     const { level } = this.rows[index];
     return this.rows.findLastIndex((row, at) => at < index && row.level < level);
   }
 }
 
-// What names look like that have parts. Times have colons, too, and addresses, files and numbers have dots.
+// Patterns of hierarchical names. Times also contain colons, and addresses, files and numbers contain dots.
 const parted = { "/": /\//, ":": /^[^\d:@][^:@]*:/, ".": /^[a-z_][\w-]*(\.[\w-]+)+$/i, "|": /\|/ };
 
-// Returns what most of some keys are parted by, "" if it is nothing.
+// Returns the separator that most keys in a sample use, or "" if there is none.
 export async function guessSeparator(table) {
   const answer = await call("keys", { table: toBase64(table), limit: 100 });
   const names = answer.entries.map(([key]) => nameText(fromBase64(key)));
   const isParted = ([separator, pattern]) => {
     const found = names.filter((name) => pattern.test(name));
-    // A dot is one only if folders would have several keys.
+    // A dot counts as a separator only if the folders would contain several keys each.
     const folders = new Set(found.map((name) => name.split(separator)[0]));
     return found.length * 2 > names.length && (separator !== "." || folders.size * 2 <= found.length);
   };

@@ -1,4 +1,4 @@
-// One value: as text, JSON or bytes, with commands that read it.
+// Shows one value as text, JSON or hex, with commands that read it.
 
 import { call } from "./api.js";
 import { commands } from "./commands.js";
@@ -17,13 +17,13 @@ export function openKey(state, key) {
   state.news.replaceChildren();
   state.end ??= h("span");
   showEnd(state, 0);
-  state.revision = 0; // of the value that is shown
-  state.chosen = {}; // views of it, by what they are of
+  state.revision = 0; // of the displayed value
+  state.chosen = {}; // the selected view in each group of buttons, by the group's label
   if (key) showValue(state, key);
   else fill(state.panes.value, state.table && note("Choose a key to see its value."));
 }
 
-// Shows what has become of the value, if it was changed or deleted.
+// Updates the displayed value if it was changed or deleted.
 export const refreshValue = (state) => state.key && showValue(state, state.key);
 
 async function showValue(state, key) {
@@ -32,16 +32,16 @@ async function showValue(state, key) {
   try {
     pair = await call("pair", { table: toBase64(table), key: toBase64(key) });
   } catch (error) {
-    const isOld = state.revision && !error.status; // then every page says so
+    const isOld = state.revision && !error.status; // the page already shows that contact is lost
     if (state.key !== key || isOld) return;
     showEnd(state, 0);
     if (error.status === 404 && isRead(state)) tellNews(state, "was deleted");
     else fill(panes.value, bar(table, key), note(error.message, "problem"));
     return;
   }
-  if (state.key !== key) return; // another one was chosen meanwhile
+  if (state.key !== key) return; // another key was selected in the meantime
   showEnd(state, pair.deadline_ms);
-  if (state.revision === pair.mod_revision) return; // it is what it was
+  if (state.revision === pair.mod_revision) return; // unchanged
   if (isRead(state)) return tellNews(state, "changed", () => openKey(state, key));
   const isNews = state.revision > 0;
   state.revision = pair.mod_revision;
@@ -58,7 +58,8 @@ async function showValue(state, key) {
     panes.value,
     bar(state.table, key, actions(state, key, pair, isCut ? null : toText(value))),
     known,
-    isCut && note(`Only the first ${size(value.length)} are shown. Copy and Save read all.`, "warning"),
+    isCut &&
+      note(`Only the first ${size(value.length)} are shown. Copy and Save use the whole value.`, "warning"),
     choice(state, "Value as", views(value, isCut), takeOut(table, key, pair, toText(value, isCut))),
     h("h3", null, "On the command line"),
     commandChoice(state, key),
@@ -67,14 +68,14 @@ async function showValue(state, key) {
   if (isNews) tellNews(state, "changed");
 }
 
-// Says when the key is deleted, 0 for never. Browse looks again then, since a renewal is no change.
+// Shows the expiry time (0 for none). Browse reloads the key at that time, since renewals send no event.
 function showEnd(state, deadline_ms) {
   state.deadline_ms = deadline_ms;
-  const text = `ends at ${time(new Date(deadline_ms))} unless it is renewed`;
+  const text = `expires at ${time(new Date(deadline_ms))} unless renewed`;
   state.end.textContent = deadline_ms ? ` · ${whole(text)}` : "";
 }
 
-// Returns whether somebody reads the value that is shown or edits it, so that it has to stay as it is.
+// Returns whether the user is reading or editing the displayed value, so that it must not be replaced.
 function isRead({ panes, revision }) {
   const pane = panes.value;
   const selection = getSelection();
@@ -86,7 +87,7 @@ function isRead({ panes, revision }) {
   );
 }
 
-// Says below the value what became of it. *show* shows that, if it isn't shown yet.
+// Shows a notice below the value that it was changed or deleted. *show*, if given, displays the new value.
 function tellNews(state, what, show) {
   const button = show && h("button", { type: "button", onclick: show }, "Show it");
   state.news.replaceChildren(`This key ${what} at ${time(new Date())}.`, button ?? "");
@@ -103,7 +104,7 @@ function bar(table, key, ...buttons) {
   );
 }
 
-// Returns buttons that copy a value, if it is text, and save it.
+// Returns the buttons that copy a value (only if it is text) and save it.
 function takeOut(table, key, pair, text) {
   const read = () => readValue(table, key, pair);
   return [isText(text) && copyButton(async () => toText(await read())), saveButton(read, key)];
@@ -136,7 +137,7 @@ function commandChoice(state, key) {
   return choice(state, "Command", Object.fromEntries(views), copyButton(chosen, "Copy command"));
 }
 
-// Returns one of several views, each made by a function, and buttons that choose.
+// Returns one of several views, each built by a function, with buttons to switch between them.
 function choice(state, label, views, ...others) {
   const titles = Object.keys(views);
   const chosen = titles.includes(state.chosen[label]) ? state.chosen[label] : titles[0];
