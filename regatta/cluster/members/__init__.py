@@ -1,4 +1,4 @@
-"""The members of the cluster: the catalogue stores them, and the groups of all tables follow."""
+"""Cluster membership: stored in the catalogue and propagated to every table's Raft group."""
 
 from regatta.cluster.members.reconciler import Reconciler
 

@@ -1,7 +1,8 @@
-"""Spreads the leaders of tables evenly over the nodes, a few at a time.
+"""Balances table leadership across the nodes, a few tables at a time.
 
 A node that leads more than its share transfers tables to nodes that lead less than theirs. Small
-differences are left, so that no table moves back and forth. A node that can't lead has no share.
+imbalances are tolerated so that tables do not move back and forth. A node that cannot lead has no
+share.
 """
 
 import logging
@@ -17,22 +18,22 @@ from regatta.storage import META_GROUP
 
 logger = logging.getLogger("regatta.members")
 
-interval_s = 2.0  # between two checks
-steady_s = 10.0  # that a node must have been able to lead
-slack_share = 0.05  # of the average: a node may lead so much more, and one table
+interval_s = 2.0  # between checks
+steady_s = 10.0  # how long a node must have been able to lead before it gets tables
+slack_share = 0.05  # a node may exceed the average by this fraction, plus one table
 excess_divisor = 16  # one check transfers 1/16 of the excess
-tries_max = 1000  # tables that one check tries to transfer
+tries_max = 1000  # transfer attempts per check
 
 
 class Balance:
-    """Transfers tables that this node leads beyond its share."""
+    """Transfers leadership of the tables that exceed this node's share."""
 
     def __init__(self, driver: Driver, own: int) -> None:
         self._driver, self._own = driver, own
         self._checked_s = clock.monotonic()
-        self._able_s: dict[int, float] = {}  # since when each other node could lead
-        self._obstacles: dict[int, str] = {}  # why other nodes can't lead, at the last check
-        self._logged: dict[int, str] = {}  # those of them that were logged
+        self._able_s: dict[int, float] = {}  # since when each peer has been able to lead
+        self._obstacles: dict[int, str] = {}  # why each peer could not lead at the last check
+        self._logged: dict[int, str] = {}  # the reason last logged for each peer
 
     def rebalance(self, voters: Collection[int]) -> None:
         """Transfer some tables to other *voters* if this node leads too many."""
@@ -62,7 +63,7 @@ class Balance:
         return {node for node, since_s in self._able_s.items() if now_s > since_s + steady_s}
 
     def _log_obstacles(self, obstacles: dict[int, str]) -> None:
-        """Log once why a reachable node gets no tables to lead, if the reason lasts."""
+        """Log once why a reachable node cannot lead, if the reason persists for two checks."""
         before, self._obstacles = self._obstacles, obstacles
         for node, obstacle in obstacles.items():
             lasts = obstacle == before.get(node) and self._driver.is_reachable(node)
@@ -70,14 +71,14 @@ class Balance:
                 continue
             self._logged[node] = obstacle
             if obstacle:
-                logger.warning("node %d is given no tables to lead: %s", node, obstacle)
+                logger.warning("node %d cannot lead tables: %s", node, obstacle)
             else:
-                logger.info("node %d can be given tables to lead again", node)
+                logger.info("node %d can lead tables again", node)
 
     def _transfer(
         self, led: list[Replica], steady: set[int], counts: Counter[int], share: float, count: int
     ) -> None:
-        # In random order, since some tables can't be transferred now.
+        # Use random order, because some tables cannot be transferred right now.
         for replica in random.sample(led, min(len(led), tries_max)):
             voters = steady.intersection(replica.core.conf_state.voters)
             target = min(voters, key=lambda node: counts[node], default=0)

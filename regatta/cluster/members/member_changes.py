@@ -1,4 +1,4 @@
-"""Changes of the members: each function returns the changed members, or raises why not."""
+"""Membership changes. Each function returns the new members, or raises if the change is invalid."""
 
 from collections.abc import Callable
 
@@ -12,7 +12,7 @@ members_max = 40  # as many as fit into a table's record
 
 
 def add(members: Members, node: int, address: str, *, learns: bool = False) -> Members:
-    """Add a node, which votes as soon as it has all tables; one that only *learns* never does."""
+    """Add a node. It becomes a voter once it has all tables, unless *learns* keeps it a learner."""
     check_new(members, node, address)
     changed = copy_of(members)
     role = Member.LEARNER if learns else Member.VOTER
@@ -22,9 +22,9 @@ def add(members: Members, node: int, address: str, *, learns: bool = False) -> M
 
 
 def replace(members: Members, old: int, new: int, address: str) -> Members:
-    """Add a node that replaces another one as soon as it has all tables.
+    """Add node *new*, which replaces node *old* as soon as it has all tables.
 
-    Both may have the same address. The call may be repeated, as after a lost response.
+    Both may have the same address. The call is idempotent, so it is safe to retry.
     """
     changed = copy_of(members)
     existing = find(changed, new)
@@ -36,7 +36,7 @@ def replace(members: Members, old: int, new: int, address: str) -> Members:
         return changed
     leaving = get_member(changed, old)
     if leaving.role == Member.LEAVING:
-        raise FailedPrecondition(f"node {old} leaves already")
+        raise FailedPrecondition(f"node {old} is already leaving the cluster")
     learns = leaving.role == Member.LEARNER
     leaving.role = Member.LEAVING
     changed = add(changed, new, address, learns=learns)
@@ -45,7 +45,7 @@ def replace(members: Members, old: int, new: int, address: str) -> Members:
 
 
 def remove(members: Members, node: int) -> Members:
-    """Remove a node. If it was to replace another one, that one stays."""
+    """Remove a node. If it was added as a replacement, the node it would replace stays."""
     changed = copy_of(members)
     leaving = get_member(changed, node)
     if leaving.role == Member.LEAVING:
@@ -55,17 +55,17 @@ def remove(members: Members, node: int) -> Members:
         stays.role, leaving.replaces = leaving.role, 0
     leaving.role = Member.LEAVING
     if not voters_of(changed):
-        raise FailedPrecondition(f"node {node} is the only one that votes")
+        raise FailedPrecondition(f"cannot remove node {node}: it is the only voter")
     return changed
 
 
 def promote(members: Members, node: int) -> Members:
-    """Make a learner a voter, or keep a voter that was about to leave."""
+    """Promote a learner to voter, or cancel the removal of a leaving node."""
     changed = copy_of(members)
     promoted = get_member(changed, node)
     if promoted.role == Member.LEAVING and (other := member_at(members, promoted.address)):
         raise FailedPrecondition(
-            f"node {other.id} has the address of node {node} by now: remove that one first"
+            f"node {other.id} now has the address of node {node}: remove node {other.id} first"
         )
     promoted.role = Member.VOTER
     for other in changed.members:
@@ -75,34 +75,34 @@ def promote(members: Members, node: int) -> Members:
 
 
 def drain(members: Members, node: int, *, undo: bool = False) -> Members:
-    """Keep a node from leading tables, or *undo* that."""
+    """Prevent a node from leading tables, or allow it again if *undo* is set."""
     changed = copy_of(members)
     get_member(changed, node).is_drained = not undo
     if all(member.is_drained for member in changed.members if member.role == Member.VOTER):
-        raise FailedPrecondition(f"without node {node}, no node is left that could lead")
+        raise FailedPrecondition(f"cannot drain node {node}: no other node could lead")
     return changed
 
 
 def check_new(members: Members, node: int, address: str) -> None:
-    """Raise RegattaError unless a node of that id and address can be added."""
+    """Raise RegattaError unless a node with this id and address can be added."""
     if not node:
         raise InvalidArgument("id must be set")
     if not is_address(address):
         raise InvalidArgument(f"address must be host:port, got {address[:address_bytes_max]!r}")
     if node in members.removed:
         raise FailedPrecondition(
-            f"node {node} was removed, and its id never comes back: give the new node another one"
+            f"node {node} was removed, and ids cannot be reused: give the new node another id"
         )
     if find(members, node) is not None:
         raise FailedPrecondition(f"node {node} is a member already")
     if member := member_at(members, address):
-        raise InvalidArgument(f"address {address} is that of node {member.id}")
+        raise InvalidArgument(f"address {address} is already used by node {member.id}")
     if len(members.members) >= members_max:
-        raise FailedPrecondition(f"there are {members_max} members, and there can't be more")
+        raise FailedPrecondition(f"the cluster already has the maximum of {members_max} members")
 
 
 def member_at(members: Members, address: str) -> Member | None:
-    """Return the member with an address. A leaving one doesn't count: another may reuse it."""
+    """Return the member at *address*, ignoring leaving members, whose address may be reused."""
     staying = (member for member in members.members if member.role != Member.LEAVING)
     return next((member for member in staying if address and member.address == address), None)
 
@@ -124,8 +124,8 @@ def check_quorum(members: Members, is_reachable: Callable[[int], bool]) -> None:
     missing = [node for node in voters if not is_reachable(node)]
     if 2 * len(missing) >= len(voters):
         raise FailedPrecondition(
-            f"of the nodes that would vote then, {listed(voters)}, these can't be reached: "
-            f"{listed(missing)}. Start them first, or replace them"
+            f"the change would lose quorum: of voters {listed(voters)}, these are unreachable: "
+            f"{listed(missing)}. Start or replace them first"
         )
 
 
@@ -135,7 +135,7 @@ def voters_of(members: Members) -> list[int]:
 
 
 def get_member(members: Members, node: int) -> Member:
-    """Return a member. Raises NotFound if there is none of that id."""
+    """Return the member with id *node*. Raises NotFound if there is none."""
     member = find(members, node)
     if member is None:
         raise NotFound(f"there is no node {node} in this cluster")
@@ -143,7 +143,7 @@ def get_member(members: Members, node: int) -> Member:
 
 
 def copy_of(members: Members) -> Members:
-    """Return a copy that may be changed."""
+    """Return a mutable copy of *members*."""
     copy = Members()
     copy.CopyFrom(members)
     return copy

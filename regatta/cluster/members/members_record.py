@@ -1,6 +1,6 @@
-"""The catalogue's record of the members.
+"""The membership record in the catalogue.
 
-An entry of the catalogue's log replaces the whole record, and has the index of the one before. So
+Each update replaces the whole record and carries the log index of the previous version, so
 concurrent changes fail instead of overwriting each other.
 """
 
@@ -14,32 +14,32 @@ from regatta.base.errors import DataLoss
 from regatta.pb.members_pb2 import Member, Members
 from regatta.pb.mvcc_pb2 import Command, KeyValue
 
-INDEX = struct.Struct(">Q")  # of the entry with the record; 0 for none
-CHECKSUM = struct.Struct("<I")  # CRC-32 of what follows
-key = b"\x01members"  # in the log, in the place of a table's name
+INDEX = struct.Struct(">Q")  # index of the entry that wrote the record; 0 for none
+CHECKSUM = struct.Struct("<I")  # CRC-32 of the encoded members
+key = b"\x01members"  # used in log entries instead of a table name
 
 
 @dataclass(frozen=True)
 class Record:
-    """The members as of an entry of the catalogue's log; its index is 0 if there is none."""
+    """The members as of a catalogue log entry. The index is 0 if no record exists yet."""
 
     index: int = 0
     members: Members = field(default_factory=Members)
 
 
 def read(stored: bytes) -> Record:
-    """Decode a stored record; no bytes give an empty one. Raises DataLoss if it is damaged."""
+    """Decode a stored record; empty input gives an empty record. Raises DataLoss if damaged."""
     if not stored:
         return Record()
     content = stored[INDEX.size :]
     try:
         checksum, members = content[: CHECKSUM.size], content[CHECKSUM.size :]
         if checksum != CHECKSUM.pack(zlib.crc32(members)):
-            raise DataLoss("the record of the members is damaged")
+            raise DataLoss("the membership record is damaged")
         (index,) = INDEX.unpack_from(stored)
         return Record(index, Members.FromString(members))
     except (struct.error, DecodeError):
-        raise DataLoss("the record of the members is damaged") from None
+        raise DataLoss("the membership record is damaged") from None
 
 
 def encode(index: int, members: Members) -> bytes:
@@ -55,5 +55,5 @@ def replace_command(before: Record, members: Members) -> bytes:
 
 
 def find(members: Members, node: int) -> Member | None:
-    """Return a member by its id, None if there is none."""
+    """Return the member with id *node*, or None."""
     return next((member for member in members.members if member.id == node), None)

@@ -1,7 +1,7 @@
-"""Changes the members of every group to those in the catalogue, one safe step at a time.
+"""Brings each group's membership in line with the catalogue, one safe step at a time.
 
-Every node does so for the groups that it leads. The leader of the catalogue also updates the record
-of the members: with what nodes announce of themselves, and without those that have left all groups.
+Every node reconciles the groups that it leads. The catalogue's leader also updates the membership
+record: it stores what nodes announce about themselves, and drops nodes that have left all groups.
 """
 
 import asyncio
@@ -26,13 +26,13 @@ from regatta.storage._env import Environment
 
 logger = logging.getLogger("regatta.members")
 
-poll_s, idle_poll_s = 0.1, 1.0  # between checks, with groups to change and without
-change_tries_max = 3  # when others change the members, too
-announced_fields = ("client_url", "name", "features", "version")  # by each node of itself
+poll_s, idle_poll_s = 0.1, 1.0  # between checks, with and without pending changes
+change_tries_max = 3  # attempts when membership changes conflict
+announced_fields = ("client_url", "name", "features", "version")  # each node announces its own
 
 
 class Reconciler:
-    """Keeps the members of all groups the same as those of the cluster."""
+    """Keeps the membership of all groups equal to the cluster's membership."""
 
     def __init__(
         self,
@@ -45,22 +45,23 @@ class Reconciler:
         on_removed: Callable[[str], None],
         on_failure: Callable[[str], None],
     ) -> None:
-        """*own* describes this node. Versions without *feature* don't support the record.
+        """*own* describes this node. Only versions with *feature* support the membership record.
 
-        *connect* is called with each new record in *data*, and returns the ids of the members,
-        which may be from a newer record of another node. *on_removed* is called when this node was
-        removed, and *on_failure* when it must be started again.
+        *connect* is called with each new record in *data*. It returns the member ids, which may
+        come from a peer's newer record. *on_removed* is called when this node has been removed,
+        and *on_failure* when it must be restarted.
         """
         self.own = own
         self.record = Record()
         self._driver, self._data, self._catalogue = driver, data, catalogue
         self._feature = feature
         self._connect, self._on_removed, self._on_failure = connect, on_removed, on_failure
-        self._released = asyncio.Event()  # set when this node leaves and must stop serving
+        self._released = asyncio.Event()  # set when this node is leaving and must stop serving
         self._announced: dict[int, Member] = {own.id: own}
-        # Groups whose members may differ from the record, and what those led by this node wait for.
+        # Groups whose members may differ from the record, with what each is waiting for (known only
+        # for groups that this node leads).
         self._unreconciled: dict[Replica, str] = {}
-        self._proposed: dict[Replica, int] = {}  # the index of the last change
+        self._proposed: dict[Replica, int] = {}  # log index of each group's last proposed change
         self._balance = Balance(driver, own.id)
         self._is_stale = False  # the record could not be read
         self.reload()
@@ -72,9 +73,9 @@ class Reconciler:
         await asyncio.gather(self._task, return_exceptions=True)
 
     async def serve(self) -> None:
-        """Announce that this node serves clients; return when it must stop that since it leaves.
+        """Announce that this node serves clients. Return when it is leaving and must stop serving.
 
-        Its groups remove it only after `end_service`, so that its calls are answered until then.
+        Its groups remove it only after `end_service`, so that its open requests can finish.
         """
         self._driver.conditions.own.serves = True
         await self._released.wait()
@@ -87,14 +88,14 @@ class Reconciler:
 
     @property
     def members(self) -> Sequence[Member]:
-        """All members, with what is known of each."""
+        """All members, with whatever details are known."""
         if self.record.index:
             return self.record.members.members
         voters = self._catalogue.core.conf_state.voters
         return [self._announced.get(node, Member(id=node)) for node in voters]
 
     def all_have(self, feature: int) -> bool:
-        """Return whether all members support a feature. Nodes without it can't join."""
+        """Return whether all members support *feature*. If so, nodes without it cannot join."""
         return bool(self.record.members.features & feature)
 
     @property
@@ -103,26 +104,26 @@ class Reconciler:
         return self.own.id in self._leaving()
 
     def is_reachable(self, node: int) -> bool:
-        """Tell whether a node can be reached from here."""
+        """Return whether a node is reachable from this node."""
         return node == self.own.id or self._driver.is_reachable(node)
 
     def obstacle(self, node: int) -> str:
-        """Return why a node can't lead anything now, in a few words; empty if it can."""
+        """Return a short reason why a node cannot lead now, or "" if it can."""
         return self._driver.conditions.obstacle(node)
 
     @property
     def write_problem(self) -> str:
-        """Why clients should write through another node; empty if no other one is better."""
+        """Why clients should write through another node; empty if no other node is better."""
         others_can = any(not self.obstacle(node) for node in self._driver.other_nodes)
         return self._driver.write_problem if others_can else ""
 
     @property
     def age_s(self) -> float:
-        """How old this node's data may be, of the table that lags most; for any thread."""
+        """The maximum data age of this node's most stale table. Thread-safe."""
         return self._driver.age_s
 
     def unfinished(self, node: int) -> list[Replica]:
-        """Return the groups that are yet to add or remove a node; for any thread."""
+        """Return the groups that have yet to add or remove *node*. Thread-safe."""
         if not self.record.index:
             return []
         desired = desired_members(self.record.members)
@@ -133,27 +134,27 @@ class Reconciler:
         ]
 
     def waits_for(self, replicas: Sequence[Replica]) -> str:
-        """Return what the first of *replicas* that this node leads waits for."""
+        """Return the first known reason why one of *replicas* is waiting."""
         return next(filter(None, (self._unreconciled.get(replica, "") for replica in replicas)), "")
 
     # Updates.
 
     def announce(self, member: Member) -> None:
-        """Note what another node announces of itself; its handshake may have had newer members."""
+        """Record a peer's announcement and refresh connections: it may have sent newer members."""
         self._announced[member.id] = member
         self._connect_members()
 
     def add(self, replica: Replica) -> None:
-        """Check the members of a new group."""
+        """Schedule a membership check for a new group."""
         self._unreconciled.setdefault(replica, "")
 
     def reload(self) -> None:
-        """Read the stored record again."""
+        """Reload the stored membership record."""
         try:
             with ReadSnapshot(self._data) as snapshot:
                 self.record = read(snapshot.members())
-        except RegattaError as error:  # all reader slots may be taken
-            logger.warning("can't read who the members are: %s", error)
+        except RegattaError as error:  # all reader slots may be in use
+            logger.warning("cannot read the membership record: %s", error)
             self._is_stale = True
             return
         self._is_stale = False
@@ -172,10 +173,10 @@ class Reconciler:
             self._driver.set_nodes(tuple(nodes))
 
     async def change(self, edit: Callable[[Members], Members]) -> None:
-        """Replace the members with what *edit* returns; the groups follow later.
+        """Replace the members with the result of *edit*. The groups are reconciled later.
 
-        Raises what *edit* raises, FailedPrecondition while a node's version doesn't support that,
-        and Unavailable if there is no leader or others change the members every time.
+        Raises whatever *edit* raises, FailedPrecondition if a node's version does not support
+        membership changes, and Unavailable if there is no leader or every attempt conflicts.
         """
         for _ in range(change_tries_max):
             await self._driver.wait_until_latest(self._catalogue)
@@ -186,15 +187,15 @@ class Reconciler:
                 return
             except Aborted:
                 continue
-        raise Unavailable("others are changing the members: try again")
+        raise Unavailable("another membership change is in progress: try again")
 
     def _why_no_record(self) -> str:
         for node in self._catalogue.core.conf_state.voters:
             if node not in self._announced:
-                return f"nobody has heard of node {node} yet: start it first"
+                return f"node {node} has not connected yet: start it first"
             if not self._announced[node].features & self._feature:
-                return f"node {node} has a version that can't change members: start a newer one"
-        return "the cluster is about to begin: try again in a moment"
+                return f"node {node} does not support membership changes: upgrade it first"
+        return "the cluster is still starting: try again in a moment"
 
     async def _replace(self, members: Members) -> None:
         if members != self.record.members:
@@ -218,14 +219,14 @@ class Reconciler:
                 if self._catalogue.leads and not self._catalogue.failure:
                     await self._replace(self._updated_record())
             except RegattaError as error:
-                logger.debug("the members stay as they are for now: %s", error)
+                logger.debug("membership update postponed: %s", error)
             except Exception:
-                logger.exception("seeing to the members failed")
+                logger.exception("membership reconciliation failed")
 
     def _check_own_service(self) -> None:
-        """Stop serving once the groups wait to remove this node.
+        """Stop serving clients once the groups are ready to remove this node.
 
-        If it then stays, it must restart.
+        If the removal is cancelled after that, the node must restart.
         """
         own = find(self.record.members, self.own.id)
         if own is None:
@@ -234,20 +235,20 @@ class Reconciler:
             self._released.set()
         elif own.role != Member.LEAVING and self._released.is_set():
             self._released.clear()
-            self._on_failure("it was about to leave the cluster, and stays: start it again")
+            self._on_failure("its removal was cancelled after it stopped serving: restart it")
 
     def _leaving(self) -> set[int]:
         members = self.record.members.members
         return {member.id for member in members if member.role == Member.LEAVING}
 
     def _reconcile_groups(self) -> None:
-        """Take the next step in some of the groups that need one."""
+        """Take the next reconciliation step in a limited number of groups."""
         if not self.record.index:
             return
         releases = self._driver.conditions.own.releases
         releases[:] = self._leaving().intersection(releases)
         for replica in list(islice(self._unreconciled, limits.slice_groups_max)):
-            # Moved to the end before the step, so that it stays listed if the step fails.
+            # Move the group to the end first, so that it stays listed if the step fails.
             self._unreconciled[replica] = self._unreconciled.pop(replica)
             staying = self._still_in_tables() if replica.id == META_GROUP else ()
             desired = desired_members(self.record.members, staying)
@@ -267,7 +268,7 @@ class Reconciler:
         }
 
     def _reconcile(self, replica: Replica, desired: DesiredMembers) -> str:
-        """Take a step if this node leads the group; return what it waits for."""
+        """Take a step if this node leads the group. Return what the group is waiting for."""
         core = replica.core
         if not replica.leads or replica.failure or core.lead_transferee:
             return ""
@@ -279,7 +280,7 @@ class Reconciler:
             self._driver.transfer(replica, avoid=self._leaving())
         elif serving := [node for node in step.dropped if self._driver.conditions.serves(node)]:
             self._release(serving)
-            return f"node {serving[0]} to answer its calls"
+            return f"node {serving[0]} to finish its requests"
         elif step.change is not None:
             self._propose_step(replica, step)
         return step.waits_for
@@ -312,7 +313,7 @@ class Reconciler:
         )
 
     def _updated_record(self) -> Members:
-        """Return the record with what nodes announce, without those that have left all groups."""
+        """Return the record with announcements applied and fully removed nodes dropped."""
         members = member_changes.copy_of(self.record.members)
         if not self.record.index:
             voters = self._catalogue.core.conf_state.voters
@@ -336,7 +337,7 @@ class Reconciler:
         return node in self._announced and bool(self._announced[node].features & self._feature)
 
     def _has_left(self, member: Member) -> bool:
-        """Return whether a leaving member is in no group; not while a group is yet to be copied."""
+        """Return whether a leaving member is in no group; false while a group awaits a snapshot."""
         return member.role == Member.LEAVING and not any(
             is_in(member.id, replica) or not replica.has_members
             for replica in [self._catalogue, *self._unreconciled]
@@ -344,14 +345,14 @@ class Reconciler:
 
 
 def is_in(node: int, replica: Replica) -> bool:
-    """Tell whether a node is a member of a group."""
+    """Return whether a node is a member of a group."""
     return node in nodes_in(replica.core.conf_state)
 
 
 def update_member(member: Member, announced: Member | None) -> None:
-    """Copy what a node announces of itself into its record.
+    """Copy a node's announced details into its member record.
 
-    An invalid address is ignored: all nodes connect to the recorded ones.
+    An invalid address is ignored, because all nodes connect to the recorded addresses.
     """
     if announced is None:
         return

@@ -1,7 +1,7 @@
-"""Makes the last node of a lost cluster the only member of a new one, with all its data.
+"""Turns the last surviving node of a cluster into a new single-node cluster, keeping its data.
 
-Revisions jump above those of the writes that the node lacks. All changes become durable in one
-checkpoint: a crash before it undoes them.
+Revisions are raised above those of any writes that the node missed. All changes become durable in
+one checkpoint, so a crash before that checkpoint undoes them.
 """
 
 import secrets
@@ -18,26 +18,26 @@ from regatta.storage._snapshot_transfer import copies
 from regatta.storage.opening import Stores
 from regatta.storage.revision_floors import recovered_floor
 
-piece_bytes = 8 << 20  # of entries that are applied at a time
+piece_bytes = 8 << 20  # bytes of entries applied per batch
 index_end = (1 << 64) - 1  # greater than any index
 
 
 @dataclass(frozen=True)
 class LocalTable:
-    """What a node has of a table, or of the catalogue."""
+    """This node's state of a table or of the catalogue."""
 
     name: bytes  # empty for the catalogue
     last: int  # index of the last entry
-    unconfirmed: int  # last entries that may not be committed
-    is_missing: bool  # it was not copied to this node yet
+    unconfirmed: int  # number of trailing entries that may be uncommitted
+    is_missing: bool  # this node has not received a snapshot of it yet
 
 
 @dataclass(frozen=True)
 class NodeData:
-    """The data of a node, and the members of its old cluster."""
+    """A node's tables and the members of its old cluster."""
 
     voters: tuple[int, ...]
-    members: Members  # from the catalogue's record; there may be none
+    members: Members  # from the membership record; may be empty
     tables: list[LocalTable]
 
 
@@ -45,13 +45,13 @@ class NodeData:
 
 
 def inspect_node(stores: Stores) -> NodeData:
-    """Return what a node has. Open its directories again before `force_new_cluster`."""
+    """Return a summary of a node's data. Reopen its directories before `force_new_cluster`."""
     log = RaftLog(stores.log, -1)
     states = log.states()
     with ReadSnapshot(stores.data) as snapshot:
         tables = [table for table in snapshot.groups() if table.group == META_GROUP]
         members = read(snapshot.members()).members
-    # The catalogue's log may create further tables. Without a checkpoint the next start undoes
+    # The catalogue's log may create more tables. There is no checkpoint, so the next start undoes
     # this.
     apply_group_logs(stores, is_catalogue=True)
     with ReadSnapshot(stores.data) as snapshot:
@@ -73,10 +73,10 @@ def local_table(table: TableState, state: GroupState, log: RaftLog) -> LocalTabl
 
 
 def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
-    """Make *node* the only member of all groups, with all entries of its log.
+    """Make *node* the only member of all groups, and apply every entry in its log.
 
-    Returns the names of tables that lack writes since their pages are damaged. Raises StartError if
-    it fails; then nothing has changed.
+    Return the names of tables that lost writes because of damaged pages. Raises StartError on
+    failure, in which case nothing has changed.
     """
     damaged = apply_logs(stores)
     with ReadSnapshot(stores.data) as snapshot:
@@ -99,12 +99,12 @@ def force_new_cluster(stores: Stores, node: int) -> list[bytes]:
     try:
         stores.data.checkpoint()
     except OSError as error:
-        raise StartError(f"can't write to {stores.data.path}: {error.strerror}") from None
+        raise StartError(f"cannot write to {stores.data.path}: {error.strerror}") from None
     return damaged
 
 
 def skip_lost_revisions(stores: Stores) -> None:
-    """Raise the revisions of all tables that take writes here, and of future ones."""
+    """Raise the revisions of all locally writable tables, and of tables created later."""
     with ReadSnapshot(stores.data) as snapshot:
         tables = [one for one in snapshot.groups() if one.name and one.meta.upstream is None]
         _, deleted_revision = snapshot.counters()
@@ -113,14 +113,14 @@ def skip_lost_revisions(stores: Stores) -> None:
         shared = revision = table.local_revision
         earlier = table.meta.promotion
         if earlier is not None and earlier.is_recovery and earlier.floor == revision:
-            shared = earlier.revision  # an interrupted run has raised it already
+            shared = earlier.revision  # an interrupted recovery has already raised it
         raised.append((table.group, shared, recovered_floor(revision)))
     raise_revisions(stores.data, raised, recovered_floor(deleted_revision))
 
 
 def apply_logs(stores: Stores) -> list[bytes]:
     """Apply all logs; return the names of tables in which damaged pages prevented writes."""
-    damaged = apply_group_logs(stores, is_catalogue=True)  # which may create further tables
+    damaged = apply_group_logs(stores, is_catalogue=True)  # may create more tables
     damaged += apply_group_logs(stores, is_catalogue=False)
     machine = StateMachine(stores.data, -1)
     machine.close()
@@ -131,9 +131,9 @@ def apply_logs(stores: Stores) -> list[bytes]:
 
 
 def apply_group_logs(stores: Stores, *, is_catalogue: bool) -> list[bytes]:
-    """Apply the log of the catalogue, or those of all tables; return what `apply_logs` does."""
+    """Apply the catalogue's log or all table logs. Return the names of damaged tables."""
     log, machine = RaftLog(stores.log, -1), StateMachine(stores.data, -1)
-    machine.close()  # so that it ends once all is applied
+    machine.close()  # makes `run` return once everything is applied
     states = log.states()
     damaged = []
     with ReadSnapshot(stores.data) as snapshot:
@@ -147,16 +147,16 @@ def apply_group_logs(stores: Stores, *, is_catalogue: bool) -> list[bytes]:
 
 
 def check_log(table: TableState, log: RaftLog, state: GroupState) -> None:
-    """Raise StartError if a log doesn't continue after the applied index of its table."""
+    """Raise StartError if a log does not continue from its table's applied index."""
     if not decode_conf_state(table.membership).voters:
-        state = state._replace(commit=table.applied_index)  # it was never copied to this node
+        state = state._replace(commit=table.applied_index)  # this node never got a snapshot
     try:
         backing = log.group(table.group, state)
         StableLog(backing, ConfState(), table.applied_index, table.applied_term)
     except DamagedLog as error:
         raise StartError(
             f"the log of group {table.group} {error}",
-            "`regatta check` says what else is damaged. Take another node, if one is left.",
+            "Run `regatta check` to find other damage. Recover from another node if you have one.",
         ) from None
 
 
@@ -175,7 +175,7 @@ def apply_log(table: TableState, log: RaftLog, machine: StateMachine) -> bool:
 
 
 def run_machine(machine: StateMachine) -> None:
-    """Run a closed state machine until it has applied all. Raises StartError if it fails."""
+    """Run a closed state machine until its queue is empty. Raises StartError if it fails."""
     machine.run()
     if machine.failure:
-        raise StartError(machine.failure, "Make room on the disk, and run the command again.")
+        raise StartError(machine.failure, "Free disk space and run the command again.")

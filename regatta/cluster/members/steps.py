@@ -1,7 +1,7 @@
-"""Finds the next safe step from the current members of a group to the desired ones.
+"""Finds the next safe step from a group's current membership to the desired one.
 
-A new member is a learner until it has caught up. If it replaces another one, both change at the
-same time, by joint consensus. No step leaves a group without a reachable majority.
+A new member is a learner until it has caught up. A replacement swaps both nodes at once by joint
+consensus. No step leaves a group without a reachable majority.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -13,11 +13,11 @@ from regatta.raft import ChangeKind, ConfChange, ConfState
 
 @dataclass(frozen=True)
 class DesiredMembers:
-    """The voters and learners that a group should have; all others leave it."""
+    """The voters and learners that a group should have. All other nodes are removed."""
 
     voters: frozenset[int]
     learners: frozenset[int] = frozenset()
-    # Of each leaving node, the one that replaces it.
+    # Maps each leaving node to its replacement.
     replacements: Mapping[int, int] = field(default_factory=dict)
 
     def is_met(self, members: ConfState) -> bool:
@@ -40,7 +40,7 @@ class DesiredMembers:
 
 
 def desired_members(members: Members, staying: Collection[int] = ()) -> DesiredMembers:
-    """Return the desired members of a group; nodes in *staying* don't leave it yet."""
+    """Return a group's desired members. Leaving nodes in *staying* are kept for now."""
     by_role: dict[int, set[int]] = {role: set() for role in Member.Role.values()}
     replacements = {}
     for member in members.members:
@@ -59,7 +59,7 @@ def desired_members(members: Members, staying: Collection[int] = ()) -> DesiredM
 
 @dataclass(frozen=True)
 class Step:
-    """The next step: a change to propose, a transfer of the leadership, or a reason to wait."""
+    """The next step: a change to propose, a leadership transfer, or a reason to wait."""
 
     change: ConfChange | None = None
     hands_over: bool = False
@@ -79,9 +79,9 @@ def next_step(
     can_vote: Callable[[int], bool],
     is_reachable: Callable[[int], bool],
 ) -> Step:
-    """Return the next step for the leader of a group, which is node *own*.
+    """Return the next step for node *own*, the group's leader.
 
-    *can_vote* tells whether a learner has caught up.
+    *can_vote* returns whether a learner has caught up.
     """
     if members.voters_outgoing:
         return Step(to_change())  # the leader failed before it could leave the joint configuration
@@ -93,7 +93,7 @@ def next_step(
     reason = ""
     for node in sorted(learners & desired.voters):
         if not can_vote(node):
-            reason = f"node {node} to have caught up" if is_reachable(node) else f"node {node}"
+            reason = f"node {node} to catch up" if is_reachable(node) else f"node {node}"
             continue
         leaving = {
             old for old, new in desired.replacements.items() if new == node and old in voters

@@ -1,4 +1,4 @@
-"""Opens a connection to another node, up to the end of the handshake."""
+"""Connects to a peer and performs the handshake."""
 
 import asyncio
 import secrets
@@ -11,11 +11,11 @@ from regatta.cluster.peer.frames import BadFrameError, Frames, frame
 from regatta.cluster.peer.identity import Identity, LostStateError, RefusedError, read_handshake
 from regatta.pb.peer_pb2 import Handshake
 
-connect_timeout_s = 5.0  # with the handshake
+connect_timeout_s = 5.0  # includes the handshake
 
 
 class OutboundConnection(asyncio.Protocol):
-    """The calling side of a connection: each received frame is a response."""
+    """The dialing side of a connection. Every frame it receives is a response."""
 
     writer: asyncio.Transport
 
@@ -28,7 +28,7 @@ class OutboundConnection(asyncio.Protocol):
         self.ended: asyncio.Future[None] = self._loop.create_future()
 
     def data_received(self, data: bytes) -> None:
-        """Set the response."""
+        """Resolve the pending request once its response is complete."""
         try:
             found = self._frames.feed(data)
         except BadFrameError as error:
@@ -39,21 +39,21 @@ class OutboundConnection(asyncio.Protocol):
             self.answer.set_result(found[0])
 
     async def ask(self, epoch: int, request: bytes) -> bytes:
-        """Send a request and return the response; one at a time."""
+        """Send a request and return the response. Only one request may be pending."""
         self.answer = self._loop.create_future()
         if self.ended.done():
-            raise ConnectionResetError("it has hung up")
+            raise ConnectionResetError("connection already closed by peer")
         self.writer.write(frame(epoch, request))
         return await self.answer
 
     def resume_writing(self) -> None:
-        """Continue to send."""
+        """Resume sending."""
         self._on_writable()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """End the pending request, and set `ended`."""
+        """Fail the pending request and set `ended`."""
         if not self.answer.done():
-            self.answer.set_exception(exc or ConnectionResetError("it hangs up"))
+            self.answer.set_exception(exc or ConnectionResetError("connection closed by peer"))
             self.answer.exception()  # marks it as retrieved: there may be no waiter
         if not self.ended.done():
             self.ended.set_result(None)
@@ -69,7 +69,7 @@ async def call(
     *,
     asks: bool = False,
 ) -> tuple[OutboundConnection, Handshake]:
-    """Return a new connection to *node*, and its handshake, which *accept* has checked.
+    """Connect to *node*. Return the connection and the peer's handshake, checked by *accept*.
 
     Raises OSError, TimeoutError, RefusedError or BadFrameError if it fails.
     """
@@ -81,7 +81,7 @@ async def call(
                 lambda: OutboundConnection(epoch, on_writable), *address, ssl=tls() if tls else None
             )
         except UnicodeError:
-            raise ConnectionError("there can be no host of that name") from None
+            raise ConnectionError("invalid host name") from None
         caller.writer = writer
         try:
             set_silence_timeout(writer)
@@ -89,11 +89,11 @@ async def call(
             answer = read_handshake(await caller.answer)
             await accept(answer)
             if answer.node_id != node:
-                raise RefusedError(f"node {answer.node_id} is there")
+                raise RefusedError(f"the address belongs to node {answer.node_id}")
         except LostStateError:
             writer.abort()
-            if own.run != run:  # it announced a newer run on another connection
-                raise ConnectionResetError("a new run has begun meanwhile") from None
+            if own.run != run:  # this node announced a newer run on another connection
+                raise ConnectionResetError("a new run started during the handshake") from None
             raise
         except BaseException:
             writer.abort()
@@ -102,7 +102,7 @@ async def call(
 
 
 def set_silence_timeout(writer: asyncio.Transport) -> None:
-    """End a connection if the other side acknowledges no data for `peer_silence_s`."""
+    """Close the connection if the peer acknowledges no data for `peer_silence_s`."""
     bare = writer.get_extra_info("socket")
     if bare is not None and bare.family != socket.AF_UNIX:
         silence_ms = int(limits.peer_silence_s * 1000)

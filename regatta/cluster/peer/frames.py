@@ -1,8 +1,8 @@
 # cython: annotation_typing=False, boundscheck=True, wraparound=True
 """Encodes and decodes the frames that nodes send each other, without I/O.
 
-A frame is a head and its content: messages of many groups, each after its group and size. The
-checksum covers the epoch and the content.
+A frame consists of a header and its content. The content holds messages of many groups, each
+prefixed with its group id and size. The checksum covers the epoch and the content.
 """
 
 import struct
@@ -17,7 +17,7 @@ PART = struct.Struct("<QI")  # group, size of the message
 
 
 class BadFrameError(Exception):
-    """Received data is no valid frame; the text says why."""
+    """The received data is not a valid frame."""
 
 
 def frame(epoch: int, content: bytes) -> bytes:
@@ -26,7 +26,7 @@ def frame(epoch: int, content: bytes) -> bytes:
 
 
 def join(messages: Iterable[tuple[int, bytes]]) -> bytes:
-    """Return the content of a frame with these messages, each after its group."""
+    """Return the frame content for a sequence of (group, message) pairs."""
     return b"".join(
         [part for group, data in messages for part in (PART.pack(group, len(data)), data)]
     )
@@ -38,7 +38,7 @@ def split(content: bytes) -> list[tuple[int, bytes]]:
     at, end = 0, len(content)
     while at < end:
         if end - at < PART.size:
-            raise BadFrameError("a message is cut short")
+            raise BadFrameError("truncated message")
         group, size = PART.unpack_from(content, at)
         at += PART.size
         if size > end - at:
@@ -52,16 +52,16 @@ class Frames:
     """Splits a stream of bytes into frames."""
 
     def __init__(self, epoch: int, first_bytes_max: int = limits.peer_handshake_bytes_max) -> None:
-        """Accept only frames with *epoch*; the first one, the handshake, has 0."""
+        """Accept only frames with *epoch*. The first frame, the handshake, has epoch 0."""
         self._epoch, self._first_bytes_max = epoch, first_bytes_max
         self._buffer = bytearray()
         self._is_first = True
-        self.dropped_count = 0  # frames of another epoch
+        self.dropped_count = 0  # frames with the wrong epoch
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Add received bytes, and return the contents of the frames that are complete now.
+        """Add received bytes and return the contents of all complete frames.
 
-        Raises BadFrameError for an invalid frame; one that is too large is refused by its head.
+        Raises BadFrameError for an invalid frame. An oversized frame is rejected from its header.
         """
         self._buffer += data
         found = []
@@ -70,13 +70,13 @@ class Frames:
             size, crc, epoch = HEAD.unpack_from(self._buffer, at)
             size_max = self._first_bytes_max if self._is_first else limits.peer_frame_bytes_max
             if size > size_max:
-                raise BadFrameError(f"a frame of {size} bytes, and {size_max} are the most")
+                raise BadFrameError(f"frame of {size} bytes exceeds the limit of {size_max}")
             begin, end = at + HEAD.size, at + HEAD.size + size
             if len(self._buffer) < end:
                 break
             content = bytes(self._buffer[begin:end])
             if checksum(content, checksum(EPOCH.pack(epoch))) != crc:
-                raise BadFrameError("a frame was damaged on its way")
+                raise BadFrameError("frame checksum mismatch")
             if epoch == (0 if self._is_first else self._epoch):
                 found.append(content)
             else:

@@ -1,7 +1,7 @@
-"""Identifies the node on the other side of a connection, and refuses the wrong ones.
+"""Identifies peers in the handshake and rejects those that must not connect.
 
-Nodes are identified by cluster, id and directories, never by address. A node with other directories
-than before, or of another cluster, is refused in the handshake.
+Nodes are identified by cluster id, node id and directory id, never by address. A node is rejected
+if it belongs to another cluster or its directory id has changed.
 """
 
 from collections.abc import Collection, Mapping
@@ -26,11 +26,11 @@ from regatta.pb.members_pb2 import (
 from regatta.pb.peer_pb2 import HAS_FORGOTTEN, NO_MEMBER, NOT_TALKED_TO, Handshake, Refusal
 
 protocol_version = 1
-# Of this version.
+# The features that this version supports.
 features = MEMBERS | ANSWER_BOUNDS | TOPIC_ENDS | DEADLINES | FOLLOWING | TABLE_META
 features |= ADDED_TTLS | REVISION_FLOORS
-id_bytes = 16  # of directories and of runs
-# Texts of refusals by version 0.6, which has no kinds.
+id_bytes = 16  # length of directory ids and run ids
+# Version 0.6 sends no rejection kind, so its rejections are recognized by these phrases.
 old_refusals = {
     "has other directories than before": HAS_FORGOTTEN,
     "is no member, and the others are": NO_MEMBER,
@@ -39,19 +39,19 @@ old_refusals = {
 
 @dataclass(slots=True)
 class Identity:
-    """What identifies a node. Only its run and `members_as_of` change."""
+    """A node's identity. Only its run and `members_as_of` change."""
 
     cluster_id: int
     node_id: int
-    directory_id: bytes  # random, of its directories
-    boot_id: bytes  # random, of this run
-    address: str = ""  # where other nodes call it
+    directory_id: bytes  # random; identifies the data directories
+    boot_id: bytes  # random; identifies this run
+    address: str = ""  # where peers connect to it
     client_url: str = ""
     name: str = ""
     run: int = 0  # the number of this run, see runs.py
-    earlier_runs: bytes = b""  # ids of those before it, the latest one first
-    asks_permission: bool = False  # it does not take part yet
-    members_as_of: int = 0  # the entry with the newest list of members that it knows
+    earlier_runs: bytes = b""  # ids of earlier runs, newest first
+    asks_permission: bool = False  # it has not joined the cluster yet
+    members_as_of: int = 0  # catalogue log index of the newest member list that it knows
 
     def handshake(
         self,
@@ -65,8 +65,8 @@ class Identity:
     ) -> bytes:
         """Return the handshake for node *to*, which must send *epoch* with each frame.
 
-        *asks* opens a connection for requests instead of messages. *has_begun* says that the
-        cluster exists, and *members* are for a node with an older list.
+        *asks* opens a connection for requests instead of Raft messages. *has_begun* means that the
+        cluster already exists. *members* updates a peer whose member list is older.
         """
         return Handshake(
             version=protocol_version,
@@ -95,26 +95,26 @@ class Identity:
 
 
 class KnownMembers(Protocol):
-    """What this node knows of the other members."""
+    """What this node knows about the other members."""
 
     @property
     def directories(self) -> Mapping[int, bytes]:
-        """The id of each one's directories, empty for one that never connected."""
+        """Each member's directory id; empty for a member that has never connected."""
 
     @property
     def removed(self) -> Collection[int]:
-        """The removed members, whose ids are never used again."""
+        """The ids of removed members, which are never reused."""
 
     @property
     def features(self) -> int:
-        """The features that each one must have."""
+        """The features that every member must support."""
 
 
 class RefusedError(Exception):
-    """One side of a connection refuses the other one; the text says why."""
+    """One side of a connection rejected the other."""
 
     def __init__(self, text: str, kind: Refusal | None = None) -> None:
-        """*kind* tells the refused node what follows from it, if anything does."""
+        """*kind* tells the rejected node how to react, if it needs to."""
         super().__init__(text)
         self.kind = kind or NOT_TALKED_TO
 
@@ -124,15 +124,15 @@ class RemovedError(RefusedError):
 
 
 class OwnRemovalError(RefusedError):
-    """The peer says that this node was removed from the cluster."""
+    """The peer reports that this node was removed from the cluster."""
 
 
 class NotAMemberError(RefusedError):
-    """The peer says that this node is no member."""
+    """The peer reports that this node is not a member."""
 
 
 class LostStateError(RefusedError):
-    """The peer says that this node has lost votes and acknowledged entries."""
+    """The peer reports that this node has lost votes and acknowledged entries."""
 
 
 def read_handshake(data: bytes) -> Handshake:
@@ -140,21 +140,21 @@ def read_handshake(data: bytes) -> Handshake:
     try:
         handshake = Handshake.FromString(data)
     except DecodeError:
-        raise RefusedError("it does not begin as a node of Regatta does") from None
+        raise RefusedError("invalid handshake: the peer is not a Regatta node") from None
     if not len(handshake.directory_id) == len(handshake.boot_id) == id_bytes:
-        raise RefusedError("it does not say who it is")
+        raise RefusedError("invalid handshake: missing directory id or run id")
     return handshake
 
 
 def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
-    """Raise RefusedError unless *handshake* is of a member and meant for this node."""
+    """Raise RefusedError unless *handshake* comes from a member and is addressed to this node."""
     if (
         handshake.is_removed
         and handshake.cluster_id == own.cluster_id
         and handshake.to_node_id == own.node_id
     ):
         raise OwnRemovalError(
-            f"node {handshake.node_id} says that this one was removed from the cluster"
+            f"node {handshake.node_id} reports that this node was removed from the cluster"
         )
     if handshake.refusal:
         raise refusal_of(own, handshake, members)
@@ -164,23 +164,23 @@ def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
         raise RefusedError(mismatch("cluster", own.cluster_id, handshake.cluster_id))
     if handshake.to_node_id != own.node_id:
         raise RefusedError(
-            f"this is node {own.node_id}, and node {handshake.to_node_id} was called"
+            f"the connection is for node {handshake.to_node_id}, but this is node {own.node_id}"
         )
     if handshake.node_id == own.node_id:
-        raise RefusedError(f"both are node {own.node_id}")
+        raise RefusedError(f"both nodes have id {own.node_id}")
     if handshake.node_id in members.removed:
         raise RemovedError(f"node {handshake.node_id} was removed from the cluster")
     if handshake.node_id not in members.directories:
         others = listed(sorted(members.directories))
         raise RefusedError(
             f"node {handshake.node_id} is no member, and the others are {others}: "
-            f"`regatta members add {handshake.node_id}` makes it one",
+            f"run `regatta members add {handshake.node_id}` to add it",
             NO_MEMBER,
         )
     if members.features & ~handshake.features:
         raise RefusedError(
-            f"node {handshake.node_id} has version {handshake.release or 'unknown'}, which lacks "
-            "what the cluster uses by now: start a newer one there"
+            f"node {handshake.node_id} runs version {handshake.release or 'unknown'}, which lacks "
+            "features that the cluster now uses: upgrade it"
         )
     known = members.directories[handshake.node_id]
     if known and handshake.directory_id != known:
@@ -192,11 +192,11 @@ def check(own: Identity, handshake: Handshake, members: KnownMembers) -> None:
 
 
 def refusal_of(own: Identity, handshake: Handshake, members: KnownMembers) -> RefusedError:
-    """Return the error for a peer's refusal of this node.
+    """Return the error for a peer's rejection of this node.
 
-    Its kind counts only if the peer is a member with the directories that it always had.
+    The rejection's kind is trusted only if the peer is a member with an unchanged directory id.
     """
-    text = f"node {handshake.node_id} refuses: {handshake.refusal}"
+    text = f"rejected by node {handshake.node_id}: {handshake.refusal}"
     known = members.directories.get(handshake.node_id)
     if (
         (handshake.cluster_id, handshake.to_node_id) != (own.cluster_id, own.node_id)
@@ -214,11 +214,11 @@ def refusal_of(own: Identity, handshake: Handshake, members: KnownMembers) -> Re
 def replacement_remedy(node: int) -> str:
     """Return the remedy for a node that has lost votes and acknowledged entries."""
     return (
-        f"start it on the directories that it had last, or put a new node in its place: `regatta "
-        f"members replace {node} <new id> <host:port>`, told to another node"
+        "start the node with its most recent directories, or replace it: run `regatta members "
+        f"replace {node} <new id> <host:port>` against another node"
     )
 
 
 def mismatch(what: str, expected: object, came: object) -> str:
     """Return a phrase with the expected and the received value."""
-    return f"expected {what} {expected}, and {came} came"
+    return f"expected {what} {expected}, got {came}"

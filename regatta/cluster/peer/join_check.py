@@ -1,7 +1,7 @@
-"""Asks the other nodes whether this one may take part, before it votes or serves clients.
+"""Asks the other members whether this node may join, before it votes or serves clients.
 
-Raft is safe only while each node keeps its votes and the entries that it acknowledged. Directories
-that were lost or restored from a copy lack some, and only the other nodes know.
+Raft is safe only if each node keeps its votes and the entries that it acknowledged. A node whose
+directories were lost or restored from a backup may lack some, and only its peers can detect that.
 """
 
 import asyncio
@@ -26,12 +26,12 @@ from regatta.cluster.peer.transport import PeerTls
 from regatta.pb.peer_pb2 import Handshake, PieceAnswer
 from regatta.raft import Message
 
-retry_s = (0.05, 1.0)  # between requests to one member, at first and at most
-poll_s = 0.25  # between checks of the answers
+retry_s = (0.05, 1.0)  # initial and maximum delay between requests to one member
+poll_s = 0.25  # between checks of the responses
 # How long a node with unchanged directories waits for slow members.
 patience_s = 1.0
-# How long a node waits before it bootstraps a cluster: members that its flags don't name may call,
-# since they have replaced others.
+# How long a node waits before it bootstraps a cluster. Members missing from its flags may connect
+# in that time, because they have replaced the listed ones.
 unknown_s = 3.0
 
 
@@ -39,12 +39,12 @@ class Directories(Enum):
     """The state of a node's directories."""
 
     KEPT = 1  # the same as at the last start
-    EMPTY = 2  # the node bootstraps a cluster, unless there is one
-    COPIED = 3  # or moved to another disk
+    EMPTY = 2  # the node bootstraps a cluster, unless one exists
+    COPIED = 3  # copied, or moved to another disk
 
 
 class PermissionCheck:
-    """Asks the other members of a cluster, until it is known whether this node may take part."""
+    """Polls the other members until it is known whether this node may join."""
 
     def __init__(
         self,
@@ -54,17 +54,17 @@ class PermissionCheck:
         tls: PeerTls | None,
         state: Directories,
     ) -> None:
-        """*addresses* returns those of the other members; answers may add members."""
+        """*addresses* returns the other members' addresses. Responses may add members."""
         self._own, self._addresses, self._known, self._tls = own, addresses, known, tls
         self._state = state
-        self._tasks: dict[int, asyncio.Task[None]] = {}  # one for each node that is asked
-        # Why each node did not agree last time; None if it agrees.
+        self._tasks: dict[int, asyncio.Task[None]] = {}  # one per member
+        # The last error from each member; None once it has accepted this node.
         self._problems: dict[int, Exception | None] = {}
         self._answered = asyncio.Event()
-        self.cluster_exists = False  # so this node must not bootstrap one
+        self.cluster_exists = False  # if so, this node must not bootstrap one
 
     async def run(self, report: Callable[[str], None]) -> None:
-        """Return once the node may take part. *report* is called with obstacles."""
+        """Return once the node may join. *report* is called with the reason for any delay."""
         self._ask_all()
         begin_s = clock.monotonic()
         try:
@@ -84,7 +84,7 @@ class PermissionCheck:
             await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
     def _ask_all(self) -> None:
-        """Ask all members that are known by now, and no former ones."""
+        """Start polling newly known members, and stop polling former ones."""
         addresses = self._addresses()
         for node in self._tasks.keys() - addresses.keys():
             self._tasks.pop(node).cancel()
@@ -93,7 +93,7 @@ class PermissionCheck:
             self._tasks[node] = asyncio.create_task(self._ask(node))
 
     def _has_enough_answers(self, waited_s: float) -> bool:
-        """Return whether the node needs to wait for no more answers."""
+        """Return whether the node can stop waiting for responses."""
         if self._state is Directories.KEPT and waited_s > patience_s:
             return True
         if self._begins_cluster and any(self._problems.values()) and waited_s <= unknown_s:
@@ -106,22 +106,22 @@ class PermissionCheck:
 
     @property
     def _begins_cluster(self) -> bool:
-        """Whether this node would bootstrap a cluster, by the answers so far."""
+        """Whether this node would bootstrap a cluster, given the responses so far."""
         return self._state is Directories.EMPTY and not self.cluster_exists
 
     def _objection(self) -> str:
-        """Return why the node must not take part, as far as that is known; empty if it may."""
+        """Return the known reason why the node must not join, or "" if there is none."""
         problems = list(self._problems.values())
         if any(isinstance(one, OwnRemovalError) for one in problems):
-            return ""  # the transport finds that out again, and stops the node
+            return ""  # the transport detects the removal again and stops the node
         refusals = (str(one) for one in problems if isinstance(one, LostStateError))
         if refusal := next(refusals, ""):
             return refusal
         if self._begins_cluster and self._known.newer_caller and self._have_all_answered:
             return (
-                f"{self._known.newer_caller} calls this one as a member of its cluster, and is not "
-                "in --raft.initial-members: name it there. If this is to be another cluster, "
-                "give it another --raft.cluster-id"
+                f"{self._known.newer_caller} treats this node as a member of its cluster, but is "
+                "not in --raft.initial-members: add it there. To start a separate cluster, "
+                "set another --raft.cluster-id"
             )
         members = self._known.directories
         missing = {node: one for node, one in self._problems.items() if one and node in members}
@@ -129,14 +129,14 @@ class PermissionCheck:
             return ""
         node, problem = next(iter(missing.items()))
         return (
-            "the directories were copied or moved to another disk, and may lack what the node has "
-            "promised since: it takes part once all others have said that they know of no later run"
-            f". Node {node} has not: {problem}. If it never will, "
+            "the directories were copied or moved to another disk and may be out of date: the node "
+            "joins once all other members confirm that they know of no later run"
+            f". Node {node} has not confirmed: {problem}. If it never will, "
             f"{replacement_remedy(self._own.node_id)}"
         )
 
     async def _ask(self, node: int) -> None:
-        """Ask one member until it agrees."""
+        """Poll one member until it accepts this node."""
         pause_s = retry_s[0]
         while problem := await self._ask_once(node):
             self._set_answer(node, problem)
@@ -145,7 +145,7 @@ class PermissionCheck:
         self._set_answer(node, None)
 
     async def _ask_once(self, node: int) -> Exception | None:
-        """Ask a member at each of its addresses; return the last problem, None if it agrees."""
+        """Try each address of a member. Return the last error, or None if it accepts this node."""
         problem: Exception | None = None
         for address in self._addresses().get(node, ()):
             try:
@@ -155,7 +155,7 @@ class PermissionCheck:
                 self.cluster_exists |= isinstance(error, NotAMemberError)
                 return error
             except TimeoutError:
-                problem = ConnectionError("it does not answer")
+                problem = ConnectionError("connection timed out")
             except (OSError, RefusedError, BadFrameError) as error:
                 problem = error
             else:
@@ -173,7 +173,7 @@ class PermissionCheck:
 
 
 class InactiveReceiver:
-    """Ignores all messages while the node does not take part yet, so that it never votes."""
+    """Ignores all messages until the node has joined, so that it cannot vote."""
 
     def on_message(self, group: int, message: Message) -> None:
         """Ignore a message."""
@@ -194,5 +194,6 @@ class InactiveReceiver:
         """Do nothing: PermissionCheck reports it."""
 
     async def answer(self, request: bytes) -> bytes:
-        """Refuse requests for pieces of tables."""
-        return bytes(PieceAnswer(problem="the node does not take part yet").SerializeToString())
+        """Reject requests for snapshot chunks."""
+        problem = "the node has not joined the cluster yet"
+        return bytes(PieceAnswer(problem=problem).SerializeToString())

@@ -1,7 +1,7 @@
-"""Stores which directories each peer had when it first connected.
+"""Stores the directory id that each peer had when it first connected.
 
-A node with other directories has lost its votes and the entries that it acknowledged. It could undo
-committed entries under its old id, so the other nodes refuse it.
+A node with a different directory id has lost its votes and the entries that it acknowledged. Under
+its old node id it could undo committed entries, so its peers reject it.
 """
 
 import asyncio
@@ -16,42 +16,42 @@ from regatta.pb.peer_pb2 import Handshake
 
 file_name = "regatta.peers"
 remedy = (
-    "Bring it back from a copy of the directory: it tells this node's peers from others that have "
-    "taken their place."
+    "Restore the file from a backup of the directory. The node needs it to detect peers that have "
+    "lost their data."
 )
 
 
 def delete_files(directory: Path) -> None:
-    """Delete the files about peers. Raises OSError."""
+    """Delete the peer state files. Raises OSError."""
     for name in (file_name, peers_name):
         (directory / name).unlink(missing_ok=True)
 
 
 class KnownPeers:
-    """The members, and the random id of each one's directories.
+    """The members and their directory ids.
 
-    The members are in the catalogue. A node that is new or was down may have an older list or none:
-    any member sends it the newest one in the handshake.
+    The catalogue stores the member list. A node that is new or was down may have an older list or
+    none, so every member sends it the newest list in the handshake.
     """
 
     def __init__(self, directory: Path, peers: Iterable[int]) -> None:
-        """Read what is known of *peers*. Raises StartError if the file can't be read."""
+        """Load the stored state of *peers*. Raises StartError if the file cannot be read."""
         self._path = directory / file_name
         self._writing = asyncio.Lock()
         self._stored = dict(read(self._path, peer_in, remedy))
         # Empty for a peer that never connected.
         self.directories = {peer: self._stored.get(peer, b"") for peer in peers}
-        self.members = Members()  # the newest ones that are known
+        self.members = Members()  # the newest known member list
         self.removed: frozenset[int] = frozenset()
-        self.features = 0  # that each must have
+        self.features = 0  # required of every member
         self.has_begun = False  # whether the cluster exists
-        self.newer_caller = ""  # the last caller with a newer list of members
+        self.newer_caller = ""  # the last peer that connected with a newer member list
         self.runs = KnownRuns(directory)
 
     def update_members(self, own: Identity, index: int, members: Members) -> None:
-        """Use the members as of entry *index* of the catalogue, unless *own* has newer ones.
+        """Adopt the member list as of catalogue entry *index*, unless *own* has a newer list.
 
-        They have no directories for members that never connected.
+        The list has no directory ids for members that have never connected.
         """
         if not members.members or index < own.members_as_of:
             return
@@ -65,14 +65,14 @@ class KnownPeers:
         self.has_begun = True
 
     def newer_members(self, own: Identity, handshake: Handshake) -> Members | None:
-        """Return the members for a caller with an older list, None for others."""
+        """Return the member list if the peer's list is older, else None."""
         is_behind = (
             handshake.HasField("members_as_of") and handshake.members_as_of < own.members_as_of
         )
         return self.members if is_behind else None
 
     def check(self, own: Identity, handshake: Handshake) -> None:
-        """Raise RefusedError if a peer must be refused; use its list of members if it is newer."""
+        """Raise RefusedError if a peer must be rejected. Adopt its member list if that is newer."""
         if proves_membership(own, handshake, self.directories):
             self.update_members(own, handshake.members_as_of, handshake.members)
         check(own, handshake, self)
@@ -80,10 +80,10 @@ class KnownPeers:
         self.update_members(own, handshake.members_as_of, handshake.members)
 
     async def persist(self, node: int, directory_id: bytes) -> None:
-        """Store the directories of a peer durably. Raises OSError."""
+        """Store a peer's directory id durably. Raises OSError."""
         self.directories[node] = directory_id
         if self._stored.get(node) != directory_id:
-            # A cancellation doesn't stop the thread, and two must not write at the same time.
+            # Cancellation does not stop the thread, and two threads must not write at once.
             await asyncio.shield(self._store())
 
     async def _store(self) -> None:
@@ -101,8 +101,8 @@ class KnownPeers:
 def proves_membership(own: Identity, handshake: Handshake, known: Container[int]) -> bool:
     """Return whether a node that is not *known* proves that it belongs to this node's cluster.
 
-    This node calls it since the flags name it. Its members include the id of this node's
-    directories, which only members know.
+    This node dials it because the flags list its address. The proof is that its member list has
+    this node's directory id, which only members know.
     """
     return (
         handshake.node_id not in known
@@ -115,12 +115,12 @@ def proves_membership(own: Identity, handshake: Handshake, known: Container[int]
 
 
 def peer_in(words: list[bytes]) -> tuple[int, bytes]:
-    """Return a node and the id of its directories. Raises ValueError for anything else."""
+    """Parse a node id and its directory id. Raises ValueError for invalid input."""
     node, directory_id = words
     return int(node), id_of(directory_id)
 
 
-# The files about a node and its peers, each with the parser of its lines.
+# The state files of a node and its peers, each with its line parser.
 FILES: dict[str, Callable[[list[bytes]], object]] = {
     file_name: peer_in,
     own_name: run_in,

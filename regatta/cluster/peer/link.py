@@ -1,5 +1,5 @@
 # cython: annotation_typing=False, boundscheck=True, wraparound=True
-"""Sends messages to one other node, over a connection that is opened again when it ends."""
+"""Sends messages to one peer, and reconnects when the connection closes."""
 
 import asyncio
 import logging
@@ -18,9 +18,9 @@ from regatta.raft import Message, MessageType, encode_message
 
 logger = logging.getLogger("regatta.peer")
 
-retry_s = (0.05, 2.0)  # between tries, at first and at most
-logged_reasons_max = 10  # logged about one member, until there is a connection
-unsent_bytes_max = 256 * limits.KIB  # in the socket's buffer, which urgent messages wait for
+retry_s = (0.05, 2.0)  # initial and maximum delay between connection attempts
+logged_reasons_max = 10  # distinct errors logged per member until it is connected
+unsent_bytes_max = 256 * limits.KIB  # in the socket buffer; urgent messages queue after these
 # Sent before data: late heartbeats would cause elections.
 URGENT = frozenset(
     (
@@ -42,19 +42,19 @@ class MessageReceiver(Protocol):
     """Receives the messages and events of a transport."""
 
     def on_message(self, group: int, message: Message) -> None:
-        """Take a message from another member of a group."""
+        """Handle a message from another member of a group."""
 
     def on_lost_message(self, group: int, message: Message) -> None:
-        """Note that a message to another member was not sent."""
+        """Handle a message that could not be sent."""
 
     def on_connected(self, node: int) -> None:
-        """Note that there is a new connection to another node."""
+        """Handle a new connection to a peer."""
 
     def on_down(self, node: int) -> None:
-        """Note that another node refuses connections: its process has ended."""
+        """Handle a refused connection, which means that the peer's process has exited."""
 
     def on_handshake(self, handshake: Handshake) -> None:
-        """Note what another member announces of itself."""
+        """Record what a peer announces about itself."""
 
     def on_excluded(self, reason: str, *, is_removed: bool) -> None:
         """Stop the node: it was removed, or has lost votes and acknowledged entries."""
@@ -79,14 +79,14 @@ class Link:
         """Connect to *node* at one of its *addresses*; *accept* checks its handshake."""
         self.node = node
         self.is_open = False
-        self.failed_count = 0  # tries to connect
-        self.failed_ask_count = 0  # those for requests
+        self.failed_count = 0  # failed connection attempts
+        self.failed_ask_count = 0  # failed attempts to open a request connection
         self.sent_count = 0  # messages
         self.lost_count = 0
         self._own, self._accept = own, accept
-        self._configured = self._addresses = addresses  # as configured, and with the next one first
-        self._current: HostPort | None = None  # the one connected to, or being tried
-        self._announced: HostPort | None = None  # by the member itself
+        self._configured = self._addresses = addresses  # _addresses has the next one to try first
+        self._current: HostPort | None = None  # the address in use or being tried
+        self._announced: HostPort | None = None  # the address that the member announced
         self._replicas, self._tls, self._queue_bytes_max = replicas, tls, queue_bytes_max
         self._loop = asyncio.get_running_loop()
         self._urgent: list[tuple[int, bytes]] = []
@@ -95,21 +95,21 @@ class Link:
         self._is_due = False
         self._epoch = 0
         self._writer: asyncio.Transport | None = None
-        self._logged: set[str] = set()  # since the last connection
+        self._logged: set[str] = set()  # errors logged since the last connection
         self._task = asyncio.create_task(self._stay_connected())
 
     def set_addresses(self, addresses: list[HostPort]) -> None:
-        """Use other addresses from now on; an open connection stays."""
+        """Use new addresses for future connections. An open connection is kept."""
         if addresses != self._configured:
             self._configured = self._addresses = addresses
-            # Not at once: the change may be from a handshake that is about to complete a
+            # Defer the reconnect: the change may come from a handshake that is about to complete a
             # connection.
             self._loop.call_soon(self._reconnect)
 
     def set_announced_address(self, address: str) -> bool:
         """Connect to the address that the member announces; return whether it has moved.
 
-        The old address may not answer for long.
+        Connecting to the old address could take a long time to fail.
         """
         host_port = parse_address(address)
         if host_port is None or host_port == self._announced:
@@ -119,18 +119,18 @@ class Link:
             return False
         if has_moved or not (self.is_open or host_port in self._addresses):
             self._addresses = [host_port, *(one for one in self._addresses if one != host_port)]
-            self._disconnect()  # from the process that was there before
+            self._disconnect()  # the connection is to the member's previous process
             self._reconnect()
         return has_moved
 
     def _reconnect(self) -> None:
-        """Cancel the current try or pause, and connect to the first address."""
+        """Cancel the current attempt or backoff, and connect to the first address."""
         if not (self.is_open or self._task.cancelling()):
             self._task.cancel()
             self._task = asyncio.create_task(self._stay_connected(self._task))
 
     async def close(self) -> None:
-        """Close the connection, after the data in its buffer."""
+        """Close the connection after flushing its buffer."""
         self._task.cancel()
         await asyncio.gather(self._task, return_exceptions=True)
 
@@ -161,9 +161,9 @@ class Link:
         self._is_due = False
         while (self._urgent or self._waiting) and self._writer is not None:
             if self._writer.is_closing():
-                return  # `_stay_connected` is about to handle its end
+                return  # `_stay_connected` is about to handle the close
             if self._writer.get_write_buffer_size() > unsent_bytes_max:
-                return  # resume_writing comes back here
+                return  # resume_writing calls this method again
             parts, self._urgent = self._urgent, []
             size = 0
             while self._waiting and size < limits.peer_frame_bytes:
@@ -173,7 +173,7 @@ class Link:
             self._writer.write(frame(self._epoch, join(parts)))
 
     async def _stay_connected(self, before: asyncio.Task[None] | None = None) -> None:
-        """Keep the connection open, once the task *before* this one has ended."""
+        """Wait for the previous task, *before*, then keep the connection open."""
         if before is not None:
             await asyncio.gather(before, return_exceptions=True)
         pause_s, is_missed = retry_s[0], False
@@ -186,7 +186,7 @@ class Link:
                 pause_s = retry_s[0]
                 self._replicas.on_connected(self.node)
                 await ended
-                logger.info("the connection to node %d has ended", self.node)
+                logger.info("disconnected from node %d", self.node)
             except (OwnRemovalError, LostStateError) as error:
                 self._log_once(str(error))
                 is_removed = isinstance(error, OwnRemovalError)
@@ -195,18 +195,18 @@ class Link:
                 self.failed_count += 1
                 if isinstance(error, ConnectionRefusedError) and not is_missed:
                     is_missed = True
-                    self._replicas.on_down(self.node)  # its process has ended
-                self._log_once(str(error) or "it does not answer")
+                    self._replicas.on_down(self.node)  # its process has exited
+                self._log_once(str(error) or "connection timed out")
                 self._addresses = [*self._addresses[1:], *self._addresses[:1]]
-            except Exception:  # the node needs the connection, whatever went wrong
-                logger.exception("the connection to node %d has failed", self.node)
+            except Exception:  # keep retrying, whatever went wrong
+                logger.exception("connection to node %d failed", self.node)
             finally:
                 self._disconnect()
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))
             pause_s = min(2 * pause_s, retry_s[1])
 
     async def _connect(self) -> asyncio.Future[None]:
-        """Connect, and return a future for the end of the connection."""
+        """Connect, and return a future that completes when the connection closes."""
         self._current = next(iter(self._addresses), None)
         caller, epoch = await self.call()
         self._writer, self._epoch, self.is_open = caller.writer, epoch, True
@@ -221,7 +221,7 @@ class Link:
         BadFrameError if it fails.
         """
         if not self._addresses:
-            raise ConnectionError("nobody has said where it is")
+            raise ConnectionError("no address is known")
         caller, answer = await call(
             *(own or self._own, self.node, self._addresses[0], self._accept, self._tls, self.pump),
             asks=asks,
@@ -237,7 +237,7 @@ class Link:
         self._waiting_bytes = 0
 
     def _log_once(self, reason: str) -> None:
-        """Log each reason once, not with every try."""
+        """Log each reason once, not on every attempt."""
         host_port = " at {}:{}".format(*self._current) if self._current else ""
         line = f"no connection to node {self.node}{host_port}: {reason}"
         if line not in self._logged and len(self._logged) < logged_reasons_max:

@@ -1,4 +1,4 @@
-"""Requests to one peer: one at a time, on a connection that messages don't share."""
+"""Sends requests to one peer, one at a time, on a connection separate from Raft messages."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from regatta.cluster.peer.link import Link
 
 
 class PeerRequests:
-    """Sends requests over a connection that is opened when it is needed."""
+    """Sends requests over a connection that is opened on demand."""
 
     def __init__(self, link: Link) -> None:
         self._link = link
@@ -29,7 +29,7 @@ class PeerRequests:
                 self.close()
                 raise ConnectionError(str(error)) from None
             except BaseException:
-                self.close()  # a late response must not answer the next request
+                self.close()  # a late response must not be matched to the next request
                 raise
 
     async def _connect(self) -> tuple[OutboundConnection, int]:
@@ -40,7 +40,7 @@ class PeerRequests:
             raise
 
     def close(self) -> None:
-        """End the connection, if there is one."""
+        """Close the connection, if it is open."""
         if self._caller is not None:
             self._caller.writer.abort()
             self._caller = None

@@ -1,7 +1,7 @@
-"""Begins a new run of a node every hour, as a restart would.
+"""Starts a new run of the node every hour, as a restart would.
 
-A virtual machine or a file system may be reset to an old snapshot. Other nodes notice that since
-the snapshot lacks the newest run. Without restarts there would be no new runs.
+A virtual machine or file system may be rolled back to an old snapshot. Peers detect that because
+the snapshot lacks the newest run. Without rotation, only restarts would create new runs.
 """
 
 import asyncio
@@ -17,11 +17,11 @@ from regatta.cluster.peer.transport import Transport
 
 logger = logging.getLogger("regatta.peer")
 
-run_s_max = 3600.0  # of a run
+run_s_max = 3600.0  # maximum duration of a run
 
 
 async def renew(own: Identity, runs: OwnRuns, peers: Transport) -> None:
-    """Begin a new run of the node *own* every hour, for ever."""
+    """Start a new run of node *own* every hour, until cancelled."""
     while True:
         await asyncio.sleep(run_s_max)
         boot_id = secrets.token_bytes(id_bytes)
@@ -29,14 +29,14 @@ async def renew(own: Identity, runs: OwnRuns, peers: Transport) -> None:
         try:
             await asyncio.to_thread(runs.begin, boot_id)
         except OSError as error:
-            logger.warning("can't note a new run of this node: %s", error.strerror)
+            logger.warning("cannot record a new run of this node: %s", error.strerror)
             continue
         own.boot_id, own.run, own.earlier_runs = boot_id, number, earlier
         await asyncio.gather(*[announce(peers, node) for node in peers.links])
 
 
 async def announce(peers: Transport, node: int) -> None:
-    """Announce the new run to another node; one that can't be reached gets it when it connects."""
+    """Announce the new run to a peer. An unreachable peer learns it when it reconnects."""
     with suppress(OSError, TimeoutError, RefusedError, BadFrameError):
         caller, _ = await peers.links[node].call(asks=True)
         caller.writer.abort()

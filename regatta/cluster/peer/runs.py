@@ -1,9 +1,9 @@
 """Numbers the runs of each node, to detect old copies of its directories.
 
-Each start of a node begins a run. The node stores it before it connects, and its peers store it
-before they accept messages. If a node lacks a run that a peer has stored, it uses an old copy of
-its directories, or another process has been started as this node since. Either lacks votes and
-acknowledged entries.
+Each start of a node begins a run. The node stores the run before it connects, and its peers store
+it before they accept messages. If a node lacks a run that a peer has stored, either it uses an old
+copy of its directories, or another process has since started with its node id. In both cases it may
+lack votes and acknowledged entries.
 """
 
 import asyncio
@@ -19,36 +19,38 @@ from regatta.cluster.peer.state_file import id_bytes, id_of, read, write
 from regatta.pb.peer_pb2 import HAS_FORGOTTEN, Handshake
 
 own_name, peers_name = "regatta.runs", "regatta.peer-runs"
-announced_runs_max = 64  # in a handshake: a peer may have missed so many
-runs_kept = 16  # of each node whose version doesn't number them
+announced_runs_max = 64  # per handshake, so a peer may miss this many runs
+runs_kept = 16  # per peer whose version does not number its runs
 own_remedy = (
-    "It tells these directories from an old copy of them. Put a new node in the place of this one "
-    "with `regatta members replace`; a node that is alone can do without the file."
+    "The file is needed to detect outdated copies of these directories. Replace this node with "
+    "`regatta members replace`. On a standalone node, delete the file."
 )
-remedy = "Bring it back from a copy of the directory: it tells other nodes from old copies of them."
+remedy = (
+    "Restore the file from a backup of the directory. The node needs it to detect peers that run "
+    "on outdated directories."
+)
 
 
 class Run(NamedTuple):
-    """A run of a node: its number, counted by the directories, and a random id."""
+    """A run of a node: a sequence number kept in its directories, and a random id."""
 
     number: int
     id: bytes
 
 
 class OwnRuns:
-    """The runs that this node's directories have had."""
+    """The runs recorded in this node's directories."""
 
     def __init__(self, directory: Path, anchor: Path) -> None:
-        """Read them from *directory*; *anchor* is a file there that is never replaced.
+        """Load the runs from *directory*. *anchor* is a file in it that is never replaced.
 
-        Raises StartError if they can't be read.
+        Raises StartError if the runs cannot be read.
         """
         self._path, self._anchor = directory / own_name, anchor
         lines = read(self._path, run_in, own_remedy)
-        self._runs = [line for line in lines if isinstance(line, Run)]  # the latest one first
+        self._runs = [line for line in lines if isinstance(line, Run)]  # newest first
         files = [line for line in lines if not isinstance(line, Run)]
-        # A copy of the directory has another file; so has a directory that was moved to another
-        # disk.
+        # The anchor is a different file if the directory was copied or moved to another disk.
         self.are_copied = bool(files) and not is_same_file(files[0], file_at(anchor))
 
     @property
@@ -58,7 +60,7 @@ class OwnRuns:
 
     @property
     def ids(self) -> bytes:
-        """The ids of the latest runs, the last one first."""
+        """The ids of the latest runs, newest first."""
         return b"".join(run.id for run in self._runs)
 
     def begin(self, run_id: bytes) -> None:
@@ -71,7 +73,7 @@ class OwnRuns:
 
 
 def run_in(words: list[bytes]) -> Run | tuple[int, int]:
-    """Return a run, or the inode and creation time of the anchor. Raises ValueError for others."""
+    """Parse a run, or the anchor's inode and creation time. Raises ValueError if invalid."""
     if words[0] == b"file":
         _, inode, birth = words
         return int(inode), int(birth)
@@ -97,16 +99,16 @@ class KnownRuns:
     """The newest run of each other node, stored in a file."""
 
     def __init__(self, directory: Path) -> None:
-        """Read the stored runs. Raises StartError if that fails."""
+        """Load the stored runs. Raises StartError on failure."""
         self._path = directory / peers_name
         self._writing = asyncio.Lock()
         self._stored = dict(read(self._path, peer_run_in, remedy))
         self._latest = self._stored.copy()
-        # Runs of nodes whose version doesn't number them; the last one is the current one.
+        # Runs of peers whose version does not number them; the current run is last.
         self._uncounted: dict[int, deque[bytes]] = {}
 
     def check(self, handshake: Handshake) -> None:
-        """Raise RefusedError if a later run is known than that of *handshake*."""
+        """Raise RefusedError if the run in *handshake* has been superseded."""
         node = handshake.node_id
         latest = self._latest.get(node)
         if handshake.run:
@@ -115,8 +117,8 @@ class KnownRuns:
             is_past = handshake.boot_id in list(self._uncounted.get(node, ()))[:-1]
         if is_past:
             raise RefusedError(
-                f"another process has begun as node {node} since, or the directories of this one "
-                "were brought back from a copy: they lack what the node has promised",
+                f"another process has since started as node {node}, or its directories were "
+                "restored from a backup: they may lack votes and acknowledged entries",
                 HAS_FORGOTTEN,
             )
 
@@ -130,7 +132,7 @@ class KnownRuns:
             return
         self._latest[node] = Run(handshake.run, handshake.boot_id)
         if self._stored.get(node) != self._latest[node]:
-            # A cancellation doesn't stop the thread, and two must not write at the same time.
+            # Cancellation does not stop the thread, and two threads must not write at once.
             await asyncio.shield(self._store())
 
     async def _store(self) -> None:
@@ -146,7 +148,7 @@ class KnownRuns:
 
 
 def peer_run_in(words: list[bytes]) -> tuple[int, Run]:
-    """Return a node and its newest run. Raises ValueError for anything else."""
+    """Parse a node id and its newest run. Raises ValueError for invalid input."""
     node, number, run_id = words
     return int(node), Run(int(number), id_of(run_id))
 
@@ -154,7 +156,7 @@ def peer_run_in(words: list[bytes]) -> tuple[int, Run]:
 def has_had(handshake: Handshake, run: Run) -> bool:
     """Return whether *run* is the current run of a node, or an earlier one.
 
-    Of runs that are too old for the handshake only the number is compared.
+    For a run that is too old to be listed in the handshake, only the number is compared.
     """
     back = handshake.run - run.number
     if back <= 0:

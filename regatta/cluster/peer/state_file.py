@@ -1,4 +1,4 @@
-"""Small durable files: lines with a checksum each, replaced as a whole."""
+"""Small durable state files with a checksum per line, replaced atomically."""
 
 import os
 from binascii import crc32
@@ -9,15 +9,15 @@ from typing import TypeVar
 from regatta.base.errors import StartError
 from regatta.base.files import open_own, sync_directory
 
-file_bytes_max = 64 * 1024  # hundreds of peers
-id_bytes = 16  # of directories and of runs
+file_bytes_max = 64 * 1024  # enough for hundreds of peers
+id_bytes = 16  # length of directory ids and run ids
 Parsed = TypeVar("Parsed")
 
 
 def read(path: Path, parse: Callable[[list[bytes]], Parsed], remedy: str) -> list[Parsed]:
-    """Return what *parse* makes of the words of each line; nothing if there is no such file.
+    """Return the result of *parse* for the words of each line; [] if the file does not exist.
 
-    Raises StartError if it can't be read, with the *remedy* if it was changed.
+    Raises StartError if the file cannot be read, with *remedy* if it is damaged.
     """
     if not os.path.lexists(path):
         return []
@@ -25,7 +25,7 @@ def read(path: Path, parse: Callable[[list[bytes]], Parsed], remedy: str) -> lis
         with open(path, "rb", opener=open_own) as file:
             return lines_in(file.read(file_bytes_max + 1), parse)
     except OSError as error:
-        raise StartError(f"can't read {path}: {error.strerror}") from None
+        raise StartError(f"cannot read {path}: {error.strerror}") from None
     except ValueError:
         raise StartError(f"{path} is damaged", remedy) from None
 
@@ -48,7 +48,7 @@ def line_of(words: Iterable[bytes]) -> bytes:
 
 
 def lines_in(content: bytes, parse: Callable[[list[bytes]], Parsed]) -> list[Parsed]:
-    """Return what *parse* makes of the words of each line. Raises ValueError for a damaged one."""
+    """Return the result of *parse* for each line's words. Raises ValueError if one is damaged."""
     if len(content) > file_bytes_max:
         raise ValueError("too long")
     return [parse(words_in(line)) for line in content.splitlines()]
@@ -58,13 +58,13 @@ def words_in(line: bytes) -> list[bytes]:
     """Return the words of a line. Raises ValueError if its checksum is wrong."""
     text, _, check = line.rpartition(b" ")
     if int(check, 16) != crc32(text):
-        raise ValueError("a wrong checksum")
+        raise ValueError("checksum mismatch")
     return text.split(b" ")
 
 
 def id_of(word: bytes) -> bytes:
-    """Return an id that was written in hexadecimal. Raises ValueError if it is none."""
+    """Parse a hexadecimal id. Raises ValueError if it is invalid."""
     found = bytes.fromhex(word.decode())
     if len(found) != id_bytes:
-        raise ValueError("no id")
+        raise ValueError("invalid id")
     return found

@@ -25,10 +25,10 @@ from regatta.raft import MalformedMessage, Message, MessageType, decode_message
 
 logger = logging.getLogger("regatta.peer")
 
-refusals_logged = 10, 60.0  # lines in so many seconds: anybody can cause them
-# Of each member by its id: one or more places, host and port, that are tried in turn.
+refusals_logged = 10, 60.0  # rate limit (lines, seconds), since anyone can trigger a rejection
+# Maps each member id to one or more (host, port) addresses, which are tried in turn.
 Addresses: TypeAlias = Mapping[int, Sequence[tuple[str, int]]]
-# A function for the TLS settings of the calling side, and the settings of the called one.
+# A factory for the client-side TLS context, and the server-side TLS context.
 PeerTls: TypeAlias = tuple[Callable[[], ssl.SSLContext], ssl.SSLContext]
 
 
@@ -47,7 +47,7 @@ class Transport:
         tls: PeerTls | None = None,
         queue_bytes_max: int = limits.peer_queue_bytes_max,
     ) -> None:
-        """Connect to the other members at *addresses*, and accept connections of *known* ones.
+        """Connect to the other members at *addresses*, and accept connections from *known* peers.
 
         At most *queue_bytes_max* are queued for one member.
         """
@@ -61,17 +61,14 @@ class Transport:
         self._inbound: dict[int, InboundConnection] = {}  # the newest connection of each peer
         self.refusals = PacedLog(logger, *refusals_logged)
         self._queue_bytes_max = queue_bytes_max
-        self._inbound_requests: dict[
-            int, InboundConnection
-        ] = {}  # the newest connection for requests of each peer
+        # The newest request connection of each peer.
+        self._inbound_requests: dict[int, InboundConnection] = {}
         self._requests: dict[int, PeerRequests] = {}
-        self._members_query: asyncio.Task[None] | None = None  # for newer members
-        self._warned_index = (
-            -1
-        )  # the index of this node's members at the last warning about newer ones
-        self._closing: set[asyncio.Task[None]] = set()  # of links to former members
+        self._members_query: asyncio.Task[None] | None = None  # fetches a newer member list
+        self._warned_index = -1  # own member list's index at the last warning about a newer list
+        self._closing: set[asyncio.Task[None]] = set()  # tasks closing links to former members
         self.links: dict[int, Link] = {}
-        self.closed_links: list[Link] = []  # to former members, for their counters
+        self.closed_links: list[Link] = []  # links to former members, kept for their counters
         self.set_addresses(addresses)
 
     def set_addresses(self, addresses: Addresses) -> None:
@@ -86,12 +83,12 @@ class Transport:
                 *(self.own, node, list(places), self.accept, self._replicas),
                 *(self._tls[0] if self._tls else None, self._queue_bytes_max),
             )
-            # Copied, since the thread for metrics may be iterating over it.
+            # Copy the dict, because the metrics thread may be iterating over it.
             self.links = {**self.links, node: link}
             self._requests[node] = PeerRequests(link)
 
     def _remove_link(self, node: int) -> None:
-        """Close the connections of a former member. When it connects again, it learns why."""
+        """Close a former member's connections. It learns the reason when it reconnects."""
         link = self.links[node]
         self.closed_links.append(link)
         self.links = {other: one for other, one in self.links.items() if other != node}
@@ -105,11 +102,11 @@ class Transport:
 
     @property
     def request_connection_count(self) -> int:
-        """Number of members with a connection for requests to this one."""
+        """Number of members with a request connection to this node."""
         return len(self._inbound_requests)
 
     async def listen(self, sockets: Sequence[socket.socket]) -> None:
-        """Accept connections of peers on *sockets*, which are bound."""
+        """Accept peer connections on the bound *sockets*."""
         loop = asyncio.get_running_loop()
         for bound in sockets:
             server = await loop.create_server(
@@ -121,7 +118,7 @@ class Transport:
             self._servers.append(server)
 
     async def close(self) -> None:
-        """End all connections."""
+        """Close all connections."""
         for server in self._servers:
             server.close()
         for connection in [*self._inbound.values(), *self._inbound_requests.values()]:
@@ -133,7 +130,7 @@ class Transport:
         await asyncio.gather(*[link.close() for link in self.links.values()], *self._closing)
 
     def send(self, group: int, message: Message) -> None:
-        """Send a message of *group* to the member it is for; it may be lost."""
+        """Send a message of *group* to its recipient. Delivery is not guaranteed."""
         link = self.links.get(message.to)
         if link is not None:
             link.send(group, message)
@@ -144,7 +141,7 @@ class Transport:
         Raises OSError or TimeoutError.
         """
         if node not in self._requests:
-            raise ConnectionError(f"node {node} is no other member")
+            raise ConnectionError(f"node {node} is not a peer")
         return await self._requests[node].ask(request, limits.copy_answer_s_max)
 
     async def answer(self, request: bytes) -> bytes:
@@ -152,7 +149,7 @@ class Transport:
         return await self._replicas.answer(request)
 
     def check(self, handshake: Handshake) -> None:
-        """Raise RefusedError if a peer must be refused."""
+        """Raise RefusedError if a peer must be rejected."""
         try:
             self._known.check(self.own, handshake)
         except RefusedError as error:
@@ -172,18 +169,18 @@ class Transport:
             and inbound.boot_id != handshake.boot_id
         ):
             raise RefusedError(
-                f"another process runs as node {handshake.node_id}: stop one of the two"
+                f"another process is running as node {handshake.node_id}: stop one of the two"
             )
 
     async def _fetch_members(self, index: int) -> None:
-        """Get the newest members from all other nodes: a caller has those as of *index*."""
+        """Ask all peers for their member lists, because some node has a list as of *index*."""
         await asyncio.gather(*map(self._fetch_members_from, self.links.values()))
         own_index = self.own.members_as_of
         if own_index < index and self.links and own_index != self._warned_index:
             self._warned_index = own_index
             logger.warning(
-                "%s knows newer members of the cluster, and nobody whom this node reaches does: if "
-                "that lasts, name it in --raft.initial-members, and start this node again",
+                "%s has a newer member list than any member that this node can reach: if this "
+                "persists, add it to --raft.initial-members and restart this node",
                 self._known.newer_caller,
             )
 
@@ -193,26 +190,26 @@ class Transport:
             caller.writer.abort()
 
     async def accept(self, handshake: Handshake) -> None:
-        """Check a peer, and store its run and directories.
+        """Check a peer, and store its run and directory id.
 
-        Raises RefusedError if it must be refused.
+        Raises RefusedError if the peer must be rejected.
         """
         self.check(handshake)
         if handshake.asks_permission:
-            raise RefusedError(f"node {handshake.node_id} does not take part yet")
+            raise RefusedError(f"node {handshake.node_id} has not joined the cluster yet")
         try:
             await self._known.runs.persist(handshake)
             await self._known.persist(handshake.node_id, handshake.directory_id)
         except OSError as error:
             raise RefusedError(
-                f"node {self.own.node_id} can't write down whom it has met: {error.strerror}"
+                f"node {self.own.node_id} cannot store the peer's identity: {error.strerror}"
             ) from None
         self._replicas.on_handshake(handshake)
 
     def handshake(
         self, caller: Handshake, epoch: int, refusal: RefusedError | None = None
     ) -> bytes:
-        """Return this node's handshake for a caller."""
+        """Return this node's response to the handshake *caller*."""
         members = None if refusal else self._known.newer_members(self.own, caller)
         has_begun = self._known.has_begun
         return self.own.handshake(
@@ -220,7 +217,7 @@ class Transport:
         )
 
     def add_inbound(self, connection: "InboundConnection", node: int) -> None:
-        """Use this connection of *node* from now on, and close the one before."""
+        """Use this connection from *node*, and close its previous one."""
         connections = self._inbound_requests if connection.asks else self._inbound
         before = connections.get(node)
         connections[node] = connection
@@ -233,24 +230,24 @@ class Transport:
             self._requests[node].close()
 
     def remove_inbound(self, connection: "InboundConnection", node: int) -> None:
-        """Note that a connection has ended."""
+        """Forget a closed connection."""
         connections = self._inbound_requests if connection.asks else self._inbound
         if connections.get(node) is connection:
             del connections[node]
 
     def receive(self, node: int, content: bytes) -> None:
-        """Deliver the messages in a frame of *node*."""
+        """Deliver the messages in a frame from *node*."""
         for group, data in split(content):
             try:
                 message = decode_message(data)
             except MalformedMessage:
                 self.dropped_count += 1
                 continue
-            # Any member may forward a request to transfer the leadership.
+            # Any member may forward a leadership transfer request.
             is_theirs = message.sender == node or message.type == MessageType.TRANSFER_LEADER
             if not is_theirs or message.to != self.own.node_id:
-                # A former leader forwards read requests of other nodes, which soon ask the new
-                # leader.
+                # A former leader may forward other nodes' read requests. That is not an error:
+                # those nodes soon ask the new leader.
                 self.dropped_count += message.type != MessageType.READ_INDEX
                 continue
             self.received_count += 1
@@ -258,35 +255,35 @@ class Transport:
 
 
 class InboundConnection(asyncio.Protocol):
-    """The called side of a connection: receives a handshake, then messages or requests."""
+    """The accepting side of a connection: receives a handshake, then messages or requests."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._epoch = secrets.randbits(63) + 1
         self._frames = Frames(self._epoch)
         self._writer: asyncio.Transport | None = None
-        self._node = 0  # the caller's id, once its handshake is accepted
-        self.boot_id = b""  # of the caller's run
+        self._node = 0  # the peer's id, once its handshake is accepted
+        self.boot_id = b""  # the peer's run id
         self.asks = False  # whether the connection is for requests, not messages
         self._peer_epoch = 0
         self._answering: asyncio.Task[None] | None = None
         self._deadline: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Wait for the handshake, but not for ever."""
+        """Start the handshake timeout."""
         self._writer = cast("asyncio.Transport", transport)  # uvloop has its own
         set_silence_timeout(self._writer)
         loop = asyncio.get_running_loop()
         self._deadline = loop.call_later(limits.peer_handshake_s_max, self.end)
 
     def data_received(self, data: bytes) -> None:
-        """Handle received frames; anything else ends the connection."""
+        """Handle received frames. Invalid data closes the connection."""
         try:
             for content in self._frames.feed(data):
                 if self._node and not self.asks:
                     self._transport.receive(self._node, content)
                 elif self._answering is not None and not self._answering.done():
-                    raise BadFrameError("it does not wait for the answer")
+                    raise BadFrameError("the peer sent a frame before the previous response")
                 elif self._node:
                     self._answering = asyncio.create_task(self._answer_request(content))
                 else:
@@ -295,7 +292,7 @@ class InboundConnection(asyncio.Protocol):
             self._refuse(str(error))
 
     async def _answer(self, handshake: Handshake) -> None:
-        """Answer a handshake with this node's own one, or with a refusal."""
+        """Respond to a handshake with this node's handshake or a rejection."""
         transport = self._transport
         try:
             if handshake.asks_permission:
@@ -308,7 +305,7 @@ class InboundConnection(asyncio.Protocol):
             self._refuse(str(error))
             return
         if self._writer is None:
-            return  # the caller has disconnected
+            return  # the peer has disconnected
         self._writer.write(frame(0, transport.handshake(handshake, self._epoch)))
         if handshake.asks_permission:
             self.end()
@@ -324,7 +321,7 @@ class InboundConnection(asyncio.Protocol):
         try:
             answer = await self._transport.answer(request)
         except Exception:
-            logger.exception("a question of node %d has no answer", self._node)
+            logger.exception("cannot handle a request from node %d", self._node)
             self.end()
             return
         if self._writer is not None:
@@ -332,8 +329,8 @@ class InboundConnection(asyncio.Protocol):
 
     def _refuse(self, reason: str) -> None:
         if self._writer is not None:
-            host, *_ = self._writer.get_extra_info("peername") or ("somebody",)
-            self._transport.refusals.warning("a call from %s is refused: %s", host, reason)
+            host, *_ = self._writer.get_extra_info("peername") or ("an unknown host",)
+            self._transport.refusals.warning("rejected a connection from %s: %s", host, reason)
         self.end()
 
     def end(self) -> None:
@@ -347,6 +344,6 @@ class InboundConnection(asyncio.Protocol):
         if self._deadline is not None:
             self._deadline.cancel()
         if self.asks and self._answering is not None:
-            self._answering.cancel()  # the caller is gone
+            self._answering.cancel()  # the peer has disconnected
         self._transport.dropped_count += self._frames.dropped_count
         self._transport.remove_inbound(self, self._node)

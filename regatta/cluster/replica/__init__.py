@@ -1,1 +1,1 @@
-"""Runs the replicas of a node: a write from its proposal through the log to its answer."""
+"""Runs a node's replicas: takes each write from proposal through the log to its response."""

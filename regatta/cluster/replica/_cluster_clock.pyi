@@ -2,20 +2,20 @@ from typing import final
 
 @final
 class ClusterClock:
-    """The time by which pairs expire, in milliseconds since 1970. ClusterTime sets it."""
+    """The clock that keys expire by, in milliseconds since 1970. ClusterTime sets it."""
 
     offset_ms: int
-    """What the time is ahead of `steady_ms`."""
+    """Cluster time minus `steady_ms`."""
     is_set: bool
-    """Whether this node knows the time."""
+    """Whether this node knows the cluster time."""
     is_open: bool
-    """Whether all nodes understand deadlines, so that native handlers may accept them."""
+    """Whether all nodes support key expiry, so that native handlers may accept TTLs."""
     @property
     def time_ms(self) -> int:
-        """The time."""
+        """The cluster time."""
     @property
     def steady_ms(self) -> int:
-        """The time since the machine was started, which nobody sets."""
+        """The monotonic clock: time since the machine booted."""
     @property
     def machine_ms(self) -> int:
-        """The machine's clock, which may be wrong, and may jump."""
+        """The machine's wall clock, which may be wrong and may jump."""

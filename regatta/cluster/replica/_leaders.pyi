@@ -4,36 +4,36 @@ from typing_extensions import Buffer, disjoint_base
 
 @disjoint_base
 class Leaders:
-    """Term, leader and age of every group. The thread that sets them also reads natively."""
+    """Term, leader and data age of every group. Updates and native reads use the same thread."""
 
     def set(self, group: int, term: int, node: int, may_lag: bool = False) -> bool:
-        """Set term and leader of *group*, which is not 0; *node* is 0 if no leader is known.
+        """Set the term and leader of *group* (nonzero). *node* is 0 if no leader is known.
 
-        *may_lag* says that this node may lack acknowledged writes. Returns whether anything of this
-        is new.
+        *may_lag* means that this node may lack acknowledged writes. Return whether anything
+        changed.
         """
     def note_current(self, group: int, time_ns: int) -> None:
-        """Note that all writes acknowledged at *time_ns*, on CLOCK_BOOTTIME, are applied here."""
+        """Record that all writes acknowledged at *time_ns* (CLOCK_BOOTTIME) are applied here."""
     def is_current(self, group: int, since_ns: int) -> bool:
-        """Return whether this node has applied all writes acknowledged at *since_ns*, likewise."""
+        """Return whether all writes acknowledged at *since_ns* (CLOCK_BOOTTIME) are applied."""
     def confirmed_ns(self, group: int) -> int:
         """Return the latest time that was passed to `note_current`, 0 if there is none."""
     @property
     def age_ns_max(self) -> int:
-        """The maximum age of the data of native answers, 0 for no limit."""
+        """The maximum age of the data that native handlers return; 0 for no limit."""
     def bound_age(self, seconds: float) -> None:
-        """Limit the age of the data for handlers that are made from now on."""
+        """Set the maximum data age for handlers created from now on."""
     def get(self, group: int) -> tuple[int, int]:
-        """Return (term, leader) of a group, zeroes if nothing is known of it."""
+        """Return a group's (term, leader), or zeroes for an unknown group."""
     def share(self, memory: Buffer) -> None:
         """Copy everything to *memory*, for SharedLeaders, now and after each change.
 
-        *memory* is of unsigned 64-bit numbers, all zeroes so far. Groups that it has no room for
-        are left out.
+        *memory* must be a zeroed buffer of unsigned 64-bit integers. Groups that do not fit are
+        omitted.
         """
 
 @final
 class SharedLeaders(Leaders):
-    """What another process shares by Leaders.share(), for one thread."""
+    """Read-only, single-threaded view of what another process publishes with Leaders.share()."""
 
     def __new__(cls, memory: Buffer) -> Self: ...

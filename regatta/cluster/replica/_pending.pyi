@@ -9,11 +9,11 @@ from regatta.base.errors import RegattaError
 from regatta.raft import Entry
 
 class Deadline(IntEnum):
-    """The result of a check of a write's deadline."""
+    """The result of checking a write's deadline."""
 
-    SETTLED = 0  # its deadline is checked elsewhere
-    WAITS = 1  # it is yet to come
-    OVER = 2  # its caller has gone, or was answered now
+    SETTLED = 0  # the deadline is checked elsewhere
+    WAITS = 1  # the deadline has not passed
+    OVER = 2  # the caller is gone, or was just sent a timeout
 
 class Taken(IntEnum):
     """Whether a command was accepted."""
@@ -24,16 +24,16 @@ class Taken(IntEnum):
 
 @final
 class Backlog:
-    """The writes that are not answered yet: their number, the bytes of their commands, their work.
+    """The count, command bytes and estimated work of the writes that await a response.
 
-    A node has one for all of its groups, and each group has one.
+    A node has one backlog for all its groups, and each group has its own.
     """
 
-    is_open: bool  # takes more
+    is_open: bool  # accepts new writes
     count: int
     bytes: int
     work_us: int
-    # Takes space on the disk: called with bytes, number of commands and whether they add data.
+    # Reserves disk space. Called with the bytes, the command count, and whether they add data.
     reserve_room: Callable[[int, int, bool], bool]
     def take(
         self,
@@ -44,19 +44,19 @@ class Backlog:
         count: int = 1,
         in_advance: bool = False,
     ) -> Taken:
-        """Add *count* commands, if there is room, also to *share*, the backlog of their group.
+        """Add *count* commands to this backlog and to *share*, their group's, if they fit.
 
-        A group may have as much as all of them together leave free. *in_advance* takes space on the
-        disk for some small commands at once.
+        A group may use as much as all groups together leave free. With *in_advance*, disk space is
+        reserved for a batch of small commands at once.
         """
     def add(self, count: int, command_bytes: int, work_us: int) -> int:
-        """Add commands, or with negative numbers remove them."""
+        """Add commands, or remove them if the numbers are negative."""
 
 @disjoint_base
 class PendingWrite:
     """A proposed command; subclasses pass its result on to the caller.
 
-    *command* is an encoded Command, and *work_us* how long the data thread may need for it.
+    *command* is an encoded Command. *work_us* estimates the data thread's time to apply it.
     """
 
     def __init__(self, command: bytes, work_us: int) -> None: ...
@@ -66,43 +66,43 @@ class PendingWrite:
     def work_us(self) -> int: ...
     @property
     def index(self) -> int:
-        """The index of its log entry, 0 before it has one."""
+        """The index of its log entry; 0 until it is appended."""
     @property
     def term(self) -> int:
-        """The term of its log entry, 0 before it has one."""
+        """The term of its log entry; 0 until it is appended."""
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
-        """Pass on the result: an encoded CommandResult, or the text of an error."""
+        """Deliver the result: an encoded CommandResult, or an error message."""
     def fail(self, error: RegattaError) -> int:
-        """Pass on that it was not applied, or that this is unknown."""
+        """Report that the write was not applied, or that its outcome is unknown."""
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
-        """Answer if the deadline was before *time_ns*, on the clock of clock.monotonic_ns().
+        """Time out the write if its deadline was before *time_ns*, a clock.monotonic_ns() time.
 
-        *is_dropped* says that a late write is never applied.
+        *is_dropped* means that a write that times out will never be applied.
         """
 
 def assign_indexes(writes: list[PendingWrite], first_index: int, term: int) -> None:
-    """Set the indexes and the term of *writes*, the log entries from *first_index* on."""
+    """Assign *term* and consecutive log indexes to *writes*, starting at *first_index*."""
 
 def complete(
     pending: deque[PendingWrite] | tuple[()],
     entries: list[Entry],
     results: list[tuple[int, bool, bytes]],
 ) -> tuple[int, int, int]:
-    """Remove the writes that *entries* decide from *pending*, and answer them.
+    """Remove the writes that *entries* decide from *pending*, and complete them.
 
-    Each entry has a result. A write is answered with it if the entry has its index and its term;
-    an entry of another term has replaced it. Returns how many were taken out, the bytes of their
-    commands and their work.
+    Each entry has a result. A write gets that result if its index and term match the entry's. If
+    the term differs, the write was overwritten. Return the count, command bytes and work of the
+    removed writes.
     """
 
 def take_unwanted(proposed: list[PendingWrite], time_ns: int) -> list[PendingWrite]:
-    """Remove and return the writes whose callers have gone at *time_ns*."""
+    """Remove and return the writes whose callers are gone at *time_ns*."""
 
 def take_late(writes: list[PendingWrite], time_ns: int) -> list[PendingWrite]:
-    """Do likewise with writes that may be in some log."""
+    """Like `take_unwanted`, but for writes that may already be in a log."""
 
 def check_deadlines(writes: Iterable[PendingWrite], time_ns: int) -> int:
-    """Answer those whose deadline was before *time_ns*; return how many still have one to come."""
+    """Time out the writes whose deadline was before *time_ns*. Return how many deadlines remain."""
 
 # Writes that are forwarded to another node.
 
@@ -113,31 +113,31 @@ def forward(
     term: int,
     forwarded: dict[int, PendingWrite],
 ) -> list[Entry]:
-    """Return entries for the leader of *term*; their commands name this *run* of the node.
+    """Return entries for the leader of *term*. Their commands carry *run*, this node's run id.
 
-    *forwarded* gets each write by its number, the first one by *first*. An entry's index is its
-    work.
+    The writes are added to *forwarded*, numbered from *first*. Each entry's index field carries
+    the write's estimated work.
     """
 
 def forward_again(forwarded: dict[int, PendingWrite], run: bytes, term: int) -> list[Entry]:
-    """Return the entries for the leader of *term* once more, oldest first.
+    """Return the entries already forwarded to the leader of *term*, oldest first.
 
-    Those for an earlier leader may be in the log already.
+    Entries forwarded to an earlier leader are omitted, because they may already be in the log.
     """
 
 def take_new(entries: list[Entry], taken: dict[bytes, int]) -> list[Entry]:
-    """Return the *entries* that were not received before; *taken* has each run's last number."""
+    """Return the *entries* not received before. *taken* holds each run's last write number."""
 
 def take_back(
     forwarded: dict[int, PendingWrite], run: bytes, entries: list[Entry]
 ) -> list[PendingWrite]:
-    """Remove the writes of *entries*, which no log has, from *forwarded*, and return them."""
+    """Remove and return the *forwarded* writes of *entries*, which are in no log."""
 
 def take_lost(forwarded: dict[int, PendingWrite], term: int) -> list[PendingWrite]:
-    """Remove the writes for leaders before *term* from *forwarded*, and return them."""
+    """Remove and return the writes that were *forwarded* to leaders of terms before *term*."""
 
 def take_late_forwarded(forwarded: dict[int, PendingWrite], time_ns: int) -> list[PendingWrite]:
-    """Answer those whose deadline was before *time_ns*; remove and return the answered ones."""
+    """Time out the writes whose deadline was before *time_ns*; remove and return them."""
 
 def complete_forwarded(
     forwarded: dict[int, PendingWrite],
@@ -145,4 +145,4 @@ def complete_forwarded(
     entries: list[Entry],
     results: list[tuple[int, bool, bytes]],
 ) -> list[PendingWrite]:
-    """Answer the writes of *forwarded* whose *entries* were applied; remove and return them."""
+    """Complete the *forwarded* writes whose *entries* were applied; remove and return them."""

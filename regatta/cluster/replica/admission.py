@@ -1,4 +1,4 @@
-"""Accepts or refuses writes, by the number of pending ones and the space on the disk."""
+"""Admission control for writes, based on the write backlog and free disk space."""
 
 import logging
 
@@ -9,32 +9,32 @@ from regatta.storage.disk_reserve import DiskReserve
 
 logger = logging.getLogger("regatta.engine")
 
-no_room_at_all = "the disk is full, even for deletes: try again in a moment, or make room on it"
+no_room_at_all = "the disk is full, even for deletes: try again in a moment, or free disk space"
 no_room = (
-    "the disk is nearly full: delete pairs or make room on it; "
-    "writes are taken again as soon as there is room"
+    "the disk is nearly full: delete keys or free disk space; "
+    "writes resume as soon as there is space"
 )
-# With less space than the first a node leads no group; with more than the second it may again.
+# A node stops leading below full_bytes of free space, and may lead again from roomy_bytes.
 full_bytes, roomy_bytes = 16 * limits.MIB, 32 * limits.MIB
 
 
 class WriteAdmission:
-    """Accepts writes while there is room for them, and logs when there is none."""
+    """Accepts writes while there is space for them, and logs when space runs out."""
 
     def __init__(self, backlog: Backlog, room: DiskReserve) -> None:
         self.room = room
-        self._backlog = backlog  # of the node
+        self._backlog = backlog  # the node's backlog
         backlog.reserve_room = self._reserve_room
-        self.is_short = False  # of space, as last logged
-        self.is_full = False  # so that other nodes should lead; as of the last check
+        self.is_short = False  # short of space, as last logged
+        self.is_full = False  # at the last check; if so, other nodes should lead
 
     def take(
         self, share: Backlog, command_bytes: int, work_us: int, count: int = 1, *, adds_data: bool
     ) -> None:
-        """Take *count* commands into the backlog of their group, *share*, and that of the node.
+        """Add *count* commands to the node's backlog and to *share*, their group's backlog.
 
         Raises Unavailable when too many writes are pending, and ResourceExhausted when the disk is
-        full: a little earlier for a command that *adds_data*, so that deletes still work.
+        full. Commands with *adds_data* are rejected a little earlier, so that deletes still work.
         """
         taken = self._backlog.take(share, command_bytes, work_us, adds_data, count)
         if taken == Taken.NO_ROOM and adds_data and self._has_room_again(command_bytes, count):
@@ -45,7 +45,7 @@ class WriteAdmission:
             raise ResourceExhausted(no_room if adds_data else no_room_at_all)
 
     def take_own(self, share: Backlog, command_bytes: int) -> None:
-        """Take a command of the node itself, which adds no data, beyond the limit for clients.
+        """Admit an internal command, which adds no data, regardless of the backlog limit.
 
         Raises ResourceExhausted when the disk is full.
         """
@@ -59,22 +59,22 @@ class WriteAdmission:
         try:
             self.room.measure(self._backlog.bytes, self._backlog.count)
         except (OSError, ResourceExhausted, StartError) as error:
-            logger.debug("can't tell how much room there is: %s", error)
+            logger.debug("cannot measure free disk space: %s", error)
             return  # an error must not stop the caller's timer
         spaces = (self.room.log, self.room.data)
         least_bytes = roomy_bytes if self.is_full else full_bytes
         full = [space.path for space in spaces if space.room_bytes < least_bytes]
         if full and not self.is_full:
             logger.warning(
-                "the disk is full, or nearly, for %s: others are to lead until there is room; "
-                "delete pairs, or make room on the disk",
+                "the disk is full or nearly full for %s: transferring leadership until there is "
+                "space; delete keys or free disk space",
                 " and ".join(full),
             )
         elif self.is_full and not full:
-            logger.warning("there is room on the disk: this node may lead tables again")
+            logger.warning("disk space is available: this node can lead tables again")
         self.is_full = bool(full)
         if self.is_short and self.can_grow and not full:
-            self._take_writes_again()  # there may be no writes that would find out
+            self._take_writes_again()  # do not wait for a write to discover the free space
 
     @property
     def can_grow(self) -> bool:
@@ -82,7 +82,7 @@ class WriteAdmission:
         return min(self.room.log.free_bytes, self.room.data.free_bytes) >= full_bytes
 
     def _reserve_room(self, command_bytes: int, command_count: int, adds_data: bool) -> bool:
-        """Take space on the disk for *command_count* commands, if there is enough."""
+        """Reserve disk space for *command_count* commands. Return whether there was enough."""
         if adds_data and self.is_short:
             return False  # `take` checks whether there is space again
         backlog = self._backlog
@@ -100,12 +100,12 @@ class WriteAdmission:
             self.is_short = True
             spaces = (self.room.log, self.room.data)
             logger.warning(
-                "too little room for %s: only deletes are taken until there is more; "
-                "delete pairs, or make room on the disk",
+                "low disk space for %s: only deletes are accepted until there is more; "
+                "delete keys or free disk space",
                 " and ".join(space.path for space in spaces if space.short),
             )
         return False
 
     def _take_writes_again(self) -> None:
         self.is_short = False
-        logger.warning("there is room on the disk: writes that add data are taken again")
+        logger.warning("disk space is available: accepting all writes again")

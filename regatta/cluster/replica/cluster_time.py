@@ -1,22 +1,22 @@
-"""Keeps one time on all nodes of a cluster, whatever their machines' clocks say.
+"""Keeps a common time on all nodes of a cluster, regardless of their wall clocks.
 
-It begins with the clock of the machine that leads the catalogue, and goes on by clocks that count
-from a machine's start, which nobody sets. Each node tells the others its time. They follow the one
-that leads the catalogue; who doesn't know the time yet follows anybody.
+Cluster time starts from the wall clock of the catalogue's leader and advances by monotonic clocks.
+Each node sends its time to the others. Nodes follow the catalogue's leader; a node that does not
+know the time yet follows any node.
 """
 
 from collections.abc import Collection
 from typing import Protocol
 
-rate_max = 0.001  # of the differences in speed of steady clocks, and of what the leader adds
-differs_ms_max = 10_000  # from a machine's clock: if it is more, one of the two is wrong
-late_ms_max = 1000  # a message that was longer on its way tells nothing
-doubt_ms_max = 10_000  # for so long a node takes messages for late, rather than its time for wrong
-first_messages = 3  # one alone may have been late
+rate_max = 0.001  # limit on monotonic clock drift, and on the leader's slew rate
+differs_ms_max = 10_000  # a larger difference from the wall clock means that one of them is wrong
+late_ms_max = 1000  # a message delayed for longer is ignored
+doubt_ms_max = 10_000  # how long a node assumes delayed messages before it corrects its own time
+first_messages = 3  # needed to set the clock, since a single message may be delayed
 
 
 class Clock(Protocol):
-    """What ClusterClock is; see there."""
+    """The interface of ClusterClock."""
 
     offset_ms: int
     is_set: bool
@@ -27,45 +27,45 @@ class Clock(Protocol):
 
     @property
     def steady_ms(self) -> int:
-        """The time since the machine was started."""
+        """The monotonic clock: time since the machine booted."""
 
     @property
     def machine_ms(self) -> int:
-        """The machine's clock."""
+        """The machine's wall clock."""
 
 
 class ClusterTime:
-    """Sets the clock of a node."""
+    """Keeps a node's ClusterClock synchronized."""
 
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
         self._offset_ms = 0.0
-        self._set_ms = 0  # when it was set, by the steady clock, as is the next one
-        self._doubted_ms: int | None = None  # since when messages have contradicted this node
-        self._heard_count = 0  # messages before this node knew the time
+        self._set_ms = 0  # monotonic time of the last adjustment
+        self._doubted_ms: int | None = None  # monotonic time since which the leader has disagreed
+        self._heard_count = 0  # messages received before the clock was set
         self._heard: set[int] = set()  # nodes that have sent messages since the start
 
     @property
     def is_sure(self) -> bool:
-        """Whether this node knows the time, and no other one contradicts it."""
+        """Whether this node knows the time and the leader's messages agree with it."""
         return self.clock.is_set and self._doubted_ms is None
 
     @property
     def ahead_ms(self) -> int:
-        """By how much the time is ahead of the machine's clock; negative if it is behind."""
+        """How far cluster time is ahead of the wall clock; negative if it is behind."""
         return self.clock.time_ms - self.clock.machine_ms
 
     def go_on(self, offset_ms: int, noted_ms: int) -> None:
-        """Go on as before a restart of this process, with the offset that the clock had.
+        """Resume after a process restart, with the clock's saved offset.
 
-        *noted_ms* is the steady clock's time then: since then it may have run too fast or slowly.
+        *noted_ms* is the monotonic time at which it was saved. The clock may have drifted since.
         """
         self._offset_ms, self._set_ms = offset_ms, noted_ms
         self._approach(rate_max)
         self.clock.is_set = True
 
     def lead(self) -> None:
-        """Go on by this machine's clocks; to be called regularly where no node is followed."""
+        """Advance by this machine's clocks. Call it regularly while following no other node."""
         self._doubted_ms = None
         if not self.clock.is_set:
             self._set(self.clock.machine_ms - self.clock.steady_ms)
@@ -74,9 +74,9 @@ class ClusterTime:
             self._approach(rate_max / 2)
 
     def _approach(self, rate: float) -> None:
-        """Go towards the machine's clock, unless that is wrong.
+        """Slew towards the wall clock, unless the wall clock appears to be wrong.
 
-        *rate* limits how fast that is. Small differences would add up, until no pair expires.
+        *rate* limits the slew. Without it, drift would accumulate until key expiry is suspended.
         """
         step_ms = (self.clock.steady_ms - self._set_ms) * rate
         missing_ms = self.clock.machine_ms - self.clock.steady_ms - self._offset_ms
@@ -84,8 +84,8 @@ class ClusterTime:
         self._set(self._offset_ms + (0 if is_wrong else max(-step_ms, min(missing_ms, step_ms))))
 
     def tell(self, others: Collection[int], *, leads: bool) -> int:
-        """Return the time to tell the *others*, 0 for none; *leads* says that they follow it."""
-        # A new leader may only begin with its machine's clock if a majority knows no time.
+        """Return the time to send to *others*, or 0. *leads* means that they follow this node."""
+        # A new leader may start from its wall clock only if a majority does not know the time.
         if leads and (
             self.clock.is_set or 2 * len(self._heard.intersection(others)) >= len(others)
         ):
@@ -93,7 +93,7 @@ class ClusterTime:
         return self.clock.time_ms if self.clock.is_set else 0
 
     def hear(self, node: int, time_ms: int, *, leads: bool) -> None:
-        """Take the time that another node has told; *leads* says that this one follows it."""
+        """Handle the time sent by *node*. *leads* means that this node follows it."""
         self._heard.add(node)
         if not time_ms:
             return
@@ -106,8 +106,8 @@ class ClusterTime:
             self._follow(told_ms)
 
     def _follow(self, told_ms: int) -> None:
-        # Messages take time, so that the latest of the times that they tell is the best one. But
-        # this node's clock may be faster than the leader's.
+        # Messages are delayed, so the latest time received is the best estimate. But allow for
+        # this node's clock running faster than the leader's.
         now_ms = self.clock.steady_ms
         least_ms = self._offset_ms - (now_ms - self._set_ms) * rate_max
         if told_ms < least_ms - late_ms_max:

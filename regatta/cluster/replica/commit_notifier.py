@@ -1,8 +1,8 @@
 # cython: annotation_typing=False, boundscheck=True, wraparound=True
-"""Sends followers the commit index, mostly together with the next entries.
+"""Sends the commit index to followers, piggybacked on the next entries where possible.
 
-A message of its own would cost each node as much as the entries do: without it, a single write
-takes half as long.
+A separate message costs each node as much as the entries do. Omitting it halves the latency of a
+single write.
 """
 
 from collections.abc import Callable, Mapping
@@ -16,8 +16,8 @@ APP = int(MessageType.APP)
 class CommitNotifier:
     """Sends messages, but delays those that contain only a commit index.
 
-    The next entries of the group contain it, too. It is sent at once if a forwarded write waits for
-    it.
+    The group's next append carries the commit index anyway. The message is sent at once if a
+    forwarded write is waiting for it.
     """
 
     def __init__(
@@ -31,9 +31,8 @@ class CommitNotifier:
         held = self.held.pop((group, message.to), None) if self.held else None
         if message.type != APP:
             if held is not None:
-                self._send(
-                    group, held
-                )  # the next message may need it, as the answer to a read does
+                # The next message may depend on it, as a read index response does.
+                self._send(group, held)
         elif not message.entries and not self._is_awaited(group, message):
             self.held[group, message.to] = message
             return

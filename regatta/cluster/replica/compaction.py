@@ -1,4 +1,4 @@
-"""Removes old entries from logs once there are enough newer ones, and their effects are durable."""
+"""Compacts logs: removes old entries once their effects are durable and enough newer ones exist."""
 
 import logging
 from collections import deque
@@ -16,11 +16,11 @@ logger = logging.getLogger("regatta.engine")
 
 @dataclass(slots=True)
 class Compaction:
-    """Entries that are to leave a log."""
+    """A pending compaction of one log."""
 
     ticket: int  # number of applied items that must be durable first
     replica: Replica
-    target: int  # up to this index
+    target: int  # last index to remove
     is_last: bool = False  # the group was deleted: remove its whole log
 
 
@@ -43,7 +43,7 @@ class Compactor:
         self.is_busy = False  # compactions are pending
 
     def note(self, replica: Replica, size: int) -> None:
-        """Note that *replica* has applied *size* more bytes, and compact logs that are too long."""
+        """Record that *replica* has applied *size* more bytes; compact logs that are too long."""
         if replica.is_deleted:
             return  # late results: the group must not be added again
         for old, target in self._retention.note(replica, size):
@@ -66,7 +66,7 @@ class Compactor:
         self._checkpoints.ask()
 
     def take_durable(self, slice_max: int) -> bool:
-        """Carry out up to *slice_max* compactions that are ready; return whether there are more."""
+        """Run up to *slice_max* compactions that are ready. Return whether more are ready."""
         while self._compacting and self._compacting[0].ticket <= self._checkpoints.durable:
             if not slice_max:
                 return True
@@ -78,16 +78,16 @@ class Compactor:
         return False
 
     def _carry_out(self, done: Compaction) -> None:
-        """Remove some of the entries; the others follow after other groups had their turn."""
+        """Remove one batch of entries, and requeue the compaction if any remain."""
         replica, target = done.replica, done.target
         if not done.is_last:
-            # The core may read entries until it is told that they are applied.
+            # The core may read entries until it learns that they are applied.
             target = min(target, replica.core.applied)
         try:
             compacted = replica.log.compact(target)
         except (StartError, DamagedLog) as error:
-            # These entries aren't needed any more, so the damage does no harm.
-            logger.warning("entries of group %d stay in the log for now: %s", replica.id, error)
+            # These entries are no longer needed, so the damage is harmless.
+            logger.warning("cannot compact the log of group %d for now: %s", replica.id, error)
             compacted = target
         else:
             self._machines.drop_outcomes(replica.id, compacted)

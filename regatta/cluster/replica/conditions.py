@@ -1,4 +1,4 @@
-"""The conditions that nodes report of themselves, and which nodes can lead by these."""
+"""Tracks the condition that each node reports, to decide which nodes can lead."""
 
 from collections.abc import Callable, Iterable
 
@@ -8,30 +8,30 @@ from regatta.base.printable import listed
 from regatta.pb.peer_pb2 import Condition
 from regatta.raft import Message
 
-silent_elections_max = 5  # a node may be silent for so many, and still count as serving
+silent_elections_max = 5  # election timeouts for which a silent node still counts as serving
 
 
 class Conditions:
     """The last condition that each node has reported. Nodes of older versions report none."""
 
     def __init__(self, node: int, is_reachable: Callable[..., bool]) -> None:
-        """*is_reachable* returns whether a message of another node has arrived lately.
+        """*is_reachable* returns whether a message from a peer has arrived recently.
 
-        It may be called with a number of elections to wait for.
+        Its optional argument `elections` says how many election timeouts count as recent.
         """
         self.own = Condition()
-        self.is_drained = False  # this node, by an operator
+        self.is_drained = False  # an operator has drained this node
         self._node, self._is_reachable = node, is_reachable
         self._reported: dict[int, Condition] = {}
-        self._copied: dict[int, tuple[int, int]] = {}  # copied and total bytes that they reported
+        self._copied: dict[int, tuple[int, int]] = {}  # reported snapshot bytes: received, total
 
     def set_nodes(self, nodes: Iterable[int]) -> None:
-        """Keep the conditions of these other nodes, and of no others."""
+        """Track the conditions of exactly these peers."""
         self._reported = {node: self._reported.get(node, Condition()) for node in nodes}
         self._copied = {node: self._copied.get(node, (0, 0)) for node in nodes}
 
     def update(self, message: Message) -> int:
-        """Store the condition that another node reports; return the time that it tells, or 0."""
+        """Store a peer's reported condition. Return the cluster time that it sent, or 0."""
         node = message.sender
         if node not in self._reported:
             return 0
@@ -43,35 +43,35 @@ class Conditions:
         return self._reported[node].time_ms
 
     def copied_bytes(self, node: int) -> tuple[int, int]:
-        """Return the copied bytes and the total bytes of the tables that a node is copying."""
+        """Return the received and total bytes of the snapshots that a node is receiving."""
         return self._copied.get(node, (0, 0))
 
     @property
     def made_up_ms(self) -> dict[int, int]:
-        """Up to when each other node has made up for outages of the tables that it leads."""
+        """For each peer, the time up to which it has extended TTLs for outages of its tables."""
         return {node: said.made_up_ms for node, said in self._reported.items()}
 
     def is_reachable(self, node: int) -> bool:
-        """Return whether messages arrive in both directions between this node and another one."""
+        """Return whether messages arrive in both directions between this node and *node*."""
         return self._is_reachable(node) and self._node not in self._reported[node].unheard
 
     def obstacle(self, node: int) -> str:
-        """Return why a node must not lead now, in a few words; empty if it may."""
+        """Return a short reason why a node must not lead now, or "" if it may."""
         if node == self._node:
             return self.own.trouble
         if not self._is_reachable(node):
-            return "it is gone"
+            return "it is unreachable"
         said = self._reported[node]
         deaf_to = [one for one in said.unheard if self._calls(one)]
         if deaf_to:
             callers = f"nodes {listed(deaf_to)}" if len(deaf_to) > 1 else f"node {deaf_to[0]}"
-            return f"{callers} can't call it"
+            return f"{callers} cannot connect to it"
         return said.trouble
 
     def serves(self, node: int) -> bool:
         """Return whether another node has reported that it serves clients.
 
-        A node that is silent for a moment still counts: its calls would be cut off.
+        A briefly silent node still counts, because removing it would cut off its requests.
         """
         return (
             self._is_reachable(node, elections=silent_elections_max) and self._reported[node].serves
@@ -79,15 +79,15 @@ class Conditions:
 
     @property
     def is_released(self) -> bool:
-        """Whether another node asks this one to stop serving clients, so that it can leave."""
+        """Whether a peer has asked this node to stop serving clients so that it can be removed."""
         return any(self._node in said.releases for said in self._reported.values())
 
     def _calls(self, node: int) -> bool:
-        """Return whether a node sends messages to others: one that can't write is silent."""
+        """Return whether a node is expected to send messages. One that cannot write is silent."""
         if node == self._node:
             return not self.own.trouble
         return self._is_reachable(node) and not self._reported[node].trouble
 
     def is_behind(self, node: int, group: int) -> bool:
-        """Return whether a node has reported that it can't lead a group yet."""
+        """Return whether a node has reported that it cannot lead a group yet."""
         return group in (self.own if node == self._node else self._reported[node]).behind

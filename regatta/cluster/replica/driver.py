@@ -1,5 +1,5 @@
 # cython: annotation_typing=False, boundscheck=True, wraparound=True
-"""Runs the replicas of a node on its event loop, over its storage threads."""
+"""Runs a node's replicas on the event loop, backed by the storage threads."""
 
 import asyncio
 import logging
@@ -32,12 +32,12 @@ from regatta.storage.threads import StorageThreads
 logger = logging.getLogger("regatta.engine")
 
 deadline_interval_s = 0.1  # between checks of the deadlines of pending writes
-check_interval_s = 0.01  # between checks of the storage, while it works
+check_interval_s = 0.01  # between storage checks while storage is active
 commit_notice_delay_s = 0.005  # until a commit index is sent, if no more entries follow
-stuck = "its disk does not answer"
-room_check_s = 1.0  # between checks of the space on the disk, in a cluster
+stuck = "its disk is not responding"
+room_check_s = 1.0  # between disk space checks in a cluster
 recovery_poll_ms = 200  # a stuck storage thread sends no wake-up
-# What keeps followers from electing another leader.
+# Message types that keep followers from electing another leader.
 LEADING = frozenset((int(MessageType.HEARTBEAT), int(MessageType.APP)))
 
 
@@ -50,7 +50,7 @@ class FutureRead(PendingRead):
         self.waiter = waiter
 
     def begin(self) -> None:
-        """End the caller's wait."""
+        """Wake the caller."""
         if not self.waiter.done():
             self.waiter.set_result(None)
 
@@ -68,9 +68,8 @@ class FutureRead(PendingRead):
 class Driver:
     """Runs a node's replicas over its storage threads.
 
-    All methods belong to the event loop's thread, and none of them waits for a disk, but for
-    `recover` before there is a loop. The work of one iteration of the loop is carried out together
-    at its end.
+    Call all methods on the event loop's thread. None of them blocks on the disk except `recover`,
+    which runs before the loop exists. Work is batched and runs at the end of each loop iteration.
     """
 
     def __init__(
@@ -81,10 +80,10 @@ class Driver:
         bounds: LogBounds | None = None,
         cluster: ClusterConfig | None = None,
     ) -> None:
-        """*on_failure* is called once, with one line, when storage has failed for good.
+        """*on_failure* is called once, with a one-line reason, if storage fails permanently.
 
-        *bounds* limit the kept logs; on a small disk they are lower. Without a *cluster* the node
-        is alone.
+        *bounds* limit log retention, and are lowered on a small disk. Without *cluster* the node is
+        standalone.
         """
         self.storage = StorageThreads(stores)
         self.handler = ReadyHandler(
@@ -99,10 +98,9 @@ class Driver:
             copies=Installer(self.storage.machine),
         )
         self._on_behind: Callable[[Replica], object] | None = None
-        self._offers: dict[
-            tuple[int, int], float
-        ] = {}  # when a copy was offered, by group and node
-        self.backlog = self.handler.backlog  # the writes that are not answered yet
+        # When each snapshot was offered, by group and node.
+        self._offers: dict[tuple[int, int], float] = {}
+        self.backlog = self.handler.backlog  # writes that await a response
         self.leaders = self.handler.leaders  # of each group, as known to this node
         self.leaders.bound_age(cluster.age_s_max if cluster else 0.0)
         self.clock = ClusterClock()
@@ -114,30 +112,28 @@ class Driver:
         self._node = node
         self._cluster = cluster or ClusterConfig((node,))
         self._send_to_peer: Callable[[int, Message], None] | None = None
-        self._ticker: Ticker | None = None  # in a cluster
+        self._ticker: Ticker | None = None  # only in a cluster
         self._ticked_s = 0.0
         self._ticking: asyncio.TimerHandle | None = None  # while the node has peers
         self._is_idle = False  # no group needs the next tick
-        # How far the log thread was at the last check, since when, and whether that is too long.
+        # The log thread's progress at the last check, when it last advanced, and if it is stalled.
         self._log_seen, self._log_seen_s, self._log_is_slow = 0, 0.0, False
-        self._full_s = 0.0  # when writes last waited for room
+        self._full_s = 0.0  # when writes last waited for disk space
         self._room_seen_s = -room_check_s  # time of the last check
         self._on_failure = on_failure
         self._crash_report = stores.crash_report
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._start_error: Exception | None = None  # of the first replica that broke at the start
-        self._recovering: list[Replica] = []  # at the start; the catalogue's log may create more
-        self._is_due = False  # a pass over the replicas, at the end of this iteration
+        self._start_error: Exception | None = None  # first replica failure during startup
+        self._recovering: list[Replica] = []  # during startup; the catalogue's log may add more
+        self._is_due = False  # a pass over the replicas is scheduled for this iteration
         self._asking: list[tuple[int, PendingRead]] = []  # new reads of this iteration
-        self._early: list[
-            tuple[int, PendingRead]
-        ] = []  # new reads of tables that are yet to be opened
-        self._newest = 0  # the highest id of a group so far; none is used again
-        self._with_deadlines: dict[Replica, None] = {}  # those whose writes have deadlines
+        self._early: list[tuple[int, PendingRead]] = []  # new reads of tables not yet opened
+        self._newest = 0  # the highest group id so far; ids are never reused
+        self._with_deadlines: dict[Replica, None] = {}  # replicas whose writes have deadlines
         self._deadline_timer: asyncio.TimerHandle | None = None  # while there are any
         self._look: asyncio.TimerHandle | None = None  # the next check of the storage
         self._commit_timer: asyncio.TimerHandle | None = None  # while commit indexes are held back
-        self._unswept: list[Replica] = []  # whose logs are to be compacted to make room
+        self._unswept: list[Replica] = []  # replicas whose logs await compaction to free space
         self._swept_s = -limits.log_sweep_interval_s
         self._batches_seen = 0  # of the data thread
         self._log_batches_seen = 0  # of the log thread
@@ -147,13 +143,13 @@ class Driver:
     # Starting and stopping.
 
     def open(self, table: TableState, state: GroupState | None) -> Replica:
-        """Return a replica that accepts proposals; *state* is that of its log, or None.
+        """Open and return a replica. *state* is the state of its log, or None for a new log.
 
-        Raises StartError for a log that is damaged or not that of *table*, its applied state.
+        Raises StartError if the log is damaged or does not match *table*, the applied state.
         """
         state = state or log_before(table)
         if not members_of(table, self._cluster).voters:
-            state = state._replace(commit=table.applied_index)  # it must be copied first
+            state = state._replace(commit=table.applied_index)  # it needs a snapshot first
         replica = open_replica(
             table, self.storage.log.group(table.group, state), self._node, self._cluster
         )
@@ -175,12 +171,12 @@ class Driver:
         return replica
 
     def remove_logs(self, groups: list[int]) -> None:
-        """Remove the logs of deleted tables that a crash has left; for the start."""
+        """Remove the logs of deleted tables left behind by a crash. Startup only."""
         for group in groups:
             self.storage.log.group(group).remove()
 
     def remove_copy_records(self, copies: list[CopyState]) -> None:
-        """Remove the records of installed copies and of deleted tables' copies, at the start."""
+        """Remove the snapshot records of finished transfers and deleted tables. Startup only."""
         for copy in copies:
             if copy.is_installed or copy.group not in self.handler.by_group:
                 self.storage.machine.end_copy(copy.group)
@@ -194,9 +190,9 @@ class Driver:
             self._ticker.remove(replica)
 
     def recover(self) -> None:
-        """Block until all writes acknowledged before the start are applied; for the start only.
+        """Block until all writes acknowledged before the restart are applied. Startup only.
 
-        Raises StartError if storage fails meanwhile, or is silent for too long.
+        Raises StartError if storage fails or makes no progress for too long.
         """
         poll = select.poll()
         poll.register(self.storage.wake, select.POLLIN)
@@ -219,7 +215,7 @@ class Driver:
             self._run()
 
     def _note_logs(self) -> None:
-        """Count the stored entries among the kept logs."""
+        """Count the entries already on disk towards log retention."""
         stored = self._log.state()
         stored_bytes = (stored.page_count - stored.free_page_count) * stored.page_bytes
         for replica in self.handler.replicas:
@@ -235,12 +231,12 @@ class Driver:
             raise StartError(self.storage.failure, "Check the disk and start again.")
         if self.storage.stall:
             raise StartError(
-                f"can't bring log and data up to date: {self.storage.stall}",
-                "Make room on the disk and start again.",
+                f"cannot recover the log and data: {self.storage.stall}",
+                "Free disk space and start again.",
             )
         if idle_s > limits.storage_timeout_s:
             raise StartError(
-                f"the disk has not answered for {limits.storage_timeout_s:.0f} s",
+                f"the disk has not responded for {limits.storage_timeout_s:.0f} s",
                 "Check the disk and start again.",
             )
 
@@ -258,10 +254,9 @@ class Driver:
         on_behind: Callable[[Replica], object],
         copied_bytes: Callable[[], tuple[int, int]],
     ) -> None:
-        """Take part in the cluster from now on; *send* sends a message of a group.
+        """Join the cluster. *send* sends a group's message to a peer.
 
-        *on_behind* is called with a replica that needs a copy of its table. For *copied_bytes* see
-        Ticker.
+        *on_behind* is called with a replica that needs a snapshot. See Ticker for *copied_bytes*.
         """
         self._send_to_peer, self._on_behind = send, on_behind
         self._ticked_s = self._log_seen_s = clock.monotonic()
@@ -283,26 +278,26 @@ class Driver:
         return self._ticker.others if self._ticker is not None else []
 
     def is_reachable(self, node: int) -> bool:
-        """Return whether a message of another node has arrived lately."""
+        """Return whether a message from *node* has arrived recently."""
         return self._ticker is not None and self._ticker.is_reachable(node)
 
     def copied_bytes(self, node: int) -> tuple[int, int]:
-        """Return the copied bytes and the total bytes of the tables that a node is copying."""
+        """Return the received and total bytes of the snapshots that a node is receiving."""
         return self._ticker.copied_bytes(node) if self._ticker is not None else (0, 0)
 
     @property
     def conditions(self) -> Conditions:
-        """The conditions that the nodes of the cluster report; after `join`."""
+        """The conditions that the nodes report. Available after `join`."""
         assert self._ticker is not None
         return self._ticker.conditions
 
     @property
     def age_s(self) -> float:
-        """How old this node's data may be, of the table that lags most; for any thread."""
+        """The maximum data age of this node's most stale table. Thread-safe."""
         return self._ticker.age_s if self._ticker is not None else 0.0
 
     def transfer(self, replica: Replica, node: int = 0, avoid: Collection[int] = ()) -> bool:
-        """Transfer the leadership of a group to *node*, or for 0 to any node not in *avoid*.
+        """Transfer a group's leadership to *node*, or to any node not in *avoid* if *node* is 0.
 
         Returns whether a transfer was started.
         """
@@ -334,14 +329,14 @@ class Driver:
         passed = int((now_s - self._ticked_s) / self._cluster.tick_s)
         self._ticked_s += passed * self._cluster.tick_s
         if passed > self._cluster.election_ticks:
-            self._log_seen_s = now_s  # this process was suspended, and no sync could end
+            self._log_seen_s = now_s  # the process was suspended, so no sync could finish
         self._check_log(now_s)
         if now_s > self._room_seen_s + room_check_s:
             self._room_seen_s = now_s
             self._check_room()
         if passed and self._ticker is not None:
             awaited = self._ticker.keepalive_ticks if self._is_idle else 1
-            is_late = passed > awaited + 1  # messages of that time are yet to be read
+            is_late = passed > awaited + 1  # messages from that period are still unread
             self._ticker.tick(passed, awaited if is_late else passed)
             self._run_soon()
         if self._offers:
@@ -349,7 +344,7 @@ class Driver:
         self._tick_later()
 
     def _offer_again(self, now_s: float) -> None:
-        """Offer copies again to members; one that is copying ignores it."""
+        """Offer snapshots again. A member that is already receiving one ignores the offer."""
         for (group, node), offered_s in list(self._offers.items()):
             if offered_s < now_s - limits.copy_offer_s:
                 del self._offers[group, node]
@@ -359,27 +354,27 @@ class Driver:
                     self.schedule(replica)
 
     def _check_log(self, now_s: float) -> None:
-        """Transfer the leadership while a sync takes longer than an election timeout."""
+        """Give up leadership if a sync takes longer than an election timeout."""
         log = self.storage.log
         if log.committed != self._log_seen or log.committed == log.queued:
             self._log_seen, self._log_seen_s = log.committed, now_s
         silent_s = now_s - self._log_seen_s
         is_slow = silent_s > self._cluster.election_ticks * self._cluster.tick_s
         if is_slow and not self._log_is_slow and self._ticker is not None:
-            logger.warning("no sync of the log has ended for %.1f s: others are to lead", silent_s)
+            logger.warning("log sync has stalled for %.1f s: transferring leadership", silent_s)
             self._ticker.conditions.own.trouble = self.write_problem or stuck
-            self._ticker.send_keepalives()  # the last ones: from now on this node is silent
+            self._ticker.send_keepalives()  # the last keepalives before this node goes silent
             self._ticker.hand_over()
             self._run_soon()
         self._log_is_slow = is_slow
-        # A full disk may get space again, and until then this node can be read.
+        # A full disk is not fatal: space may be freed, and the node can serve reads until then.
         if self._is_out_of_room:
             self._full_s = now_s
         if min(silent_s, now_s - self._full_s) > limits.log_stall_s_max:
-            self._fail(f"the disk of the log has not answered for {silent_s:.0f} s")
+            self._fail(f"the log disk has not responded for {silent_s:.0f} s")
 
     def _check_room(self) -> None:
-        """Report while this node must not lead, and transfer its leadership."""
+        """Check whether this node must not lead; if so, report it and transfer leadership."""
         if self._ticker is None or not self._ticker.others:
             return
         self.admission.check_space()
@@ -392,18 +387,18 @@ class Driver:
 
     @property
     def write_problem(self) -> str:
-        """Why this node accepts no writes, in a few words; empty if it does."""
+        """A short reason why this node rejects writes; empty if it accepts them."""
         if self.admission.is_full or self.admission.is_short or self._is_out_of_room:
             return "its disk is full"
         if self._log_is_slow:
             return stuck
-        return f"its disk takes no writes: {self.storage.stall}" if self.storage.stall else ""
+        return f"its disk rejects writes: {self.storage.stall}" if self.storage.stall else ""
 
     @property
     def _is_out_of_room(self) -> bool:
-        """Whether writes wait for space on the disk.
+        """Whether writes are waiting for disk space.
 
-        The error alone may be that of a broken disk.
+        A stall alone does not prove that: a broken disk may report the same error.
         """
         return bool(self.storage.stall) and not self.admission.can_grow
 
@@ -413,7 +408,7 @@ class Driver:
         return "the disk is full" if self._is_out_of_room else self.storage.stall
 
     def on_message(self, group: int, message: Message) -> None:
-        """Handle a message of another member; one of an unknown group is dropped."""
+        """Handle a peer's message. Messages for unknown groups are dropped."""
         if self._ticker is not None and message.type != MessageType.TRANSFER_LEADER:
             self._ticker.note_alive(message.sender)
         replica = self.handler.by_group.get(group)
@@ -440,16 +435,16 @@ class Driver:
         ):
             return
         if message.type == MessageType.SNAP and self._on_behind is not None:
-            if message.term == replica.core.term:  # it is an offer of a copy
+            if message.term == replica.core.term:  # a snapshot offer
                 self._on_behind(replica)
             return
         self.handler.step(replica, message)
         self._run_soon()
 
     def _follow_without_log(self, replica: Replica, message: Message) -> Message:
-        """Have the table copied, and return a heartbeat, which tells the core the leader.
+        """Request a snapshot, and return a heartbeat so that the core learns who the leader is.
 
-        The log can't be followed: the members as of its first entry are unknown.
+        The replica cannot follow the log, because the membership at its first entry is unknown.
         """
         if message.type == MessageType.APP and self._on_behind is not None:
             self._on_behind(replica)
@@ -458,30 +453,30 @@ class Driver:
         )
 
     def on_connected(self, node: int) -> None:
-        """Note that there is a new connection to another member."""
+        """Handle a new connection to a peer."""
         if self._ticker is not None:
             self._ticker.on_connected(node)
         for replica in self._with_deadlines:
             self.handler.on_connected(replica, node)
 
     def on_down(self, node: int) -> None:
-        """Note that another node refuses connections."""
+        """Handle a peer that refuses connections."""
         if self._ticker is not None:
             self._ticker.on_down(node)
             self._run_soon()
 
     def on_lost_message(self, group: int, message: Message) -> None:
-        """Note that a message to another member was not sent."""
+        """Handle a message that could not be sent."""
         replica = self.handler.by_group.get(group)
         if replica is not None:
             self.handler.on_lost_message(replica, message)
 
     def _reserve(self, replica: Replica, command_bytes: int, work_us: int, count: int) -> None:
-        """Take space for writes that another node has forwarded."""
+        """Reserve space for writes that another node has forwarded."""
         self.admission.take(replica.backlog, command_bytes, work_us, count, adds_data=True)
 
     async def hand_over(self) -> None:
-        """Transfer the leadership of all groups to other nodes, as far as that takes a moment."""
+        """Transfer leadership of all groups, and wait briefly for the transfers to finish."""
         led = self._ticker.hand_over() if self._ticker is not None else []
         self._run_soon()
         deadline_s = clock.monotonic() + limits.hand_over_s_max
@@ -489,9 +484,9 @@ class Driver:
             await asyncio.sleep(0.005)
 
     async def close(self) -> bool:
-        """Finish pending writes or fail them, and end the storage threads.
+        """Finish or fail pending writes, and stop the storage threads.
 
-        Returns False if a thread is stuck: then only the end of the process ends it.
+        Return False if a thread is stuck, in which case only exiting the process stops it.
         """
         self.renewals.release()
         deadline_s = clock.monotonic() + limits.close_timeout_s
@@ -521,12 +516,12 @@ class Driver:
         adds_data: bool = True,
         is_own: bool = False,
     ) -> asyncio.Future[Applied]:
-        """Propose an encoded Command; the future has its result.
+        """Propose an encoded Command, and return a future for its result.
 
-        Raises Unavailable when too many writes are pending or the storage has failed, and
-        ResourceExhausted when the disk is nearly full: a little earlier for a command that
-        *adds_data*. Then nothing was proposed. The node's *own* commands, of which each table has
-        one at a time, are taken however many writes of clients are pending.
+        Raises Unavailable if too many writes are pending or storage has failed, and
+        ResourceExhausted if the disk is nearly full (a little earlier with *adds_data*). In both
+        cases nothing was proposed. Internal commands (*is_own*), of which each table has one at a
+        time, are accepted regardless of the backlog.
         """
         if not self.backlog.is_open:
             is_early = self._loop is None
@@ -550,7 +545,7 @@ class Driver:
     async def wait_until_latest(self, replica: Replica, age_s: float = 0.0) -> None:
         """Wait until this node has applied all writes that any node acknowledged *age_s* ago.
 
-        It asks the leader, unless an earlier answer is new enough.
+        Ask the leader, unless an earlier response is recent enough.
         """
         if replica.is_latest:
             return
@@ -566,8 +561,8 @@ class Driver:
     async def catch_up(self, replica: Replica) -> None:
         """Wait until this node has applied all writes acknowledged before its start.
 
-        It waits for a leader without a limit. A leader that was elected since the start needn't be
-        asked.
+        Wait for a leader indefinitely. There is no need to ask a leader that this node has voted
+        for since it started.
         """
         while not (replica.has_elected and replica.has_begun_term):
             is_known = replica.core.leader and not replica.has_elected
@@ -581,13 +576,13 @@ class Driver:
     def read_soon(self, group: int, read: PendingRead) -> None:
         """Begin *read* once this node has applied all writes that any node has acknowledged by now.
 
-        That is after this iteration of the event loop at the earliest.
+        The read begins at the end of this event loop iteration at the earliest.
         """
         self._asking.append((group, read))
         self._run_soon()
 
     def _ask(self) -> None:
-        """Ask the leaders about the new reads."""
+        """Request read indexes for the new reads."""
         asking, self._asking = self._asking, []
         for group, read in asking:
             replica = self.handler.by_group.get(group)
@@ -595,7 +590,7 @@ class Driver:
                 self.handler.read_when_latest(replica, read)
                 if not replica.is_latest:
                     self.schedule_with_deadlines(replica)
-            elif group > self._newest:  # the read has found the table before this thread opened it
+            elif group > self._newest:  # the read found the table before this thread opened it
                 self._early.append((group, read))
             else:
                 read.fail(Unavailable("the table was deleted"))
@@ -606,7 +601,7 @@ class Driver:
         self._run_soon()
 
     def schedule_with_deadlines(self, replica: Replica) -> None:
-        """Run *replica* likewise, and check the deadlines of its writes from now on."""
+        """Schedule *replica*, and start checking the deadlines of its writes."""
         self.schedule(replica)
         self._with_deadlines[replica] = None
         self._check_deadlines_later()
@@ -616,7 +611,7 @@ class Driver:
             self._deadline_timer = self._loop.call_later(deadline_interval_s, self._check_deadlines)
 
     def _check_deadlines(self) -> None:
-        """Answer writes whose deadlines have passed, and check again while there are others."""
+        """Time out writes whose deadlines have passed, and check again while any remain."""
         self._deadline_timer = None
         time_ns = clock.monotonic_ns()
         for replica in list(self._with_deadlines):
@@ -664,9 +659,9 @@ class Driver:
         os.eventfd_read(self.storage.wake)
         answers = self.backlog.count
         if self.handler.take_finished():
-            os.eventfd_write(self.storage.wake, 1)  # after other work of the loop
+            os.eventfd_write(self.storage.wake, 1)  # continue after the loop's other work
         if self.handler.is_scheduled and self.backlog.count == answers:
-            self._run()  # at once, unless there are answers to send first
+            self._run()  # at once, because there are no responses to send first
         elif self.handler.is_scheduled:
             self._run_soon()
         if self._look is None and self._loop is not None:
@@ -683,7 +678,7 @@ class Driver:
                 self.on_applied()
             room = self.admission.room
             room.measure(self.backlog.bytes, self.backlog.count)
-            # The next checkpoint frees pages that only the last one needs.
+            # The next checkpoint frees pages that only the previous checkpoint needs.
             self.storage.checkpointer.ask(at_once=room.is_tight)
         log_batches = self.storage.log.batches
         if self.admission.room.log.short and log_batches != self._log_batches_seen:
@@ -694,10 +689,10 @@ class Driver:
             self._fail(self.storage.failure)
         self._note_stall()
 
-    # Room on the disk.
+    # Disk space.
 
     def _make_room(self) -> None:
-        """Compact all logs, to free the pages of entries that aren't needed."""
+        """Compact all logs to free the pages of entries that are no longer needed."""
         now_s = clock.monotonic()
         if (
             not self.admission.room.log.short
@@ -711,7 +706,7 @@ class Driver:
         self._sweep()
 
     def _sweep(self) -> None:
-        """Compact the next logs of a sweep, and the others later."""
+        """Compact the next batch of logs, and schedule the rest."""
         slice_max = self.handler.slice_max
         for replica in self._unswept[-slice_max:]:
             self.handler.compactor.compact(replica, replica.applied)
@@ -719,12 +714,12 @@ class Driver:
         if self._unswept and self._loop is not None:
             self._loop.call_soon(self._sweep)
 
-    # What goes wrong.
+    # Failures.
 
     def _send(self, group: int, message: Message) -> None:
-        """Send a message to another member; it may be lost, as all are before `join`."""
+        """Send a message to a peer. It may be lost, and always is before `join`."""
         if self._log_is_slow and message.type in LEADING:
-            return  # so that they elect another leader
+            return  # let the followers elect another leader
         if message.type == MessageType.SNAP:
             self._offers[group, message.to] = clock.monotonic()
         if self._send_to_peer is not None:
@@ -733,34 +728,34 @@ class Driver:
             self.on_lost_message(group, message)
 
     def _note_broken(self, replica: Replica, error: Exception) -> None:
-        if self._loop is None:  # a start needs all replicas
+        if self._loop is None:  # startup requires all replicas
             if not isinstance(error, StartError):
-                remedy = "Restore both directories from one moment."
+                remedy = "Restore both directories from the same point in time."
                 error = StartError(replica.failure, remedy).with_traceback(error.__traceback__)
             self._start_error = self._start_error or error
             return
         logger.error("%s; its table can still be read", replica.failure, exc_info=error)
 
     def _fail(self, failure: str) -> None:
-        """Fail all pending calls, since the storage has failed for good."""
+        """Fail all pending requests after a permanent storage failure."""
         if self._failed:
             return
         self._failed = True
         self.backlog.is_open = False
-        logger.error("storage has failed for good: %s", failure)
+        logger.error("storage has failed permanently: %s", failure)
         self._crash_report.write(failure)
         self.renewals.release()
         self.handler.abandon(failure, Internal)
         self._on_failure(failure)
 
     def _note_stall(self) -> None:
-        """Log once when writes stall, and once when they continue."""
+        """Log once when writes stall, and once when they resume."""
         reason = self.stall
         if reason:
-            # Its end calls this method again: at once only the first time.
+            # A finished checkpoint calls this method again, so only the first one is immediate.
             self.storage.checkpointer.ask(at_once=not self._stalled)
         if reason and not self._stalled:
-            logger.warning("writes are waiting: %s; trying again until it works", reason)
+            logger.warning("writes are stalled: %s; retrying", reason)
         elif self._stalled and not reason:
-            logger.warning("writes go on")
+            logger.warning("writes have resumed")
         self._stalled = bool(reason)

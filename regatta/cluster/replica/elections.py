@@ -1,4 +1,4 @@
-"""Starts elections in groups without a leader: the voters try one after the other."""
+"""Starts elections in leaderless groups. The voters campaign one after another."""
 
 from heapq import heappop, heappush
 from itertools import count
@@ -8,28 +8,28 @@ from regatta.cluster.replica.ready import ReadyHandler
 from regatta.cluster.replica.replica import Replica
 from regatta.raft import Role
 
-# Ticks until the first node tries to be elected, so that all have noticed that there is no leader,
-# and from there to the next one.
+# Ticks until the first node campaigns, so that all nodes have noticed the missing leader, and ticks
+# between one candidate and the next.
 first_try_ticks, next_try_ticks = 3, 6
-begun_max = 100  # elections of this node at once: more would delay each other
-given_up_ticks = 20  # after which an election counts no more among them
+begun_max = 100  # concurrent campaigns of this node; more would delay each other
+given_up_ticks = 20  # after this long, a campaign no longer counts towards begun_max
 
 
 class Elections:
-    """Starts elections of this node in its groups when it is its turn.
+    """Starts a campaign in each leaderless group when it is this node's turn.
 
-    While this node is busy with some elections, the clock of the others stands still. So it tries
-    in groups in which it isn't the first one only after its own elections, as other nodes do.
+    The schedule pauses while due campaigns are waiting for a slot. So, like every other node, this
+    node finishes the groups where it goes first before it campaigns in the others.
     """
 
     def __init__(self, handler: ReadyHandler, node: int, conditions: Conditions) -> None:
         self._handler, self._node, self._conditions = handler, node, conditions
-        self._ticks = 0  # that have passed while none was overdue
+        self._ticks = 0  # counted only while no campaign is overdue
         self._numbers = count()
-        self._queue: list[tuple[int, int, Replica]] = []  # by their ticks, each with its number
-        # The valid entries of the queue: number, and the term that the election is to end.
+        self._queue: list[tuple[int, int, Replica]] = []  # heap of (tick, number, replica)
+        # The valid queue entries: their number, and the term in which they were planned.
         self._waiting: dict[Replica, tuple[int, int]] = {}
-        self._begun: dict[Replica, int] = {}  # with the ticks left to them
+        self._begun: dict[Replica, int] = {}  # running campaigns, with their remaining ticks
 
     def __bool__(self) -> bool:
         """Return whether an election is planned or under way."""
@@ -40,21 +40,21 @@ class Elections:
         return replica in self._waiting
 
     def add(self, replica: Replica, lost: int = 0) -> None:
-        """Plan an election in which the voters try in turn, except for *lost*, a failed node."""
+        """Plan an election in which all voters except the failed node *lost* campaign in turn."""
         nodes = [node for node in replica.core.conf_state.voters if node != lost]
         term = replica.core.term
         if self._node not in nodes or self._waiting.get(replica, (0, -1))[1] == term:
             return
         place = (nodes.index(self._node) - replica.id) % len(nodes)
         if self._conditions.own.trouble:
-            place = len(nodes)  # after all that accept writes
+            place = len(nodes)  # after all nodes that accept writes
         number = next(self._numbers)
         self._waiting[replica] = number, term
         tick = self._ticks + first_try_ticks + next_try_ticks * place
         heappush(self._queue, (tick, number, replica))
 
     def tick(self, passed: int) -> None:
-        """Start due elections after *passed* ticks, in which messages were read."""
+        """Start due elections. *passed* counts the ticks in which messages were read."""
         for replica, left in list(self._begun.items()):
             if replica.core.leader or replica.core.role == Role.FOLLOWER or left <= passed:
                 del self._begun[replica]
@@ -75,9 +75,9 @@ class Elections:
         """Start an election in a group that has no leader yet."""
         if replica.failure or replica.core.leader:
             return
-        self._handler.schedule(replica)  # which wakes it
-        # In a later term another candidate had most pre-votes. A second one would only depose it;
-        # if it failed, too, Raft's own timeout follows.
+        self._handler.schedule(replica)  # also wakes it
+        # A later term means that another candidate won the pre-vote, and a second candidate would
+        # only depose it. If it fails, Raft's election timeout takes over.
         if replica.core.term == term:
             self._begun[replica] = given_up_ticks
             self._handler.attempt(replica, replica.core.campaign)

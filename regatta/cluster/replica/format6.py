@@ -1,4 +1,4 @@
-"""Encodes table state as format 6 does, for clusters that still have nodes of that format.
+"""Encodes table state in format 6, for clusters that still have format 6 nodes.
 
 Such nodes have no metadata record and skip the command types that change it. The reverse
 translation is `regatta.base.wire._format6`, which describes the encoding.
@@ -16,7 +16,7 @@ AWAITED = b"\xff" * 16  # the incarnation of a followed table until its first co
 
 
 def downgrade(command: Command) -> Command:
-    """Return the equivalent of a command. Raises FailedPrecondition if format 6 has none."""
+    """Return a command's format 6 equivalent. Raises FailedPrecondition if there is none."""
     match command.type:
         case Command.CLOSE_TABLE:
             return Command(type=Command.DUMMY, closes_table=True)
@@ -57,7 +57,7 @@ def upstream_source(upstream: TableMeta.Upstream, previous: int) -> Command.Sour
 
 
 def promotion_source(revision: int, last_index: int, previous: int = 0) -> Command.Source:
-    """Return the source that stores a promotion over one at the revision *previous*."""
+    """Return the source that stores a promotion, replacing the one at revision *previous*."""
     return Command.Source(
         topic=PROMOTION_TOPIC, previous=previous, next=revision, topic_id=last_index.to_bytes(8)
     )
@@ -81,7 +81,7 @@ def creation(command: Command) -> Command:
 
 
 def promotion_steps(table: TableState) -> list[Command]:
-    """Return the commands that promote a followed table; each needs the one before to succeed."""
+    """Return the commands that promote a followed table. Each requires the one before."""
     upstream, noted = table.meta.upstream, table.meta.promotion
     assert upstream is not None
     steps = [Command(type=Command.RELEASE)] if upstream.is_held else []

@@ -1,12 +1,12 @@
-"""Forwards writes to the leader of their group, and answers them when they are applied here.
+"""Forwards writes to their group's leader, and completes them once they are applied locally.
 
-An entry names the waiting write, so that this node recognizes it when it is applied. Only the
-leader of one term accepts it. So once an entry of a later term is applied, forwarded writes of
-earlier terms that were not applied never will be, and may be forwarded again.
+Each entry carries the id of the waiting write, so that this node recognizes it when it is applied.
+Only the leader of one specific term accepts the entry. So once an entry of a later term is applied,
+unapplied writes of earlier terms never will be applied, and may be forwarded again.
 
-After a reconnect, all unanswered writes are sent once more. Their numbers only grow, and a
-connection keeps their order, so the leader drops duplicates by the last number. It returns writes
-that it refuses; if a returned write is lost, it waits for its deadline.
+After a reconnect, all outstanding writes are sent again. Their numbers increase and a connection
+preserves their order, so the leader drops duplicates by comparing with the last number. The leader
+sends rejected writes back. If that message is lost, the writes wait until their deadline.
 """
 
 from collections.abc import Callable
@@ -28,25 +28,25 @@ from regatta.raft import Entry, Message, MessageType, ProposalDropped
 
 again = b"again"  # marks a message that may be a duplicate
 
-# Takes space for writes, by their bytes, work and number; raises if they are refused.
+# Reserves space for writes, given their bytes, work and count. Raises if they are rejected.
 Reserve = Callable[[Replica, int, int, int], None]
 
 
 class RemoteWrite(PendingWrite):
-    """A write that another node has forwarded, and will answer."""
+    """A write forwarded by another node, which also responds to the client."""
 
     __slots__ = ()
 
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
-        """Do nothing: the other node answers it when it applies the entry."""
+        """Do nothing: the forwarding node responds when it applies the entry."""
         return 0
 
     def fail(self, error: RegattaError) -> int:
-        """Do nothing: the other node finds that out by the next term."""
+        """Do nothing: the forwarding node detects the loss in the next term."""
         return 0
 
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
-        """Leave the deadline to the other node, too."""
+        """Leave the deadline to the forwarding node."""
         return Deadline.SETTLED
 
 
@@ -54,7 +54,7 @@ class WriteForwarder:
     """Forwards writes, and accepts forwarded ones."""
 
     def __init__(self, run: bytes, send: Callable[[int, Message], None], reserve: Reserve) -> None:
-        """*run* is the id of this process start. *reserve* takes space for writes, or raises."""
+        """*run* is this process's run id. *reserve* reserves space for writes, or raises."""
         self._run = run
         self._send = send
         self._reserve = reserve
@@ -73,16 +73,16 @@ class WriteForwarder:
             self._send(replica.id, message_to(replica, core.leader, part))
 
     def forward_again(self, replica: Replica) -> None:
-        """Send unanswered writes once more, after a new connection to the leader."""
+        """Resend outstanding writes after reconnecting to the leader."""
         core = replica.core
         for part in in_parts(forward_again(replica.forwarded, self._run, core.term)):
             if part:
                 self._send(replica.id, message_to(replica, core.leader, part, again))
 
     def take(self, replica: Replica, message: Message) -> list[PendingWrite]:
-        """Propose the writes of another node, or return them with the reason.
+        """Propose another node's writes, or send them back with the reason.
 
-        Returns those for which space was taken, and that are not in the log.
+        Return the writes for which space was reserved but which are not in the log.
         """
         core, entries = replica.core, message.entries
         writes: list[PendingWrite] = []
@@ -112,7 +112,7 @@ class WriteForwarder:
         return writes
 
     def take_back(self, replica: Replica, message: Message) -> list[PendingWrite]:
-        """Handle writes that the leader did not accept; return those that are refused for good."""
+        """Handle writes that the leader sent back. Return those that are permanently rejected."""
         writes = take_back(replica.forwarded, self._run, message.entries)
         if not message.context:
             replica.proposed.extend(writes)
@@ -125,7 +125,7 @@ class WriteForwarder:
     def note_applied(
         self, replica: Replica, entries: list[Entry], results: list[Result]
     ) -> list[PendingWrite]:
-        """Answer the writes that this node has forwarded, and return them."""
+        """Complete and return the applied writes that this node forwarded."""
         done = complete_forwarded(replica.forwarded, self._run, entries, results)
         replica.proposed.extend(take_lost(replica.forwarded, entries[-1].term))
         return done
@@ -147,7 +147,7 @@ def message_to(
 
 
 def in_parts(entries: list[Entry]) -> list[list[Entry]]:
-    """Return *entries* in lists that are no larger than a message should be."""
+    """Split *entries* into lists that each fit into one message."""
     parts: list[list[Entry]] = [[]]
     size = 0
     for entry in entries:

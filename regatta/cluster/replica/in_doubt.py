@@ -1,6 +1,6 @@
 """Resolves writes in the log of a former leader, which the new leader may keep or replace.
 
-The committed entries decide. If a write's entry is applied, its result is the answer. If another
+The committed entries decide. If a write's entry is applied, the write gets its result. If another
 entry has its index, or any applied entry has a later term, the write's entry will never be applied,
 and the write may be proposed again.
 """
@@ -13,7 +13,7 @@ from regatta.raft import Entry
 def resolve(
     in_doubt: list[PendingWrite], entries: list[Entry], results: list[Result]
 ) -> tuple[list[PendingWrite], list[PendingWrite]]:
-    """Remove and return the writes that *entries* answer, and those to propose again."""
+    """Remove and return the writes that *entries* complete, and those to propose again."""
     first, last_term = entries[0].index, entries[-1].term
     done, lost, left = [], [], []
     for write in in_doubt:

@@ -6,24 +6,24 @@ from regatta.cluster.replica.conditions import Conditions
 from regatta.cluster.replica.replica import Replica
 from regatta.raft import Core, Progress, ProgressState
 
-# A quorum check resets which members have answered; after so many ticks it is known again.
+# A quorum check resets which members count as active. They respond again within this many ticks.
 answer_ticks = 2
 
 
 class LeadershipTransfer:
-    """Transfers the leadership to members that can lead.
+    """Transfers leadership only to members that can lead.
 
-    During a transfer the group accepts no writes, and a member that can't lead would cost an
-    election timeout.
+    A group accepts no writes during a transfer, so choosing a member that cannot lead would block
+    writes for an election timeout.
     """
 
     def __init__(self, node: int, conditions: Conditions) -> None:
         self._node, self._conditions = node, conditions
 
     def transfer(self, replica: Replica, node: int) -> bool:
-        """Transfer the leadership of a group to *node*, if it can lead; return whether that began.
+        """Transfer a group's leadership to *node* if it can lead. Return whether a transfer began.
 
-        If another node leads the group, that one is asked to do it.
+        If another node leads the group, the request is forwarded to it.
         """
         if replica.failure or self._conditions.obstacle(node):
             return False
@@ -39,8 +39,8 @@ class LeadershipTransfer:
     ) -> bool:
         """Transfer a group that this node leads to any member not in *avoid*.
 
-        If no member is ready, it is the one with most of the log, unless *only_ready*. Returns
-        whether a transfer began.
+        If no member is ready, choose the one with the longest log, unless *only_ready* is set.
+        Return whether a transfer began.
         """
         if not replica.leads or replica.is_alone or replica.failure:
             return False
@@ -63,9 +63,9 @@ class LeadershipTransfer:
         return bool(able)
 
     def successor_without_quorum(self, replica: Replica) -> int:
-        """Return a member to lead a group whose majority this node can't reach; 0 if there is none.
+        """Return a successor for a group whose majority this node cannot reach, or 0.
 
-        The member may lack entries by now: then the others don't vote for it.
+        The successor may lack entries by now, in which case the others will not vote for it.
         """
         if not replica.leads or replica.is_alone or replica.failure:
             return 0
@@ -77,7 +77,7 @@ class LeadershipTransfer:
         return fullest(replica, others) if others else 0
 
     def _can_answer(self, core: Core, peer: Progress) -> bool:
-        """Return whether a member has answered lately, and doesn't need a copy first."""
+        """Return whether a member has responded recently and does not need a snapshot."""
         is_active = peer.recently_active or core.election_elapsed <= answer_ticks
         needs_copy = peer.state == ProgressState.SNAPSHOT
         return is_active and not needs_copy and self._conditions.is_reachable(peer.node)
@@ -95,6 +95,6 @@ class LeadershipTransfer:
 
 
 def fullest(replica: Replica, peers: list[Progress]) -> int:
-    """Return the peer with most of a group's log. Among equals the choice depends on the group."""
+    """Return the peer with the longest matching log. The group id breaks ties."""
     first = replica.id % len(peers)
     return max(peers[first:] + peers[:first], key=lambda peer: peer.match).node

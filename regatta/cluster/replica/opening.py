@@ -25,13 +25,13 @@ from regatta.storage import GroupState, TableState
 
 logger = logging.getLogger("regatta.raft")
 
-one_moment = "Bring back the two directories of one moment."
+one_moment = "Restore both directories from the same point in time."
 
 
 def open_replica(table: TableState, backing: Backing, node: int, cluster: ClusterConfig) -> Replica:
     """Return a replica with its stored state; it has no leader yet.
 
-    Raises StartError if the log is damaged or not that of this state.
+    Raises StartError if the log is damaged or does not match that state.
     """
     members = members_of(table, cluster)
     opened: list[Replica] = []
@@ -52,12 +52,12 @@ def open_replica(table: TableState, backing: Backing, node: int, cluster: Cluste
 
 
 def members_of(table: TableState, cluster: ClusterConfig) -> ConfState:
-    """Return the members of a group as of its applied state; none if it is yet to be copied."""
+    """Return a group's members as of its applied state; empty if it still needs a snapshot."""
     return _decoded(table.membership) if table.membership else first_members(cluster)
 
 
 def offer(replica: Replica) -> Snapshot:
-    """Return the snapshot that offers a lagging member a copy; the member requests its pieces."""
+    """Return a snapshot offer for a lagging member, which then requests the chunks."""
     index = replica.core.applied
     if index == 0:
         raise SnapshotTemporarilyUnavailable
@@ -67,28 +67,28 @@ def offer(replica: Replica) -> Snapshot:
 def check_members(members: ConfState, node: int, cluster: ClusterConfig) -> None:
     """Raise StartError if the catalogue's *members* differ from those in this node's flags.
 
-    For a cluster whose members were never changed.
+    Applies only to a cluster whose membership has never changed.
     """
     stored = nodes_in(members)
     if stored == set(cluster.nodes) or not stored:
         return
     if node not in stored:
         raise StartError(
-            f"these directories are those of a node among {listed(sorted(stored))}, but this is "
+            f"these directories belong to one of nodes {listed(sorted(stored))}, but this is "
             f"node {node}",
-            "Start the node with the id that it had.",
+            "Start the node with its original id.",
         )
     if len(stored) == 1:
         raise StartError(
-            f"node {node} has been alone so far, and can't join nodes {listed(cluster.nodes)}",
-            f"Start it with itself alone in --raft.initial-members, and the others with node {node}"
-            " alone in it. `regatta members add` takes them in.",
+            f"node {node} has been standalone and cannot join nodes {listed(cluster.nodes)}",
+            f"Start all nodes with only node {node} in --raft.initial-members, then add the others "
+            "with `regatta members add`.",
         )
     told = f"nodes {listed(cluster.nodes)}" if len(cluster.nodes) > 1 else "none"
     raise StartError(
-        f"node {node} is one of a cluster of nodes {listed(sorted(stored))}, and was told of "
+        f"node {node} belongs to a cluster of nodes {listed(sorted(stored))}, but its flags list "
         f"{told}",
-        "Start it with the --raft.initial-members that it had.",
+        "Start the node with its original --raft.initial-members.",
     )
 
 
@@ -107,12 +107,12 @@ def _decoded(membership: bytes) -> ConfState:
 
 
 def first_members(cluster: ClusterConfig) -> ConfState:
-    """Return the first membership of a new cluster's groups, which is empty if this node joins."""
+    """Return the initial membership of groups; empty if this node joins an existing cluster."""
     return ConfState() if cluster.joins else ConfState(voters=cluster.nodes)
 
 
 def config_of(node: int, applied: int, cluster: ClusterConfig) -> Config:
-    """Return the Raft settings of a replica of this node."""
+    """Return the Raft configuration for this node's replicas."""
     return Config(
         node=node,
         election_ticks=cluster.election_ticks,
@@ -130,7 +130,7 @@ def config_of(node: int, applied: int, cluster: ClusterConfig) -> Config:
 
 
 def core_log(group_id: int) -> Callable[[int, str], None] | None:
-    """Return the log function of a core, None if it would log nothing: a line takes time."""
+    """Return a core's log function, or None if debug logging is off: formatting lines is slow."""
     if not logger.isEnabledFor(logging.DEBUG):
         return None
 

@@ -1,4 +1,4 @@
-"""The interfaces of the storage: a queue for the logs, one for the data, and checkpoints."""
+"""Storage interfaces: the log queue, the apply queue, checkpoints and snapshots."""
 
 from typing import Protocol
 
@@ -7,22 +7,22 @@ from regatta.raft import Entry, Snapshot
 
 
 class LogQueue(Protocol):
-    """Makes writes to the logs durable, in their order. The logs' backings fill it."""
+    """Makes log writes durable in order. Each log's backing enqueues its writes here."""
 
     @property
     def queued(self) -> int:
-        """Number of items that were ever queued."""
+        """Total number of items queued so far."""
 
     @property
     def committed(self) -> int:
-        """Number of them that are durable."""
+        """Number of queued items that are durable."""
 
     def flush(self) -> None:
-        """Begin on what was put in."""
+        """Start processing the queued items."""
 
 
 class ApplyQueue(Protocol):
-    """Applies entries to the state machines: one result for each, a group's in their order."""
+    """Applies entries to the state machines, in order per group, with one result per entry."""
 
     @property
     def committed(self) -> int:
@@ -38,34 +38,34 @@ class ApplyQueue(Protocol):
         """Queue a membership change; index 0 is the first membership of a group."""
 
     def drop_outcomes(self, group: int, last: int) -> None:
-        """Delete the outcomes of entries up to *last*, which have left the log.
+        """Delete the stored outcomes of entries up to *last*, which have been compacted.
 
-        This has no result.
+        This produces no result.
         """
 
     def take_group_results(self) -> list[tuple[int, list[Result]]]:
-        """Return (group, its next results) for what has been applied."""
+        """Return (group, new results) for each group that has applied entries."""
 
     def flush(self) -> None:
-        """Begin on what was put in."""
+        """Start processing the queued items."""
 
 
 class Checkpoints(Protocol):
-    """Make durable what was applied."""
+    """Makes applied entries durable."""
 
     @property
     def durable(self) -> int:
         """Number of applied items that are durable."""
 
     def ask(self) -> None:
-        """Request another checkpoint before long."""
+        """Request another checkpoint soon."""
 
 
 class Copies(Protocol):
-    """Replaces tables that lag too far with copies from other members."""
+    """Replaces tables that lag too far with snapshots from other members."""
 
     def install(self, group: int, snapshot: Snapshot) -> None:
-        """Queue the installation of a copy."""
+        """Queue the installation of a snapshot."""
 
     def finish(self, group: int) -> None:
-        """Note that the log begins after the copy, too; until then a restart resets the log."""
+        """Record that the log now starts after the snapshot. Until then, a restart resets it."""

@@ -1,8 +1,8 @@
 # cython: annotation_typing=False, boundscheck=True, wraparound=True
-"""Carries out the decisions of replicas, in the order that Raft demands.
+"""Processes each replica's Ready output in the order that Raft requires.
 
-It has no thread, socket or clock: a node runs it over its storage threads, and the simulation over
-simulated disks, network and time.
+This module has no thread, socket or clock. A node runs it on its storage threads, and the
+simulation runs it on simulated disks, network and time.
 """
 
 import logging
@@ -53,19 +53,19 @@ APP_RESP, SNAP = int(MessageType.APP_RESP), int(MessageType.SNAP)
 
 
 class Append:
-    """A MsgStorageAppend on its way to the disk."""
+    """A MsgStorageAppend that is waiting to become durable."""
 
     def __init__(
         self, ticket: int, replica: Replica, message: Message, vote_requests: list[Message]
     ) -> None:
-        self.ticket = ticket  # durable once the log has committed so many items
+        self.ticket = ticket  # durable once the log has committed this many items
         self.replica = replica
         self.message = message
-        self.vote_requests = vote_requests  # to send after it
+        self.vote_requests = vote_requests  # sent once the append is durable
 
 
 class ApplyTask:
-    """Work queued in the state machine: entries, a copy of the table, or a membership."""
+    """Work queued in the state machine: entries, a snapshot, or a membership."""
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class ApplyTask:
         self.replica = replica
         self.entries = entries
         self.snapshot = snapshot
-        self.count = count  # of expected results
+        self.count = count  # number of expected results
         self.taken = 0  # results received so far
 
 
@@ -89,12 +89,12 @@ def has_changes(entries: list[Entry]) -> bool:
 class ReadyHandler:
     """Runs the replicas of a node over two queues, one for the logs and one for the data.
 
-    `run` appends the proposals of each group to its log together, and queues the writes and the
-    committed entries of the cores. `take_finished` handles finished work of the queues. Neither
-    waits for anything. Each does at most *slice_max* items of each kind of work, and returns
-    whether there is more to do.
+    `run` appends each group's proposals to its log as one batch, and queues the cores' log writes
+    and committed entries. `take_finished` handles the work that the queues have finished. Neither
+    method blocks. Each handles at most *slice_max* items of each kind, and returns whether there
+    is more to do.
 
-    An error in one replica stops that replica alone, and *on_broken* is called.
+    An error in one replica stops only that replica, and *on_broken* is called.
     """
 
     def __init__(
@@ -109,11 +109,11 @@ class ReadyHandler:
         bounds: LogBounds | None = None,
         reserve: Reserve | None = None,
     ) -> None:
-        """*run_id*, of 64 bits, is the random id of this process start.
+        """*run_id* is a random 64-bit id that changes with every process start.
 
-        *send* is called with a group's id and a message for another member of it. *bounds* limit
-        the kept logs. With *reserve*, writes are forwarded to the leader of their group, and
-        followers get commit indexes a little later.
+        *send* is called with a group id and a message for a peer. *bounds* limit log retention. If
+        *reserve* is given, writes are forwarded to their group's leader, and commit indexes are
+        sent to followers with a short delay.
         """
         self.slice_max = sys.maxsize
         self.replicas: list[Replica] = []
@@ -128,7 +128,7 @@ class ReadyHandler:
         self.commit_notifier = CommitNotifier(self.by_group, send)
         self._send = self.commit_notifier.send if reserve else send
         self._on_broken = on_broken
-        self._recent_bytes_max = limits.log_recent_bytes_max  # of each log
+        self._recent_bytes_max = limits.log_recent_bytes_max  # per log
         self._scheduled: dict[Replica, None] = {}  # to run, oldest first
         # The work in the queues, oldest first.
         self._appending: deque[Append] = deque()
@@ -138,10 +138,10 @@ class ReadyHandler:
         self.woken: list[Replica] = []  # to be ticked again
         self.waiting: list[Replica] = []  # with writes that wait for another leader
         self._forwarder = WriteForwarder(self._run_id, self._send, reserve) if reserve else None
-        # Called with a group and the result of storing a piece of its copy.
+        # Called with a group and the result of storing one of its snapshot chunks.
         self.on_piece: Callable[[int, Result], None] | None = None
         self._checkpoints = checkpoints
-        # Installed copies that are not durable yet.
+        # Installed snapshots that are not durable yet.
         self._installed: list[tuple[int, Replica, Snapshot]] = []
 
     @property
@@ -182,7 +182,7 @@ class ReadyHandler:
         self._scheduled[replica] = None
 
     def step(self, replica: Replica, message: Message) -> None:
-        """Pass a message of another member, or of this node's own disk, to *replica*."""
+        """Pass a message from a peer or from local storage to *replica*."""
         self.schedule(replica)
         if message.type == PROP and message.sender != replica.node and self._forwarder is not None:
             self._take_forwarded(replica, message)
@@ -193,7 +193,7 @@ class ReadyHandler:
             replica.core.step(message)
         except ProposalDropped:
             replica.dropped_proposal_count += 1
-            logger.debug("group %d takes no writes just now", replica.id)
+            logger.debug("group %d dropped a proposal", replica.id)
         except StepError as error:
             logger.debug("group %d: a message from node %d: %s", replica.id, message.sender, error)
         except Exception as error:
@@ -208,12 +208,12 @@ class ReadyHandler:
             self._release_backlog(replica, self._forwarder.take(replica, message))
 
     def on_connected(self, replica: Replica, node: int) -> None:
-        """Note that there is a new connection to another member."""
+        """Resend forwarded writes after reconnecting to the leader."""
         if replica.forwarded and replica.core.leader == node and self._forwarder is not None:
             self._forwarder.forward_again(replica)
 
     def on_lost_message(self, replica: Replica, message: Message) -> None:
-        """Note that a message to another member was not sent."""
+        """Handle a message that could not be sent."""
         if message.type == PROP and not (message.reject or message.context) and self._forwarder:
             self._forwarder.take_back(replica, message)  # so that they are sent again
         elif message.type == APP and not replica.failure:
@@ -235,7 +235,7 @@ class ReadyHandler:
         self.schedule(replica)
 
     def check_deadlines(self, replica: Replica, time_ns: int) -> bool:
-        """Answer late writes, and repeat requests of reads; return whether any calls still wait."""
+        """Time out late writes and retry lost read requests. Return whether any still wait."""
         if not replica.leads:
             self._release_backlog(replica, take_unwanted(replica.proposed, time_ns))
         left = check_deadlines(replica.proposed, time_ns) + check_deadlines(
@@ -262,7 +262,7 @@ class ReadyHandler:
         return bool(self._scheduled)
 
     def take_finished(self) -> bool:
-        """Handle finished work of the queues; `run` must follow."""
+        """Handle the work that the queues have finished. Call `run` afterwards."""
         has_more = self._take_appended()
         has_more |= self._take_applied()
         if self._installed:
@@ -296,17 +296,17 @@ class ReadyHandler:
         return self._take_appended() or bool(self._scheduled)
 
     def _carry_out(self, replica: Replica) -> None:
-        """Carry out the decisions of *replica*, each part as soon as Raft allows.
+        """Process the Ready output of *replica*, each part as soon as Raft allows.
 
-        At once: messages that need no sync, such as a leader's entries. When the log is synced:
-        votes, acknowledgements, and requests for votes, since a candidate that lost its term in a
-        crash could lead that term twice. When entries are applied: the answers to their callers,
-        and reads that wait for them.
+        - At once: messages that need no sync, such as a leader's appends.
+        - After the log sync: votes, acknowledgements and vote requests. A candidate that lost its
+          term in a crash could otherwise lead that term twice.
+        - After entries are applied: responses to their callers, and reads that wait for them.
         """
         core = replica.core
         while not replica.failure and core.has_ready():
             ready = core.ready()
-            # Sent once the append is durable, which the core lists after all of them.
+            # Sent once the append is durable. The core lists the append after these requests.
             vote_requests: list[Message] = []
             for message in ready.messages:
                 if message.to == APPEND_THREAD:
@@ -326,7 +326,7 @@ class ReadyHandler:
         self._publish_leader(replica)
 
     def _publish_leader(self, replica: Replica) -> None:
-        """Publish the leader. If this node has lost the leadership, its writes are in doubt."""
+        """Publish the leader. If this node has lost leadership, its writes are in doubt."""
         core = replica.core
         term, leader = core.term, core.leader
         if self.leaders.set(replica.id, term, leader, not replica.is_latest):
@@ -351,7 +351,7 @@ class ReadyHandler:
     # The log.
 
     def _append(self, replica: Replica, message: Message, vote_requests: list[Message]) -> None:
-        """Write an append to the log; a copy of the table must be installed before."""
+        """Write an append to the log, or hold it back until a pending snapshot is installed."""
         if replica.held_appends or message.snapshot is not None:
             replica.held_appends.append((message, vote_requests))
             if message.snapshot is not None and len(replica.held_appends) == 1:
@@ -402,11 +402,11 @@ class ReadyHandler:
             self._queue_new(replica, message.entries)
 
     def _queue_new(self, replica: Replica, entries: list[Entry]) -> None:
-        """Queue those *entries* in the state machine that were not queued before."""
+        """Queue the *entries* that are not yet queued in the state machine."""
         begin = max(0, replica.queued_index + 1 - entries[0].index)
         if begin and not replica.is_latest:
             for entry in entries[:begin]:
-                if entry.kind:  # the table's copy has its effect, but the core doesn't
+                if entry.kind:  # the snapshot includes this change, but the core has not seen it
                     self._change_membership(replica, entry)
         if begin < len(entries):
             entries = entries[begin:]
@@ -414,9 +414,9 @@ class ReadyHandler:
             self._add_entries_task(replica, entries)
 
     def _apply_ahead(self, replica: Replica, entries: list[Entry]) -> None:
-        """Apply entries while the log is written.
+        """Apply entries in parallel with writing them to the log.
 
-        The entries of the only voter will be committed, unless a membership change is under way.
+        A sole voter's entries are certain to commit, unless a membership change is in progress.
         The state machine hides their effects until the log is synced.
         """
         if entries[0].index == replica.queued_index + 1 and not has_changes(entries):
@@ -428,17 +428,17 @@ class ReadyHandler:
         self._add_task(ApplyTask(replica, len(entries), entries))
 
     def _install(self, replica: Replica, message: Message) -> None:
-        """Replace the applied state with a copy; the log continues after it."""
+        """Replace the applied state with a snapshot. The log continues after the snapshot."""
         if self._copies is None or message.snapshot is None:
-            raise RuntimeError("a copy of its table has come, and this node can't take any")
+            raise RuntimeError("received a snapshot, but this node cannot install snapshots")
         replica.is_installing = True
         self._copies.install(replica.id, message.snapshot)
         self._add_task(ApplyTask(replica, 1, None, message.snapshot))
 
     def replace(self, replica: Replica, copied: Snapshot) -> None:
-        """Replace a table in use with a copy, and continue with the entries after it.
+        """Replace a live table with a snapshot, and continue with the entries after it.
 
-        *replica* must be held, and the copy must have all entries that were queued.
+        *replica* must be held, and the snapshot must cover all entries that were queued.
         """
         assert self._copies is not None
         assert replica.is_held
@@ -456,14 +456,14 @@ class ReadyHandler:
 
     def _continue_after_replacement(self, replica: Replica, copied: Snapshot) -> None:
         self._release_backlog(
-            replica, replica.give_up("the table was copied anew from another node")
+            replica, replica.give_up("the table was replaced by a snapshot from another node")
         )
         replica.queued_index = replica.done = copied.index
         self._notify_listeners(replica, [], [])
         self.release(replica)
 
     def _add_task(self, work: ApplyTask) -> None:
-        """Note the work whose results come next for a replica."""
+        """Record queued work, so that its results can be matched to it."""
         self._applying.setdefault(work.replica.id, deque()).append(work)
 
     def _queue_entries(self, replica: Replica, entries: list[Entry]) -> None:
@@ -485,7 +485,10 @@ class ReadyHandler:
             membership = encode_conf_state(replica.core.apply_conf_change(change))
         except ValueError as error:
             logger.warning(
-                "entry %d of group %d changes nothing: %s", entry.index, replica.id, error
+                "ignoring the invalid membership change in entry %d of group %d: %s",
+                entry.index,
+                replica.id,
+                error,
             )
             return b""
         replica.update_members()
@@ -531,7 +534,7 @@ class ReadyHandler:
             replica = applying[0].replica
             problem = (
                 f"entry {replica.done + 1} of group {group} has a command that this version of "
-                "Regatta does not know: upgrade this node"
+                "Regatta does not support: upgrade this node"
             )
             self._stop_replica(replica, StartError(problem))
 
@@ -542,7 +545,7 @@ class ReadyHandler:
         work.taken += len(results)
         if work.snapshot is not None and replica.is_held:
             if results[0][0]:
-                self.release(replica)  # there is no such copy
+                self.release(replica)  # the snapshot does not exist
             else:
                 self._continue_after_replacement(replica, work.snapshot)
         elif work.snapshot is not None:
@@ -560,7 +563,7 @@ class ReadyHandler:
             self.compactor.note(replica, encoded_size(entries) + entry_bytes * len(entries))
 
     def _take_installed(self) -> None:
-        """Continue with replicas whose installed copies are durable now."""
+        """Resume replicas whose installed snapshots have become durable."""
         while self._installed and self._installed[0][0] <= self._checkpoints.durable:
             _, replica, snapshot = self._installed.pop(0)
             if replica.failure:
@@ -571,9 +574,10 @@ class ReadyHandler:
                 self._stop_replica(replica, error)
 
     def _continue_after_install(self, replica: Replica, snapshot: Snapshot) -> None:
-        """Write the appends that were held back until the copy was installed."""
-        # Forwarded writes may be in the copy: their entries won't be applied here.
-        self._release_backlog(replica, replica.give_up("the table was copied from another node"))
+        """Write the appends that were held back until the snapshot was installed."""
+        # The snapshot may include forwarded writes, whose entries will then not be applied here.
+        reason = "the table was replaced by a snapshot from another node"
+        self._release_backlog(replica, replica.give_up(reason))
         replica.applied = replica.queued_index = replica.done = snapshot.index
         self._notify_listeners(replica, [], [])  # all data may have changed
         replica.update_members()
@@ -586,7 +590,7 @@ class ReadyHandler:
         self.schedule(replica)
 
     def _check_latest(self, replica: Replica, applied: Entry) -> None:
-        """Note whether this node has all acknowledged writes, so that reads needn't ask."""
+        """Check whether this node has all acknowledged writes, so that reads need no read index."""
         if (
             not replica.is_latest
             and replica.is_only_member
@@ -603,7 +607,7 @@ class ReadyHandler:
             listener(entries, results)
 
     def _answer(self, replica: Replica, entries: list[Entry], results: list[Result]) -> None:
-        """Answer the callers of *entries* with their results."""
+        """Deliver the results of *entries* to their callers."""
         if replica.listeners:
             self._notify_listeners(replica, entries, results)
         count, command_bytes, work_us = complete(replica.pending, entries, results)
@@ -619,10 +623,10 @@ class ReadyHandler:
             self._release_backlog(replica, self._forwarder.note_applied(replica, entries, results))
         replica.done = entries[-1].index
         if not replica.pending:
-            replica.pending = ()  # a deque takes much memory in very many groups
+            replica.pending = ()  # an empty deque per group would waste memory
 
     def _on_applied(self, replica: Replica) -> None:
-        """Tell the core and waiting reads about applied entries."""
+        """Notify the core and waiting reads of applied entries."""
         while replica.committed:
             message = replica.committed[0]
             entries = message.entries
@@ -639,7 +643,7 @@ class ReadyHandler:
         replica.campaign_if_alone()
 
     def _release_backlog(self, replica: Replica, writes: list[PendingWrite]) -> None:
-        """Remove *writes*, whose callers were answered, from the backlog."""
+        """Remove finished *writes* from the backlog."""
         for write in writes:
             for backlog in (self.backlog, replica.backlog):
                 backlog.add(-1, -len(write.command), -write.work_us)
@@ -647,9 +651,9 @@ class ReadyHandler:
     # Failures.
 
     def attempt(self, replica: Replica, step: Callable[[], object]) -> object:
-        """Call a method of a core; if it fails, stop that replica and return None.
+        """Call *step*, a core method. If it raises, stop the replica and return None.
 
-        It may read damaged entries, which must not affect other replicas.
+        The core may read damaged entries, which must not affect other replicas.
         """
         try:
             return step()
@@ -658,7 +662,7 @@ class ReadyHandler:
             return None
 
     def abandon(self, reason: str, kind: type[RegattaError]) -> None:
-        """Fail all pending calls with an error of this *kind*."""
+        """Fail all pending requests with an error of this *kind*."""
         for replica in self.replicas:
             self.fail_pending(replica, reason, kind)
 
@@ -666,7 +670,7 @@ class ReadyHandler:
         """Stop *replica* after an error; the others continue."""
         if replica.failure:
             return  # only the first error is reported
-        replica.failure = f"the log of group {replica.id} can't go on: {error}"
+        replica.failure = f"the replica of group {replica.id} has stopped: {error}"
         self.fail_pending(replica, replica.failure, Internal)
         self._notify_listeners(replica, [], [])
         self._on_broken(replica, error)

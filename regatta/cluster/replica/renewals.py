@@ -1,4 +1,4 @@
-"""Holds renewals back for a moment while many arrive, so that they share a sync."""
+"""Briefly delays TTL renewals while many are arriving, so that they share a sync."""
 
 import asyncio
 from collections.abc import Callable
@@ -7,16 +7,16 @@ from regatta.base import clock, limits
 from regatta.cluster.replica._pending import PendingWrite
 from regatta.cluster.replica.replica import Replica
 
-gap_s_max = limits.renewal_hold_s_max / 2  # between two renewals of a stream
-stream_count_min = 20  # renewals in a row that make a stream
-pause_s = 2.0  # without holding, once clients have waited for it
+gap_s_max = limits.renewal_hold_s_max / 2  # maximum gap between the renewals of a stream
+stream_count_min = 20  # consecutive renewals that count as a stream
+pause_s = 2.0  # how long batching is suspended after it only made clients wait
 
 
 class RenewalBatcher:
-    """Collects the renewals of all tables. Its methods belong to the event loop's thread.
+    """Batches the renewals of all tables. Call its methods on the event loop's thread.
 
-    Sessions renew their keys at times of their own, so that each renewal would need a sync. If no
-    more arrive while some are held, their clients wait for the answers: then holding saves nothing.
+    Sessions renew their keys independently, so each renewal would need its own sync. If renewals
+    stop arriving while some are held, clients are waiting for responses and batching gains nothing.
     """
 
     def __init__(self, schedule: Callable[[Replica], None]) -> None:
@@ -24,12 +24,12 @@ class RenewalBatcher:
         self._schedule = schedule
         self._held: dict[Replica, list[PendingWrite]] = {}
         self._timer: asyncio.TimerHandle | None = None  # while any are held
-        self._last_s = 0.0  # when the last renewal came
+        self._last_s = 0.0  # when the last renewal arrived
         self._stream_count = 0
         self._paused_until_s = 0.0
 
     def hold(self, replica: Replica, write: PendingWrite) -> bool:
-        """Take a renewal and propose it later, or return false: the caller proposes it then."""
+        """Hold a renewal to propose it later. If this returns False, the caller proposes it."""
         now_s = clock.monotonic()
         self._stream_count = self._stream_count + 1 if now_s - self._last_s < gap_s_max else 1
         self._last_s = now_s
@@ -42,7 +42,7 @@ class RenewalBatcher:
         return True
 
     def release(self) -> None:
-        """Propose all that is held."""
+        """Propose all held renewals."""
         if self._timer is None:
             return
         self._timer.cancel()

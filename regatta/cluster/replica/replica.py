@@ -12,22 +12,22 @@ from regatta.base.wire._command import revision_of_result
 from regatta.cluster.replica._pending import Backlog, Deadline, PendingWrite, assign_indexes
 from regatta.raft import Core, Entry, Message, ProposalDropped, Role, StableLog
 
-rounds_max = 10  # of 0.1 s each, until a request counts as lost
+rounds_max = 10  # rounds of 0.1 s until a read index request counts as lost
 
-Result: TypeAlias = tuple[int, bool, bytes]  # of an entry: code, failure branch, answer
+Result: TypeAlias = tuple[int, bool, bytes]  # an entry's status code, failure branch and payload
 
 
 @dataclass(frozen=True, slots=True)
 class Applied:
     """The result of an applied proposal."""
 
-    index: int  # of its log entry
-    failure_branch: bool  # of a transaction: its comparisons did not hold
+    index: int  # log index
+    failure_branch: bool  # a transaction's comparisons were false
     result: bytes  # an encoded CommandResult
 
     @property
     def revision(self) -> int:
-        """The revision of what the entry has written."""
+        """The revision that the entry wrote."""
         return revision_of_result(self.result, self.index)
 
 
@@ -41,7 +41,7 @@ class FutureWrite(PendingWrite):
         self.waiter = waiter
 
     def complete(self, code: int, failure_branch: bool, payload: bytes) -> int:
-        """Set the result: an encoded CommandResult, or the text of an error."""
+        """Set the result: an encoded CommandResult, or an error message."""
         if self.waiter.done():
             return 0
         if code:
@@ -51,18 +51,18 @@ class FutureWrite(PendingWrite):
         return 0
 
     def fail(self, error: RegattaError) -> int:
-        """Set the error: it was not applied, or that is unknown."""
+        """Set the error: the write was not applied, or its outcome is unknown."""
         if not self.waiter.done():
             self.waiter.set_exception(error)
         return 0
 
     def check_deadline(self, time_ns: int, is_dropped: bool) -> Deadline:
-        """Return whether the caller still waits, which checks the deadline itself."""
+        """Return OVER if the caller has stopped waiting. The caller enforces the deadline."""
         return Deadline.OVER if self.waiter.done() else Deadline.SETTLED
 
 
 class PendingRead:
-    """A linearizable read that waits for earlier writes; subclasses know its caller."""
+    """A linearizable read that waits for earlier writes. Subclasses notify the caller."""
 
     __slots__ = ()
 
@@ -71,7 +71,7 @@ class PendingRead:
         raise NotImplementedError
 
     def fail(self, error: RegattaError) -> None:
-        """Pass on the error: the read can't begin."""
+        """Report that the read cannot begin."""
         raise NotImplementedError
 
     @property
@@ -86,59 +86,55 @@ class Replica:
     def __init__(
         self, group_id: int, node: int, core: Core, stable: StableLog, applied: int
     ) -> None:
-        self.id = group_id  # the group's
+        self.id = group_id
         self.node = node
         self.core = core
         self.log = stable
         self.applied = applied
-        self.first_term = core.term  # at the start of this node
+        self.first_term = core.term  # the term when this node started
         # The state machine may be ahead of the core: the last index that was queued in it, and the
         # last one that it has applied.
         self.queued_index = self.done = applied
-        self.committed: list[
-            Message
-        ] = []  # committed entries that the core doesn't know to be applied
-        self.has_members = False  # else the table must be copied first
+        self.committed: list[Message] = []  # entries not yet reported to the core as applied
+        self.has_members = False  # if false, the replica needs a snapshot first
         self.is_alone = False  # this node is the only voter
         self.is_only_member = False  # and there are no learners
-        self.former_members_index = (
-            0  # the last index that former members may have answered reads with
-        )
+        self.former_members_index = 0  # the last index that former members may have served reads at
         # This node has all acknowledged writes: it is the only member, leads, and has applied an
         # entry of its own term and all that former members may have.
         self.is_latest = False
-        self.is_asleep = False  # it needs no ticks: the group is idle
+        self.is_asleep = False  # the group is idle and needs no ticks
         self.failure = ""  # why it has stopped
-        self.is_deleted = False  # the reason is that its table was deleted
+        self.is_deleted = False  # it has stopped because its table was deleted
         self.backlog = Backlog()  # its share of the node's backlog
         # Not in the log yet: they wait for the end of the loop's iteration, and for a leader.
         self.proposed: list[PendingWrite] = []
-        # In the log and not answered, by index.
+        # In the log and awaiting a result, ordered by index.
         self.pending: deque[PendingWrite] | tuple[()] = ()
-        # Pending when this node lost the leadership.
+        # Writes that were pending when this node lost leadership.
         self.in_doubt: list[PendingWrite] = []
-        # Forwarded to the leader and not answered, by their numbers.
+        # Forwarded to the leader and awaiting a result, by write number.
         self.forwarded: dict[int, PendingWrite] = {}
-        # The last number received from each run of another node, in the term that this one leads.
+        # The last write number received from each peer run, in the term that this node leads.
         self.taken: dict[bytes, int] = {}
         self.taken_term = 0
         self.awaited: dict[int, int] = {}  # the last index of the writes forwarded by each node
-        self.reads: PendingReads | None = None  # that wait
-        self.is_installing = False  # a copy of the table, until the log begins after it, too
-        # Appends after such a copy, until it is installed.
+        self.reads: PendingReads | None = None  # waiting linearizable reads
+        self.is_installing = False  # installing a snapshot, until the log starts after it
+        # Appends held back until that snapshot is installed.
         self.held_appends: list[tuple[Message, list[Message]]] = []
-        # No entries are applied until a copy has replaced the table.
+        # If set, no entries are applied until a snapshot has replaced the table.
         self.is_held = False
-        # Called with applied entries, before their callers are answered; with none after a copy has
-        # replaced the table, it was deleted, or the replica has stopped.
+        # Called with applied entries before their callers get a response. Called with empty lists
+        # after a snapshot has replaced the table, the table was deleted, or the replica stopped.
         self.listeners: list[Callable[[list[Entry], list[Result]], None]] = []
         # Counters for metrics, since the start.
-        self.dropped_proposal_count = 0  # proposals that no log has
-        self.rejected_append_count = 0  # of a leader, where the two logs differ
+        self.dropped_proposal_count = 0  # proposals that never entered a log
+        self.rejected_append_count = 0  # appends rejected because the logs differ
         self.update_members()
 
     def update_members(self) -> None:
-        """Update what depends on the members."""
+        """Update the attributes that depend on the membership."""
         members = self.core.conf_state
         self.has_members = bool(members.voters)
         self.is_alone = members.voters == (self.node,) and not members.voters_outgoing
@@ -161,7 +157,7 @@ class Replica:
 
     @property
     def has_begun_term(self) -> bool:
-        """Whether an entry of the current term is applied, and so all of earlier terms."""
+        """Whether an entry of the current term, and thus every earlier entry, is applied."""
         return bool(self.log.term(self.applied) == self.core.term)
 
     @property
@@ -171,7 +167,7 @@ class Replica:
 
     @property
     def is_recovered(self) -> bool:
-        """Whether all writes that were acknowledged before the start are applied, as far as known.
+        """Whether all writes known to have been acknowledged before the restart are applied.
 
         Only a sole voter knows that its whole log is committed, once it leads. A stopped replica
         has nothing to apply.
@@ -185,7 +181,7 @@ class Replica:
     def campaign_if_alone(self) -> None:
         """Campaign if this is the only voter and still a follower.
 
-        The campaign fails while a committed membership change is not applied: call again then.
+        Campaigning fails while a committed membership change is unapplied, so call again later.
         """
         if self.is_alone and not self.core.leads and self.core.role == Role.FOLLOWER:
             self.core.campaign()
@@ -193,7 +189,7 @@ class Replica:
     def enter_log(self) -> list[PendingWrite]:
         """Append all proposals to the log, if this node leads.
 
-        Returns those that this node can never append; they were answered.
+        Fail and return the writes that this node can never append.
         """
         if not self.proposed:
             return []
@@ -209,13 +205,13 @@ class Replica:
             self.core.propose_batch([write.command for write in self.proposed])
         except ProposalDropped:
             self.dropped_proposal_count += len(self.proposed)
-            return self.refuse("the table's log takes no writes just now")
+            return self.refuse("the table is not accepting writes right now")
         self.add_pending(self.proposed)
         self.proposed.clear()
         return []
 
     def add_pending(self, writes: list[PendingWrite]) -> None:
-        """Note that *writes* are the newest entries of the log, and pending."""
+        """Mark *writes*, the newest entries of the log, as pending."""
         assign_indexes(writes, self.core.last_index - len(writes) + 1, self.core.term)
         if isinstance(self.pending, tuple):
             self.pending = deque(writes)
@@ -242,26 +238,26 @@ class Replica:
 
 
 class PendingReads:
-    """Linearizable reads of one group, until they may begin.
+    """One group's linearizable reads that are waiting to begin.
 
-    A request asks the leader for the index that they need. All reads of one iteration of the loop
-    share a request. A lost request is repeated.
+    All reads of one loop iteration share a read index request to the leader. A lost request is
+    retried.
     """
 
     def __init__(self, run_id: bytes) -> None:
-        """*run_id* tells responses to this process from those to an earlier one."""
+        """*run_id* distinguishes responses to this process from those to an earlier process."""
         self.run_id = run_id
-        self.count = 0  # of requests
-        self.rounds = 0  # in which lost requests were repeated
+        self.count = 0  # requests sent
+        self.rounds = 0  # retry rounds so far
         self.new: list[PendingRead] = []
-        # By the context of the request, with the round before it.
+        # By request context, with the round in which the request was sent.
         self.asked: dict[bytes, tuple[int, list[PendingRead]]] = {}
         # Each with the index that must be applied first.
         self.confirmed: deque[tuple[int, list[PendingRead]]] = deque()
-        self.repeated_count = 0  # requests without a response
+        self.repeated_count = 0  # requests retried for lack of a response
 
     def __len__(self) -> int:
-        """Return how many lists of reads are pending."""
+        """Return the number of new reads plus the number of pending requests."""
         return len(self.new) + len(self.asked) + len(self.confirmed)
 
     def ask(self, core: Core) -> None:
@@ -273,12 +269,12 @@ class PendingReads:
             core.read_index(context)
 
     def ask_lost_again(self) -> None:
-        """Repeat requests without a response for several rounds."""
+        """Retry requests that have had no response for several rounds."""
         self.rounds += 1
         self.ask_again(self.rounds - rounds_max)
 
     def ask_again(self, before: int | None = None) -> None:
-        """Repeat the requests up to round *before*, or all, without abandoned reads."""
+        """Retry the requests sent up to round *before* (default: all). Drop abandoned reads."""
         for context, (asked_round, reads) in list(self.asked.items()):
             if before is None or asked_round <= before:
                 del self.asked[context]

@@ -1,4 +1,4 @@
-"""Decides which log entries a node keeps for members that lag: the newest ones of all groups."""
+"""Log retention: a node keeps the newest entries across all groups for members that lag."""
 
 from collections import deque
 from dataclasses import dataclass, replace
@@ -7,17 +7,17 @@ from regatta.base import limits
 from regatta.cluster.replica.replica import Replica
 from regatta.storage._env import Environment
 
-segments_max = 16  # of the kept entries: at times there is one more
-entry_bytes = 48  # on the disk for each entry, beside its command
+segments_max = 16  # the retained entries are split into this many segments, at times one more
+entry_bytes = 48  # disk overhead per entry, in addition to its command
 
 
 @dataclass(frozen=True, slots=True)
 class LogBounds:
-    """Limits on the logs of a node. The two numbers of entries are for each group."""
+    """Limits on a node's logs. The two entry counts apply per group."""
 
-    kept_bytes: int = limits.log_kept_bytes  # of the newest entries, of all groups together
-    bytes_max: int = limits.log_bytes_max  # above it, the numbers of entries are ignored
-    entries_min: int = limits.log_entries_min  # in a log before any are removed
+    kept_bytes: int = limits.log_kept_bytes  # newest entries to keep, across all groups
+    bytes_max: int = limits.log_bytes_max  # above this size, the entry counts are ignored
+    entries_min: int = limits.log_entries_min  # shorter logs are not compacted
     entries_kept: int = limits.log_entries_kept
 
 
@@ -33,29 +33,29 @@ def fitting(bounds: LogBounds, log: Environment) -> LogBounds:
 
 
 class LogSegment:
-    """Entries of all groups that were applied one after the other."""
+    """A run of consecutively applied entries, across all groups."""
 
     __slots__ = ("bytes", "ends")
 
     def __init__(self) -> None:
         self.bytes = 0
-        # Of each group, the last index in it and the bytes up to there.
+        # Each group's last index and bytes in this segment.
         self.ends: dict[Replica, tuple[int, int]] = {}
 
 
 class Retention:
-    """Decides which entries are removed from the logs: the oldest ones of all groups."""
+    """Decides which entries to compact: the oldest across all groups."""
 
     def __init__(self, bounds: LogBounds) -> None:
         self._bounds = bounds
         self._bytes = 0  # of all segments
         self._segments = deque([LogSegment()])
-        # Entries that are kept only by their number; as in a segment.
+        # Entries retained only because of the entry counts; same layout as LogSegment.ends.
         self._held: dict[Replica, tuple[int, int]] = {}
         self._held_bytes = 0
 
     def note(self, replica: Replica, size: int) -> list[tuple[Replica, int]]:
-        """Note that *replica* has applied *size* more bytes.
+        """Record that *replica* has applied *size* more bytes.
 
         Returns the logs to compact, each with the last index to remove.
         """
@@ -82,7 +82,7 @@ class Retention:
             segment.ends.pop(replica, None)
 
     def _release_segment(self, oldest: LogSegment, leaving: list[tuple[Replica, int]]) -> None:
-        """Add to *leaving* what the numbers of entries allow, and keep the rest."""
+        """Add the compactions that the entry counts allow to *leaving*, and retain the rest."""
         self._bytes -= oldest.bytes
         for replica, (end, size) in oldest.ends.items():
             held_bytes = self._held.pop(replica, (0, 0))[1]

@@ -1,7 +1,7 @@
 """Estimates how old this node's data may be, in ticks.
 
-The estimate is for operators: a group is current while its leader sends messages, and all entries
-that are known to be committed are applied. `Leaders` decides what reads may be answered with.
+The estimate is for operators. A group is current while its leader sends messages and all entries
+known to be committed are applied. Reads are checked against `Leaders` instead.
 """
 
 from regatta.cluster.replica.replica import Replica
@@ -11,12 +11,12 @@ class Staleness:
     """The groups that may lack writes."""
 
     def __init__(self) -> None:
-        # With the tick as of which they were current, and the entry that must be applied for a
-        # later one, 0 while that is unknown.
+        # For each group: the tick at which it was last current, and the index it must apply to
+        # count as current again (0 while unknown).
         self._late: dict[Replica, tuple[int, int]] = {}
 
     def update(self, replica: Replica, now: int) -> None:
-        """Update a group in a tick."""
+        """Update a group's staleness at tick *now*."""
         core = replica.core
         since, awaited = self._late.get(replica, (now, 0))
         if not core.leader or replica.failure:
@@ -31,7 +31,7 @@ class Staleness:
         self._late[replica] = since, awaited
 
     def on_leader_down(self, replica: Replica, heard: int) -> None:
-        """Note that a group's leader is down, whose last message came in tick *heard*."""
+        """Record that a group's leader is down. Its last message arrived at tick *heard*."""
         self._late.setdefault(replica, (heard, 0))
 
     def remove(self, replica: Replica) -> None:
@@ -39,5 +39,5 @@ class Staleness:
         self._late.pop(replica, None)
 
     def oldest(self, now: int) -> int:
-        """Return for how many ticks the most stale group has not been current; for any thread."""
+        """Return the age of the most stale group, in ticks. Thread-safe."""
         return max([now - since for since, _ in list(self._late.values())], default=0)

@@ -33,7 +33,7 @@ def upstream_command(
 def sources_of(positions: Iterable[Position], *, in_turn: bool = False) -> list[Command.Source]:
     """Return Kafka positions for the field `positions` of a command.
 
-    With *in_turn*, the command has no effect on a table that is beyond one of them.
+    With *in_turn*, the command has no effect if the table is already past one of the positions.
     """
     return [
         Command.Source(

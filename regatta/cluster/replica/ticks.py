@@ -1,4 +1,4 @@
-"""Ticks the groups with peers, except for idle ones, which sleep.
+"""Ticks the groups that have peers. Idle groups sleep and get no ticks.
 
 A group needs no heartbeats while all members have the same log and nothing is pending. Its leader
 announces that once, and sends no more. Instead, nodes send each other one keepalive for all groups.
@@ -27,20 +27,20 @@ from regatta.storage import META_GROUP
 NODES = 0  # the group id of messages between nodes
 sleep = b"sleep"  # the context of a leader's last heartbeat
 keepalives_per_timeout = 5  # sent by each node in an election timeout
-elections_awaited = 3  # without a leader, in election timeouts, before calls are refused
-behind_told_max = 1000  # groups that one keepalive lists as not ready to be led
-given_up_at_once = 10  # groups in a tick, by a node without a majority
-ticked_at_once = 64  # groups: if more are awake, several ticks pass for each at a time
+elections_awaited = 3  # election timeouts without a leader before requests fail
+behind_told_max = 1000  # groups that one keepalive lists as not ready to lead
+given_up_at_once = 10  # groups handed over per tick by a node without a majority
+ticked_at_once = 64  # if more groups are awake, each gets several ticks at a time
 
 
 class Awake:
-    """The clock of a group that is ticked."""
+    """The clock of a group that is awake."""
 
     __slots__ = ("last_index", "now", "since", "tick")
 
     def __init__(self, last_index: int, now: int, tick: int) -> None:
-        self.last_index, self.since = last_index, now  # and since when the group has been idle
-        self.now, self.tick = now, tick  # up to where it was ticked, by both clocks
+        self.last_index, self.since = last_index, now  # `since`: when the group became idle
+        self.now, self.tick = now, tick  # both Ticker clocks at the group's last tick
 
 
 class Ticker:
@@ -54,28 +54,28 @@ class Ticker:
         copied_bytes: Callable[[], tuple[int, int]],
         cluster_time: ClusterTime,
     ) -> None:
-        """*copied_bytes* returns the copied and the total bytes of tables being copied to here."""
+        """*copied_bytes* returns the received and total bytes of incoming snapshots."""
         self._time = cluster_time
         self._copied_bytes = copied_bytes
         self._handler, self._send = handler, handler.commit_notifier.send
         self._node, self._cluster = node, cluster
         self.others: list[int] = []
-        # Ticks that have passed, and those of them in which this node has read what others sent.
+        # All elapsed ticks, and the ticks in which this node was reading its peers' messages.
         self._now = self._tick = 0
         self.keepalive_ticks = max(1, cluster.election_ticks // keepalives_per_timeout)
         self._keepalive_sent = 0  # the tick of the last keepalive
         self._last_heard: dict[int, int] = {}  # the tick of each other node's last message
         self._down: set[int] = set()  # nodes that are down
         self._up: set[int] = set()  # nodes that are up
-        self._to_hand_over: list[Replica] = []  # to be led by others; the last one first
+        self._to_hand_over: list[Replica] = []  # groups to hand over, last one first
         self.conditions = Conditions(node, self.is_reachable)
         self.leadership_transfer = LeadershipTransfer(node, self.conditions)
         self._broken: dict[Replica, None] = {}
         self._staleness = Staleness()
         self.elections = Elections(handler, node, self.conditions)
         self._awake: dict[Replica, Awake] = {}  # in the order of their next ticks
-        self._asleep: dict[Replica, int] = {}  # with the node that leads them
-        self._leaderless: dict[Replica, int] = {}  # with the tick since which nobody leads them
+        self._asleep: dict[Replica, int] = {}  # with each group's leader
+        self._leaderless: dict[Replica, int] = {}  # with the tick at which the leader was lost
         self.set_nodes(cluster.nodes)
 
     def set_nodes(self, nodes: Iterable[int]) -> None:
@@ -89,7 +89,7 @@ class Ticker:
     def tick(self, passed: int, heard: int) -> None:
         """Advance the clock by *passed* ticks; in *heard* of them this node has read its input.
 
-        Only the latter count towards timeouts of other nodes. They are fewer if this node is busy.
+        Only *heard* counts towards peer timeouts. It is less than *passed* if this node is busy.
         """
         self._now += passed
         self._tick += heard
@@ -104,11 +104,11 @@ class Ticker:
                 self.on_down(node)
         self._give_up_leading()
         self._pass_time(passed)
-        if self._up:  # without other nodes it can't win any
+        if self._up:  # a node cannot win an election without peers
             self.elections.tick(heard)
 
     def _pass_time(self, count: int) -> None:
-        """Tick the groups that are awake, in turns if they are many."""
+        """Tick the groups that are awake, in batches if there are many."""
         turns = min(self.keepalive_ticks, 1 + len(self._awake) // ticked_at_once)
         share = math.ceil(len(self._awake) * count / turns)
         for replica in list(islice(self._awake, share)):
@@ -122,7 +122,7 @@ class Ticker:
 
     def _tick_one(self, replica: Replica, awake: Awake) -> None:
         """Tick a group up to the current time."""
-        # One that waits for its election begins none by itself.
+        # A group that is waiting for its turn to campaign must not time out on its own.
         heard = 0 if replica in self.elections else self._tick - awake.tick
         tick = partial(replica.core.tick, self._now - awake.now, heard)
         awake.now, awake.tick = self._now, self._tick
@@ -133,18 +133,20 @@ class Ticker:
         self._check_leader(replica)
 
     def _check_leader(self, replica: Replica) -> None:
-        """Fail calls that wait for a leader after several election timeouts."""
+        """Fail requests that have waited for a leader for several election timeouts."""
         if replica.core.leader:
             self._leaderless.pop(replica, None)
             return
         passed = self._tick - self._leaderless.setdefault(replica, self._tick)
         if passed > elections_awaited * self._cluster.election_ticks:
             silent = [node for node in self.others if not self.is_reachable(node)]
-            cause = f"nodes {listed(silent)} don't answer" if silent else "an election is under way"
+            cause = (
+                f"no response from nodes {listed(silent)}" if silent else "an election is under way"
+            )
             self._handler.fail_pending(replica, f"no node leads the table: {cause}", Unavailable)
 
     def send_keepalives(self) -> None:
-        """Send the other nodes this node's condition, and the progress of copies to it."""
+        """Send this node's condition and snapshot progress to its peers."""
         copied, size = self._copied_bytes()
         own = self.conditions.own
         own.unheard[:] = [node for node in self.others if not self.is_reachable(node)]
@@ -170,12 +172,12 @@ class Ticker:
 
     @property
     def _time_leader(self) -> int:
-        """The node whose time the others follow: that which leads the catalogue, 0 for none."""
+        """The node whose time the others follow: the catalogue's leader, or 0 if there is none."""
         catalogue = self._handler.by_group.get(META_GROUP)
         return catalogue.core.leader if catalogue is not None else 0
 
     def _behind(self) -> Iterator[Replica]:
-        """Return the replicas that aren't ready to lead: writes would wait for them to catch up."""
+        """Yield the replicas that are not ready to lead: writes would wait for them to catch up."""
         yield from self._broken
         for replica in self._awake:
             lag = replica.core.committed - replica.applied
@@ -184,7 +186,7 @@ class Ticker:
 
     @property
     def age_s(self) -> float:
-        """How old this node's data may be, of the group that lags most; for any thread."""
+        """The maximum data age of this node's most stale group. Thread-safe."""
         return self._staleness.oldest(self._now) * self._cluster.tick_s
 
     @property
@@ -215,9 +217,9 @@ class Ticker:
     # Other nodes.
 
     def note_alive(self, node: int) -> None:
-        """Note a message of another node.
+        """Record that a message from *node* has arrived.
 
-        After a failure, tell it who leads the sleeping groups.
+        If the node was down, tell it who leads the sleeping groups.
         """
         self._last_heard[node] = self._tick
         self._up.add(node)
@@ -226,11 +228,11 @@ class Ticker:
             self._tell_leader(node)
 
     def copied_bytes(self, node: int) -> tuple[int, int]:
-        """Return the copied bytes and the total bytes of the tables that a node is copying."""
+        """Return the received and total bytes of the snapshots that a node is receiving."""
         return self._copied_bytes() if node == self._node else self.conditions.copied_bytes(node)
 
     def on_down(self, node: int) -> None:
-        """Plan elections in the groups that *node* leads, which is down."""
+        """Mark *node* as down, and plan elections in the groups that it led."""
         self._down.add(node)
         self._up.discard(node)
         lost = [
@@ -250,14 +252,14 @@ class Ticker:
 
     @property
     def _is_isolated(self) -> bool:
-        """Whether this node can't reach a majority."""
+        """Whether this node cannot reach a majority."""
         return 2 * len(self._down) > len(self.others)
 
     def _give_up_leading(self) -> None:
-        """Ask others to start elections in this node's groups, while it can't reach a majority.
+        """Ask peers to start elections in this node's groups while it cannot reach a majority.
 
-        The others may still receive its messages, and would wait for long. If they are only busy,
-        few groups change their leader until they answer again.
+        Peers may still receive its messages, and would otherwise wait a long time. Only a few
+        groups are handed over per tick, so few leaders change if the peers are merely busy.
         """
         if not self._is_isolated:
             self._to_hand_over.clear()
@@ -281,7 +283,7 @@ class Ticker:
         return led
 
     def on_connected(self, node: int) -> None:
-        """Tell a node which groups this one leads: it may have restarted."""
+        """Tell a newly connected node, which may have restarted, which groups this node leads."""
         self.note_alive(node)
         self._tell_leader(node)
 
@@ -299,16 +301,16 @@ class Ticker:
             self._send_sleep_notice(replica, node)
 
     def is_reachable(self, node: int, elections: int = 1) -> bool:
-        """Return whether another node's last message is newer than so many election timeouts."""
+        """Return whether a message from *node* arrived within *elections* election timeouts."""
         heard = self._last_heard.get(node)
         return heard is not None and self._tick - heard < elections * self._cluster.election_ticks
 
     # Sleep.
 
     def _put_to_sleep(self, replica: Replica, awake: Awake) -> bool:
-        """Put a group to sleep that this node leads and that has been idle for a while.
+        """Put a group to sleep if this node leads it and it has been idle for a while.
 
-        Or one that waits for its election, if no call waits for that.
+        A group that is waiting for its turn to campaign also sleeps, unless a request is waiting.
         """
         core = replica.core
         if not core.leader and replica in self.elections and not is_awaited(replica):
@@ -373,7 +375,7 @@ class Ticker:
 
 
 def is_quiet(replica: Replica) -> bool:
-    """Return whether a replica has applied its whole log, and no call waits."""
+    """Return whether a replica has applied its whole log and no request is waiting."""
     core = replica.core
     return (
         core.last_index == core.committed == replica.applied
@@ -383,7 +385,7 @@ def is_quiet(replica: Replica) -> bool:
 
 
 def is_awaited(replica: Replica) -> bool:
-    """Return whether a call waits for a replica."""
+    """Return whether a request is waiting for a replica."""
     return bool(
         replica.proposed
         or replica.pending

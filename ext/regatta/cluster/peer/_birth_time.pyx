@@ -1,4 +1,4 @@
-"""The creation time of a file, by which a node tells a file from a copy of it."""
+"""A file's creation time, which a node uses to distinguish the file from a copy of it."""
 from libc.stdint cimport int64_t
 
 cdef extern from *:

@@ -5,7 +5,7 @@ from regatta.base.clock cimport unix_ns
 
 @cython.final
 cdef class ClusterClock:
-    """The cluster's time in milliseconds. The stub describes its members."""
+    """Cluster time in milliseconds. The .pyi stub documents the members."""
 
     @property
     def time_ms(self):

@@ -11,12 +11,12 @@ cdef extern from *:
 
 
 cdef inline size_t home_of(uint64_t group, size_t capacity) noexcept nogil:
-    """Return the slot for a group. The hash spreads consecutive ids."""
+    """Return a group's home slot. The hash spreads consecutive ids."""
     return (group * <uint64_t>0x9E3779B97F4A7C15 >> 32) & (capacity - 1)
 
 
 cdef Leader *slot_of(Leader *slots, size_t capacity, uint64_t group) noexcept nogil:
-    """Return the group's slot, or the free one for it."""
+    """Return the group's slot, or the free slot where it would be inserted."""
     cdef size_t i = home_of(group, capacity)
     while slots[i].group != group and slots[i].group != 0:
         i = (i + 1) & (capacity - 1)
@@ -28,13 +28,13 @@ cdef inline Leader *slots_of(Page *page) noexcept nogil:
 
 
 cdef class Leaders:
-    """Term and leader of every group. The thread that sets them is the one that reads natively."""
+    """Term and leader of every group. Updates and native reads must use the same thread."""
 
     def __dealloc__(self):
         free(self.slots)
 
     def set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False):
-        """Set term and leader of *group*, which is not 0. Returns whether anything is new."""
+        """Set the term and leader of *group* (nonzero). Return whether anything changed."""
         cdef Leader *slot
         cdef uint64_t current_ns = 0
         if 2 * (self.count + 1) > self.capacity:
@@ -52,7 +52,7 @@ cdef class Leaders:
         return True
 
     def note_current(self, uint64_t group, uint64_t time_ns):
-        """Note that this node has applied all writes acknowledged at *time_ns*."""
+        """Record that this node has applied all writes acknowledged at *time_ns*."""
         cdef Leader *slot
         if self.capacity:
             slot = slot_of(self.slots, self.capacity, group)
@@ -71,18 +71,18 @@ cdef class Leaders:
         return time_ns if time_ns > 1 else 0
 
     def bound_age(self, double seconds):
-        """Limit the age of the data for handlers that are made from now on."""
+        """Set the maximum data age for handlers created from now on."""
         self.age_ns_max = <uint64_t>(seconds * 1e9)
 
     def get(self, uint64_t group):
-        """Return (term, leader) of a group, zeroes if nothing is known of it."""
+        """Return a group's (term, leader), or zeroes for an unknown group."""
         cdef Leader found = self.find(group)
         return found.term, found.node
 
     def share(self, uint64_t[::1] memory not None):
         """Copy everything to *memory*, now and after each change, for SharedLeaders.
 
-        Groups that it has no room for are left out. It has room for a third of its size.
+        Groups that do not fit are omitted. Between a quarter and half of *memory* is usable.
         """
         cdef size_t capacity = 1
         cdef size_t i
@@ -145,14 +145,14 @@ cdef class Leaders:
 
 @cython.final
 cdef class SharedLeaders(Leaders):
-    """What another process shares by Leaders.share(), for one thread."""
+    """Read-only, single-threaded view of what another process publishes with Leaders.share()."""
 
     def __cinit__(self, uint64_t[::1] memory not None):
         self.memory, self.page = memory.base, <Page *>&memory[0]
 
     def set(self, uint64_t group, uint64_t term, uint64_t node, bint may_lag=False):
-        """Refuse: only the other process may change them."""
-        raise TypeError("these leaders are another process's")
+        """Raise TypeError: only the owning process may change the leaders."""
+        raise TypeError("cannot modify leaders that belong to another process")
 
     cdef Leader find(self, uint64_t group) noexcept nogil:
         cdef uint64_t writes

@@ -1,10 +1,10 @@
-"""Writes from their proposal to their answer, and the limits on them."""
+"""Tracks writes from proposal to response, and limits how many may be pending."""
 from libc.stdint cimport int64_t, uint64_t
 
 cpdef enum Deadline:            # returned by PendingWrite.check_deadline
-    SETTLED = 0                 # its deadline is checked elsewhere
-    WAITS = 1                   # its deadline is yet to come
-    OVER = 2                    # its caller has gone, or was answered now
+    SETTLED = 0                 # the deadline is checked elsewhere
+    WAITS = 1                   # the deadline has not passed
+    OVER = 2                    # the caller is gone, or was just sent a timeout
 
 cpdef enum Taken:               # returned by Backlog.take
     TAKEN = 0
@@ -16,9 +16,9 @@ cdef class Backlog:
     cdef public int64_t count
     cdef public int64_t bytes
     cdef public int64_t work_us
-    cdef public object reserve_room         # takes space on the disk; None where nothing is written
-    cdef int64_t bytes_max, work_us_max     # of all groups
-    # Commands left in the space that was taken: [0] deletes, [1] writes that add data.
+    cdef public object reserve_room         # reserves disk space; None if nothing is written
+    cdef int64_t bytes_max, work_us_max     # for all groups together
+    # Commands that still fit into the reserved space: [0] deletes, [1] writes that add data.
     cdef int[2] reserved_commands
 
     cpdef int take(self, Backlog share, int64_t command_bytes, int64_t work_us, bint adds_data,
@@ -29,7 +29,7 @@ cdef class Backlog:
 cdef class PendingWrite:
     cdef readonly bytes command
     cdef readonly int64_t work_us
-    cdef readonly uint64_t index        # of its log entry, as is the term; 0 before it has one
+    cdef readonly uint64_t index        # index and term of its log entry; 0 until it is appended
     cdef readonly uint64_t term
 
     cpdef int complete(self, int code, bint failure_branch, bytes payload) except -1

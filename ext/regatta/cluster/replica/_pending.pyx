@@ -9,25 +9,25 @@ from regatta.base import limits
 from regatta.base.errors import Unavailable
 
 cdef enum:
-    # Checking disk space costs as much as the rest of a Put, so space is reserved for so many
+    # Checking disk space costs as much as the rest of a Put, so space is reserved for this many
     # commands at a time.
     RESERVED_COMMANDS = 32
-    RESERVED_COMMAND_BYTES = 2048   # of each; a larger one asks for itself
+    RESERVED_COMMAND_BYTES = 2048   # per command; a larger command reserves its own space
 
-SKIPPED = "a copy of the table took the place of its log: the write may still have taken effect"
-REPLACED = "another leader's entry took its place: nothing was written"
+SKIPPED = "a snapshot replaced the table's log: the write may still have taken effect"
+REPLACED = "the log entry was overwritten by another leader: nothing was written"
 
 
 @cython.final
 cdef class Backlog:
-    """The writes that are not answered yet, and the limits on them. See the stub."""
+    """Counts and limits the writes that await a response. See the .pyi stub."""
 
     def __cinit__(self):
         self.bytes_max, self.work_us_max = limits.queue_bytes_max, limits.queue_work_us_max
 
     cpdef int take(self, Backlog share, int64_t command_bytes, int64_t work_us, bint adds_data,
                    int count=1, bint in_advance=False) except -1:
-        # A group may have as much as it leaves to the others: one alone fills half.
+        # A group may use as much as it leaves free for the others, so one group can fill half.
         if (share.bytes + command_bytes > self.bytes_max - self.bytes
                 or share.work_us + work_us > self.work_us_max - self.work_us):
             return BUSY
@@ -57,7 +57,7 @@ cdef class Backlog:
 
 
 cdef class PendingWrite:
-    """A proposed command, and the receiver of its result. See the stub."""
+    """A proposed command and the receiver of its result. See the .pyi stub."""
 
     def __init__(self, bytes command not None, int64_t work_us):
         self.command, self.work_us = command, work_us
@@ -73,7 +73,7 @@ cdef class PendingWrite:
 
 
 def assign_indexes(list writes not None, uint64_t first_index, uint64_t term):
-    """Set the indexes of *writes*, the log entries from *first_index* on."""
+    """Assign consecutive log indexes to *writes*, starting at *first_index*."""
     cdef PendingWrite write
     for write in writes:
         write.index, write.term = first_index, term
@@ -81,13 +81,13 @@ def assign_indexes(list writes not None, uint64_t first_index, uint64_t term):
 
 
 def complete(object pending not None, list entries not None, list results not None):
-    """Answer those of *pending* that *entries* decide. Returns their number, bytes and work."""
+    """Complete the *pending* writes that *entries* decide. Return their count, bytes and work."""
     cdef Py_ssize_t i, count = 0, size = 0
     cdef int64_t work_us = 0
     cdef Entry entry
     cdef PendingWrite write
     if len(entries) != len(results):
-        raise ValueError(f"{len(entries)} entries and {len(results)} results")
+        raise ValueError(f"got {len(entries)} entries but {len(results)} results")
     for i in range(len(entries)):
         entry = entries[i]
         while pending:
@@ -110,18 +110,18 @@ def complete(object pending not None, list entries not None, list results not No
     return count, size, work_us
 
 
-# Writes that are forwarded to another node. Their commands end with the id of the waiting write.
+# Forwarded writes. Each command ends with the id of the write that waits for it.
 
 cdef enum:
     RUN_BYTES = 8
-    WAITER_BYTES = 3 + RUN_BYTES + 8    # the field's head, the run, the write's number
+    WAITER_BYTES = 3 + RUN_BYTES + 8    # field header, run id, write number
 
 cdef const uint8_t *waiter_head = b"\xba\x06\x10"      # field 103 of a Command, 16 bytes
 
 
 def forward(list writes not None, bytes run not None, uint64_t first, uint64_t term,
             dict forwarded not None):
-    """Return entries for the leader of *term*; *forwarded* gets the writes, numbered from *first*."""
+    """Return entries for the leader of *term*. Add the writes to *forwarded*, from *first* on."""
     cdef uint64_t number = first
     cdef PendingWrite write
     cdef list entries = []
@@ -133,17 +133,17 @@ def forward(list writes not None, bytes run not None, uint64_t first, uint64_t t
 
 
 def forward_again(dict forwarded not None, bytes run not None, uint64_t term):
-    """Return the entries for the leader of *term*, as they were, oldest first."""
+    """Return the entries already forwarded to the leader of *term*, oldest first."""
     cdef PendingWrite write
     return [entry_for(write, run, number)
             for number, write in forwarded.items() if write.term == term]
 
 
 cdef Entry entry_for(PendingWrite write, bytes run, uint64_t number):
-    """Return the entry for a forwarded write: its command, and the id of the write."""
+    """Return the entry for a forwarded write: its command followed by the write's id."""
     cdef uint8_t[WAITER_BYTES] waiter
     if len(run) != RUN_BYTES:
-        raise ValueError(f"a run of {len(run)} bytes")
+        raise ValueError(f"invalid run id: {len(run)} bytes")
     memcpy(waiter, waiter_head, 3)
     memcpy(waiter + 3, PyBytes_AS_STRING(run), RUN_BYTES)
     memcpy(waiter + 3 + RUN_BYTES, &number, sizeof(number))
@@ -152,7 +152,7 @@ cdef Entry entry_for(PendingWrite write, bytes run, uint64_t number):
 
 
 def take_new(list entries not None, dict taken not None):
-    """Return the *entries* not received before; *taken* has the last number of each run."""
+    """Return the *entries* not received before. *taken* holds each run's last write number."""
     cdef Entry entry
     cdef bytes run
     cdef list found = []
@@ -173,7 +173,7 @@ cdef bint has_waiter(bytes data) noexcept:
 
 
 cdef object number_in(bytes data, bytes run):
-    """Return the number of a command's write if it is one of *run*, else None."""
+    """Return a command's write number if the write belongs to *run*, else None."""
     cdef uint64_t number
     cdef const char *waiter = PyBytes_AS_STRING(data) + len(data) - WAITER_BYTES
     if not has_waiter(data) or memcmp(waiter + 3, PyBytes_AS_STRING(run), RUN_BYTES) != 0:
@@ -183,21 +183,21 @@ cdef object number_in(bytes data, bytes run):
 
 
 def take_back(dict forwarded not None, bytes run not None, list entries not None):
-    """Remove the writes of *entries*, which no log has, from *forwarded*, and return them."""
+    """Remove and return the *forwarded* writes of *entries*, which are in no log."""
     cdef Entry entry
     found = [forwarded.pop(number_in(entry.data, run), None) for entry in entries]
     return [write for write in found if write is not None]
 
 
 def take_lost(dict forwarded not None, uint64_t term):
-    """Remove the writes for leaders before *term* from *forwarded*, and return them."""
+    """Remove and return the writes that were *forwarded* to leaders of terms before *term*."""
     cdef PendingWrite write
     lost = [number for number, write in forwarded.items() if write.term < term]
     return [forwarded.pop(number) for number in lost]
 
 
 def take_late_forwarded(dict forwarded not None, int64_t time_ns):
-    """Answer those of *forwarded* that are over their deadline; take out and return them."""
+    """Time out the *forwarded* writes whose deadline has passed; remove and return them."""
     cdef PendingWrite write
     over = [number for number, write in forwarded.items()
             if write.check_deadline(time_ns, False) == OVER]
@@ -206,7 +206,7 @@ def take_late_forwarded(dict forwarded not None, int64_t time_ns):
 
 def complete_forwarded(dict forwarded not None, bytes run not None, list entries not None,
                        list results not None):
-    """Answer those of *forwarded* that were applied, take them out and return them."""
+    """Complete the *forwarded* writes that were applied; remove and return them."""
     cdef Py_ssize_t i
     cdef Entry entry
     cdef PendingWrite write
@@ -224,7 +224,7 @@ def complete_forwarded(dict forwarded not None, bytes run not None, list entries
 
 
 def check_deadlines(object writes not None, int64_t time_ns):
-    """Answer those of *writes* that are over their deadline. Returns how many still have one."""
+    """Time out the *writes* whose deadline has passed. Return how many deadlines remain."""
     cdef Py_ssize_t left = 0
     cdef PendingWrite write
     for write in writes:
@@ -233,12 +233,12 @@ def check_deadlines(object writes not None, int64_t time_ns):
 
 
 def take_unwanted(list proposed not None, int64_t time_ns):
-    """Remove the writes whose callers have gone from *proposed*, and return them."""
+    """Remove and return the *proposed* writes whose callers are gone."""
     return take_over(proposed, time_ns, True)
 
 
 def take_late(list writes not None, int64_t time_ns):
-    """Remove abandoned writes from *writes*, which may be in some log, and return them."""
+    """Remove and return the abandoned *writes*, which may already be in a log."""
     return take_over(writes, time_ns, False)
 
 

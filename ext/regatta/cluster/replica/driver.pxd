@@ -1,4 +1,4 @@
-"""Types for driver.py, which is compiled with them: a lone write passes through it four times."""
+"""Types for driver.py, which is compiled because each write passes through it four times."""
 from regatta.cluster.replica._cluster_clock cimport ClusterClock
 from regatta.cluster.replica._leaders cimport Leaders
 from regatta.cluster.replica._pending cimport Backlog

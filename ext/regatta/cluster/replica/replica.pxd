@@ -1,4 +1,4 @@
-"""Types for replica.py, which is compiled with them: a pass over a replica costs a third then."""
+"""Types for replica.py. Compiling it cuts the cost of a pass over a replica to a third."""
 from libc.stdint cimport int64_t, uint64_t
 
 from regatta.cluster.replica._pending cimport Backlog
