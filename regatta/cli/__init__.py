@@ -1,1 +1,1 @@
-"""The command line: `main` runs one of `subcommands`, which share the other packages."""
+"""The command line: `main` dispatches to `subcommands`; the other packages hold shared code."""

@@ -1,19 +1,19 @@
-"""What the exit codes of commands mean, and the error that ends a command with its own."""
+"""Exit codes, and the errors that carry them."""
 
 from regatta.base.errors import StartError
 
 SUCCESS = 0
-FAILED = 1  # an error of the node, or on this machine
+FAILED = 1  # a server error or a local error
 WRONG_USAGE = 2
-NOT_FOUND = 3  # a key or a table
-CONDITION_FALSE = 4  # so nothing was written
-NO_ANSWER = 5  # no connection, or not in time, or the node is busy or stopping
+NOT_FOUND = 3  # the key or table does not exist
+CONDITION_FALSE = 4  # the conditional write was not applied
+NO_ANSWER = 5  # no connection, a timeout, or the node is overloaded or stopping
 DENIED = 6
-INTERRUPTED = 130  # as shells have it for Ctrl-C
+INTERRUPTED = 130  # the shell convention for Ctrl-C
 
 
 class CommandError(StartError):
-    """A command has failed: str() is the reason in one line, and *remedy* what to do about it."""
+    """A command failure: str() is a one-line reason, and *remedy* says what to do next."""
 
     def __init__(self, problem: str, remedy: str = "", *, exit_code: int = FAILED) -> None:
         super().__init__(problem, remedy, usage=exit_code == WRONG_USAGE)
@@ -21,14 +21,14 @@ class CommandError(StartError):
 
 
 class Misread(StartError):
-    """A command line can't be read. *remedy* is for one where nobody can tell what was meant."""
+    """A command line cannot be parsed. *remedy* is shown if no correction can be suggested."""
 
     def __init__(self, problem: str, remedy: str = "") -> None:
         super().__init__(problem, remedy, usage=True)
 
 
 def exit_code_of(error: StartError) -> int:
-    """Return the exit code of a command that an error has ended."""
+    """Return the exit code for an error."""
     if isinstance(error, CommandError):
         return error.exit_code
     return WRONG_USAGE if error.usage else FAILED

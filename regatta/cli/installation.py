@@ -1,4 +1,4 @@
-"""Which version is installed, and what is wrong with its installation."""
+"""Reports the installed version and detects conflicting packages."""
 
 import platform
 from pathlib import Path
@@ -7,13 +7,13 @@ from regatta import __version__
 from regatta.base.errors import StartError
 
 SITE = Path(__file__).parents[2]
-# Packages that share files with this one: pip removes these with either.
-# The first was the name of regatta-kv before, and the second is a part of it.
+# Packages that share files with regatta-kv, so that uninstalling either one removes those files.
+# The first is the former name of regatta-kv, and the second is included in it.
 SHARING = ("regatta", "regatta-client")
 
 
 def warnings(site: Path = SITE) -> list[str]:
-    """Return a warning if such packages are installed in *site*, and none if all is well."""
+    """Return a warning if a conflicting package is installed in *site*, else an empty list."""
     found = [name for name in SHARING if any(site.glob(f"{name.replace('-', '_')}-*.dist-info"))]
     if not found:
         return []
@@ -23,17 +23,17 @@ def warnings(site: Path = SITE) -> list[str]:
 
 
 def explained(error: ModuleNotFoundError) -> StartError:
-    """Return what to do about a module that went with such a package; raise any other error."""
+    """Explain a missing regatta_client module; re-raise the error for any other module."""
     if (error.name or "").partition(".")[0] != "regatta_client":
         raise error
     return StartError(
-        "regatta_client is missing: it went with the package regatta-client, which shares it",
-        "`pip install --force-reinstall --no-deps regatta_kv-*.whl` brings it back.",
+        "regatta_client is missing: uninstalling regatta-client removed the shared files",
+        "Reinstall with `pip install --force-reinstall --no-deps regatta_kv-*.whl`.",
     )
 
 
 def version() -> str:
-    """Return what `regatta version` prints."""
+    """Return the output of `regatta version`."""
     system, machine = platform.system().lower(), platform.machine()
     return (
         "Copyright the Regatta authors, Apache License 2.0\n"

@@ -1,4 +1,4 @@
-"""The command `regatta`: chooses the subcommand to run, and turns errors into exit codes."""
+"""The `regatta` command: dispatches to a subcommand and converts errors to exit codes."""
 
 import gc
 import os
@@ -15,9 +15,9 @@ from regatta.cli.registry import COMMANDS, module_of
 
 
 def entry() -> NoReturn:
-    """Run the command that this process was started for, and end the process."""
+    """Run the command in sys.argv, then exit the process."""
     code = main()
-    if logging := sys.modules.get("logging"):  # most commands save the time to load it
+    if logging := sys.modules.get("logging"):  # most commands never import it, to start faster
         logging.shutdown()
     for stream in (sys.stdout, sys.stderr):
         with suppress(OSError):
@@ -28,7 +28,7 @@ def entry() -> NoReturn:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command and return its exit code; an error is printed in two lines at most."""
+    """Run the command and return its exit code. Errors are printed in at most two lines."""
     open_standard_streams()
     arguments = sys.argv[1:] if arguments is None else arguments
     try:
@@ -48,7 +48,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print_error(explained(error))
         return FAILED
     except KeyboardInterrupt:
-        return SUCCESS  # the signal came before there was a node to stop
+        return SUCCESS  # interrupted before the node had started
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -57,14 +57,14 @@ def run(arguments: Sequence[str]) -> int:
         arguments = [arguments[1], "--help"]
     if arguments and arguments[0] in COMMANDS:
         return command(arguments[0], arguments[1:])
-    from regatta.cli.subcommands import start  # takes longer than most commands
+    from regatta.cli.subcommands import start  # takes longer to import than most commands to run
 
     return start.run(arguments)
 
 
 def command(name: str, arguments: Sequence[str]) -> int:
     """Import the module of a subcommand and run it."""
-    gc.set_threshold(100_000)  # imports create no garbage, only objects that stay
+    gc.set_threshold(100_000)  # imports create only long-lived objects
     try:
         code: int = module_of(name).run(arguments)
         sys.stdout.flush()
@@ -107,5 +107,5 @@ def open_standard_streams() -> None:
     sys.stdin = sys.stdin or os.fdopen(0)
     sys.stdout = sys.stdout or os.fdopen(1, "w")
     sys.stderr = sys.stderr or os.fdopen(2, "w")
-    if isinstance(sys.stdout, TextIOWrapper):  # a locale may lack characters that help has
+    if isinstance(sys.stdout, TextIOWrapper):  # the locale may lack characters used in the help
         sys.stdout.reconfigure(errors="backslashreplace")

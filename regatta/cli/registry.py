@@ -1,55 +1,55 @@
-"""The commands and what each does, for help, completion and manual pages."""
+"""The list of commands with their summaries, used by help, completion and manual pages."""
 
 import importlib
 from types import ModuleType
 
-# Each has a module of its name in this package, which has run() and parser().
+# Each command has a module in regatta.cli.subcommands that defines run() and parser().
 GROUPS = {
-    "What tables hold": {
+    "Data commands": {
         "get": "print the values of keys",
         "put": "store a value",
         "del": "delete keys",
-        "scan": "print pairs in the order of their keys",
-        "watch": "print changes as they happen, or run a command at each",
-        "txn": "compare and write in one atomic step",
-        "incr": "add to a number",
-        "touch": "renew keys that end by themselves",
-        "lock": "run a command while it holds a lock",
-        "load": "store the pairs of a file, also of other stores",
-        "dump": "print a table as lines of JSON",
+        "scan": "print keys and values in key order",
+        "watch": "print changes as they happen, or run a command on each change",
+        "txn": "compare and write in one atomic transaction",
+        "incr": "increment a counter",
+        "touch": "extend the TTL of keys",
+        "lock": "run a command while holding a lock",
+        "load": "import keys from a file, including exports of other stores",
+        "dump": "export a table as JSON lines",
         "tables": "list, create and delete tables",
     },
-    "Nodes": {
-        "status": "show a node and its tables, once or all the time",
-        "hash": "print a hash of all tables, or of one, by which nodes can be compared",
-        "bench": "measure how many calls a node answers, and how fast",
-        "members": "take nodes into a cluster and out of it",
-        "replication": "show how far a follower is behind; hold its tables, or promote it",
-        "backup": "write all tables of a node that runs to a directory",
-        "restore": "put them back, there or elsewhere",
-        "check": "look for damage in a stopped node's directories",
-        "recover": "begin a new cluster with one node, when most are lost for good",
-        "cert": "make certificates for nodes and clients",
-        "report": "write one file with what a report of a fault needs",
+    "Administration commands": {
+        "status": "show the status of a node and its tables, once or continuously",
+        "hash": "print a hash of one or all tables, to compare nodes",
+        "bench": "measure a node's throughput and latency",
+        "members": "list, add and remove cluster members",
+        "replication": "show a follower cluster's lag, hold its tables, or promote it",
+        "backup": "back up the tables of a running node to a directory",
+        "restore": "restore tables from a backup, to the same or another cluster",
+        "check": "check a stopped node's directories for damage",
+        "recover": "start a new cluster from one node after losing the majority",
+        "cert": "create certificates for nodes and clients",
+        "report": "collect diagnostics for a bug report in one archive",
     },
-    "To begin with": {
+    "Getting started": {
         "demo": "run a node with a sample table until Ctrl-C",
         "cheat": "show three examples of each command",
-        "context": "keep addresses, certificates and tokens by names",
-        "completion": "print what has a shell complete these commands",
+        "context": "save addresses, certificates and tokens under a name",
+        "completion": "print a shell completion script",
     },
 }
 COMMANDS = {name: text for group in GROUPS.values() for name, text in group.items()}
-MODULES = {"del": "delete"}  # the others are called like their commands
+MODULES = {"del": "delete"}  # all other modules are named after their commands
 
 
 def module_of(name: str) -> ModuleType:
-    """Load the module of a command, which takes longer than all before it."""
+    """Import the module of a command. This dominates the startup time."""
     return importlib.import_module(f"regatta.cli.subcommands.{MODULES.get(name, name)}")
 
 
 def listed() -> str:
-    """Return a line for each command, in groups."""
+    """Return the grouped command list for the help text."""
     lines: list[str] = []
     for title, group in GROUPS.items():
         lines += ["", f"{title}:"]

@@ -1,1 +1,1 @@
-"""What `regatta backup` and `regatta restore` share, and backups for the original Regatta."""
+"""Code shared by `regatta backup` and `regatta restore`, and the Go Regatta backup format."""

@@ -1,4 +1,4 @@
-"""What backing up and restoring have in common: flags, errors and progress."""
+"""Flags, error handling and progress output shared by backup and restore."""
 
 import argparse
 import json
@@ -18,18 +18,20 @@ from regatta.cli.output.text import counted, print_notice, print_text, replace_n
 from regatta_client import BackupListener, CopiedTable
 
 MIB = 1 << 20
-line_s, redraw_s = 10.0, 0.2  # between lines about progress, and between updates on a terminal
+line_s, redraw_s = 10.0, 0.2  # intervals between progress lines, and between terminal redraws
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
-    """Add the flags that both commands have."""
-    parser.add_argument("--dir", type=Path, default=Path(), help="default: the current directory")
+    """Add the flags common to both commands."""
+    parser.add_argument(
+        "--dir", type=Path, default=Path(), help="backup directory (default: current directory)"
+    )
     parser.add_argument(
         "--table",
         type=as_utf8,
         action="append",
         metavar="NAME",
-        help="only this one; may be repeated",
+        help="process only this table; may be repeated",
     )
     parser.add_argument(
         "--json",
@@ -38,29 +40,29 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         const=True,
         default=False,
         metavar="BOOL",
-        help="print everything as lines of JSON",
+        help="print all output as JSON lines",
     )
     target.add_flags(parser)
 
 
 def check_directory(directory: Path) -> Path:
-    """Return a directory that is there. Raises StartError if it is not."""
+    """Return *directory*. Raises StartError if it does not exist."""
     if not os.path.isdir(directory):  # Path.is_dir() raises for a name that is too long
-        raise StartError(f"--dir: there is no directory {directory}", "Make it first.", usage=True)
+        raise StartError(f"--dir: no such directory: {directory}", "Create it first.", usage=True)
     return directory
 
 
 @contextmanager
 def files_explained(action: str, directory: Path) -> Iterator[None]:
-    """Raise StartError for files of a backup that are missing, damaged or can't be written."""
+    """Convert errors about missing, damaged or unwritable backup files to StartError."""
     try:
         yield
     except LookupError as error:
         raise CommandError(str(error), exit_code=NOT_FOUND) from None
     except OSError as error:
-        remedy = "Make room, or name another directory with --dir." if action == "write" else ""
+        remedy = "Free disk space, or use another --dir." if action == "write" else ""
         where = error.filename or directory
-        raise StartError(f"can't {action} {where}: {error.strerror}", remedy) from None
+        raise StartError(f"cannot {action} {where}: {error.strerror}", remedy) from None
     except ValueError as error:
         raise StartError(str(error)) from None
 
@@ -75,7 +77,7 @@ class ResultPrinter(BackupListener):
         self._printed_s = clock.monotonic()
 
     def progress(self, table: str, done_bytes: int, all_bytes: int) -> None:
-        """Print the progress of a table, if the last line is old enough."""
+        """Print the progress of a table, unless progress was printed recently."""
         now_s = clock.monotonic()
         if now_s - self._printed_s < (redraw_s if self._rewrites else line_s):
             return
@@ -92,19 +94,19 @@ class ResultPrinter(BackupListener):
             print_notice(text)
 
     def note(self, text: str) -> None:
-        """Print a problem that doesn't end the command."""
+        """Print a non-fatal problem."""
         self._clear()
         line = json.dumps({"event": "note", "text": text}) if self._as_json else printable(text)
         print_notice(line)
 
     def finished(self, table: CopiedTable) -> None:
-        """Print that a table is in the backup."""
-        text = f"{table.name}: {counted(table.key_count, 'pair')} as of entry {table.revision}"
+        """Report that a table has been backed up."""
+        text = f"{table.name}: {counted(table.key_count, 'key')} as of entry {table.revision}"
         facts = {"table": table.name, "pairs": table.key_count, "index": table.revision}
         self.result("table", text, **facts)
 
     def result(self, event: str, text: str, **facts: object) -> None:
-        """Print the result of a table, or of all of them."""
+        """Print the result for one table, or the final summary."""
         self._clear()
         line = json.dumps({"event": event, **facts}) if self._as_json else printable(text)
         print_text(line)

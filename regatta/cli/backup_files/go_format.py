@@ -1,8 +1,8 @@
-"""Writes backups for the original Regatta.
+"""Writes backups that Go Regatta can restore.
 
-Its restore supports only puts, and loses the record that crosses each 3 MiB. So each record is
-written two times in a row, and records that a later one deletes are left out. It doesn't know
-deadlines: pairs that have one stay there for ever.
+Go Regatta's restore supports only puts, and loses the record that crosses each 3 MiB boundary. Each
+record is therefore written twice in a row, and records that are deleted later are omitted. Go
+Regatta has no TTLs, so keys restored there never expire.
 """
 
 from collections.abc import Iterator
@@ -15,25 +15,25 @@ from regatta.tables.backups.snappy_frames import Unpacker
 from regatta_client.backup_files import pieces
 
 HEAD = Struct("<Q")
-written_bytes = 1 << 20  # at a time
+chunk_bytes = 1 << 20  # size of each write
 
 
 def rewrite_for_original(path: Path) -> None:
-    """Rewrite a backup's file. Raises OSError."""
+    """Rewrite a backup file in place for Go Regatta. Raises OSError."""
     deletions, new = Deletions(path), path.with_name(f"{path.name}.new")
     try:
         with new.open("wb") as file:
-            file.writelines(packed(remaining(path, deletions)))
+            file.writelines(compress_records(surviving_records(path, deletions)))
         new.replace(path)
     finally:
         new.unlink(missing_ok=True)
 
 
 class Deletions:
-    """Which records of a backup are deleted by later ones."""
+    """An index of the delete records in a backup."""
 
     def __init__(self, path: Path) -> None:
-        self._keys: dict[bytes, int] = {}  # with the number of the last record that deletes it
+        self._keys: dict[bytes, int] = {}  # key -> number of the last record that deletes it
         self._ranges: list[tuple[bytes, bytes, int]] = []
         for number, (_, command) in enumerate(records(path)):
             if command.type == Command.DELETE and command.range_end:
@@ -41,8 +41,8 @@ class Deletions:
             elif command.type == Command.DELETE:
                 self._keys[command.kv.key] = number
 
-    def has(self, key: bytes, number: int) -> bool:
-        """Tell whether a record is deleted, which puts *key*."""
+    def is_deleted_after(self, key: bytes, number: int) -> bool:
+        """Return whether *key* is deleted after record *number*."""
         return self._keys.get(key, -1) > number or any(
             number < later and low <= key and (high == b"\0" or key < high)
             for low, high, later in self._ranges
@@ -50,10 +50,10 @@ class Deletions:
 
 
 def records(path: Path) -> Iterator[tuple[bytes, Command]]:
-    """Yield each record of a backup, with its head and as a command."""
+    """Yield each record of a backup, both raw (with its length prefix) and decoded."""
     stream, rest = Unpacker(), b""
-    for piece in pieces(path):
-        stream.add(piece)
+    for chunk in pieces(path):
+        stream.add(chunk)
         while (found := stream.take()) is not None:
             rest, at = rest + found, 0
             while len(rest) >= at + HEAD.size:
@@ -65,15 +65,15 @@ def records(path: Path) -> Iterator[tuple[bytes, Command]]:
             rest = rest[at:]
 
 
-def remaining(path: Path, deletions: Deletions) -> Iterator[bytes]:
-    """Yield each record two times, without those that a later one deletes."""
+def surviving_records(path: Path, deletions: Deletions) -> Iterator[bytes]:
+    """Yield each put record twice, omitting keys that are deleted later."""
     for number, (record, command) in enumerate(records(path)):
-        if command.type == Command.PUT and not deletions.has(command.kv.key, number):
-            yield endless(record, command) * 2
+        if command.type == Command.PUT and not deletions.is_deleted_after(command.kv.key, number):
+            yield without_expiry(record, command) * 2
 
 
-def endless(record: bytes, command: Command) -> bytes:
-    """Return a record without its deadline."""
+def without_expiry(record: bytes, command: Command) -> bytes:
+    """Return a record with its expiry time removed."""
     if not command.kv.deadline_ms:
         return record
     command.kv.ClearField("deadline_ms")
@@ -81,14 +81,14 @@ def endless(record: bytes, command: Command) -> bytes:
     return HEAD.pack(len(encoded)) + encoded
 
 
-def packed(found: Iterator[bytes]) -> Iterator[bytes]:
+def compress_records(found: Iterator[bytes]) -> Iterator[bytes]:
     """Yield records as a stream in Snappy's framed format."""
     yield snappy_frames.stream_identifier
     waiting = bytearray()
     for record in found:
         waiting += record
-        if len(waiting) >= written_bytes:
-            yield from snappy_frames.pack(bytes(waiting), written_bytes)
+        if len(waiting) >= chunk_bytes:
+            yield from snappy_frames.pack(bytes(waiting), chunk_bytes)
             waiting.clear()
     if waiting:
-        yield from snappy_frames.pack(bytes(waiting), written_bytes)
+        yield from snappy_frames.pack(bytes(waiting), chunk_bytes)

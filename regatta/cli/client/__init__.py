@@ -1,1 +1,1 @@
-"""How commands reach nodes: which node, by which connection, and what to do if there is none."""
+"""Connections from commands to nodes: node selection, settings and error diagnosis."""

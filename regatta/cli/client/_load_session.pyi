@@ -5,27 +5,27 @@ from regatta_client._calls import Session
 
 @final
 class Tally:
-    """The results of the calls of any number of clients."""
+    """Request results, accumulated over any number of clients."""
 
     answered: int
-    """The number of successful calls."""
+    """The number of successful requests."""
     failures: dict[str, int]
-    """The number of failed calls, by the server's error text."""
+    """The number of failed requests, by server error message."""
 
     def __new__(cls) -> Self: ...
     def latency_s(self, share: float) -> float:
-        """Return the latency that *share* of the calls did not exceed, to 1/32 of its value."""
+        """Return the latency at quantile *share* (0 to 1), accurate to 1/32 of its value."""
 
 @final
 class Template:
-    """A kind of call."""
+    """A request template."""
 
     def __new__(cls, share_below: float, path: str, message: bytes, digits_at: int) -> Self:
-        """Each call has a random number of twelve digits at *digits_at*. Raises ValueError."""
+        """Each request gets a random 12-digit number at offset *digits_at*. Raises ValueError."""
 
 @final
 class BusyClient(Session):
-    """A session that begins a new call after each response. Closing it counts no failures."""
+    """A session that sends a new request after each response. Closing it records no failures."""
 
     def __init__(
         self,
@@ -37,10 +37,10 @@ class BusyClient(Session):
         seed: int,
         clock_ns: Callable[[], int],
     ) -> None:
-        """The numbers in messages are below *key_count*.
+        """The key numbers in requests are less than *key_count*.
 
-        For each call a random number from 0 to 1 is drawn; the first template with a higher
-        *share_below* is used, or else the last. Raises ValueError if there is nothing to ask for.
+        Each request draws a random number from 0 to 1 and uses the first template with a higher
+        *share_below*, or else the last one. Raises ValueError if there are no keys or templates.
         """
     def start(self, streams: int) -> None:
-        """Begin so many calls, which the next output() contains."""
+        """Start *streams* requests; the next output() contains them."""

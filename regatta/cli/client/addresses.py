@@ -1,4 +1,4 @@
-"""Lists of node addresses, as --address, its variable and contexts have them."""
+"""Parses the node address lists of --address, REGATTA_CLIENT_ADDRESS and contexts."""
 
 import os
 
@@ -9,7 +9,7 @@ PLAINTEXT = ("http://", "unix:")
 
 
 def split(text: str) -> list[str]:
-    """Return the addresses in a comma-separated list, as they are written.
+    """Split a comma-separated list of addresses without normalising them.
 
     The path of a Unix socket may contain commas. It ends at a comma only if an address follows,
     and the whole text is not the path of an existing socket.
@@ -27,12 +27,12 @@ def split(text: str) -> list[str]:
 
 
 def urls_in(text: str) -> list[str]:
-    """Return the URLs in a list, each once. They may be invalid."""
+    """Return the distinct URLs in a list, without validating them."""
     return list(dict.fromkeys(map(url_of, split(text))))
 
 
 def url_of(address: str) -> str:
-    """Return an address with its scheme in lowercase: host:port stands for https."""
+    """Return an address as a URL with a lowercase scheme; host:port implies https."""
     scheme, colon, place = address.partition(":/")
     return f"{scheme.lower()}{colon}{place}" if colon else f"https://{address}"
 

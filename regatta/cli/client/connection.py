@@ -1,9 +1,7 @@
-"""A connection to the nodes that the flags name; an error of a node ends the command."""
+"""Connects to the nodes given by the flags, and converts client errors to command errors."""
 
 import argparse
-import importlib
 import re
-import signal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -11,6 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from regatta.base.errors import TABLE_NOT_FOUND
 from regatta.base.printable import printable
 from regatta.cli.client import target
+from regatta.cli.client.factory import client_of, load_messages, settings_of
 from regatta.cli.client.lazy import import_lazily
 from regatta.cli.client.target import Target
 from regatta.cli.exits import DENIED, FAILED, NO_ANSWER, NOT_FOUND, WRONG_USAGE, CommandError
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
     from regatta.cli.client.probes import Probes
     from regatta_client import AsyncClient, Client, RegattaError, Table
 
-Made = TypeVar("Made")
+ClientType = TypeVar("ClientType")
 UNUSED = ("asyncio", "google.protobuf.internal.python_message", "grpc.aio", "inspect")
 EXIT_CODES = {
     "UNAVAILABLE": NO_ANSWER,
@@ -29,12 +28,12 @@ EXIT_CODES = {
     "UNAUTHENTICATED": DENIED,
     "PERMISSION_DENIED": DENIED,
 }
-IDENTITY = "--token or --cert and --key say who you are; see `regatta context` to keep them."
+IDENTITY = "Authenticate with --token, or with --cert and --key; `regatta context` can save them."
 REMEDIES = {
-    "DEADLINE_EXCEEDED": "--timeout gives it longer.",
+    "DEADLINE_EXCEEDED": "Increase --timeout to wait longer.",
     "UNAUTHENTICATED": IDENTITY,
-    "PERMISSION_DENIED": "Ask for the right, or be somebody else with --token or --cert.",
-    "UNIMPLEMENTED": "It is an older node, or one that was started without this service.",
+    "PERMISSION_DENIED": "Ask an administrator for permission, or use another --token or --cert.",
+    "UNIMPLEMENTED": "The node runs an older version, or was started without this service.",
 }
 
 
@@ -42,41 +41,41 @@ REMEDIES = {
 def connected(
     options: argparse.Namespace, found: Target | None = None, *, only_gets: bool = False
 ) -> Iterator["Client"]:
-    """Connect to the nodes that the flags name. Their errors are raised as CommandError.
+    """Connect to the nodes given by the flags, and raise their errors as CommandError.
 
-    Pass *found* if the flags were read before: a token may come from a pipe, which is read once.
-    A command that *only_gets* keys starts without protobuf.
+    Pass *found* if the flags were already resolved: a token may come from a pipe, which can be read
+    only once. With *only_gets*, protobuf is not loaded, so that the command starts faster.
     """
     found = found or target.find(options)
-    # gRPC and its messages import these without using them, which takes as long as all else.
+    # gRPC and protobuf import these modules without using them, which doubles the startup time.
     import_lazily(*UNUSED)
     table = getattr(options, "table", "")
     if not only_gets:
         load_messages()
-    with errors_explained(found, table), checked(client_of, serving(found)) as client:
+    with errors_explained(found, table), create_client(client_of, serving(found)) as client:
         yield client
 
 
 def probes_of(found: Target) -> "Probes":
-    """Start a health check of each node. Raises CommandError for wrong settings."""
+    """Start a health check of each node. Raises CommandError for invalid settings."""
     import_lazily(*UNUSED)
-    from regatta.cli.client.probes import Probes  # a single node needs none
+    from regatta.cli.client.probes import Probes  # not needed for a single node
 
-    clients = {address: checked(client_of, found.at(address)) for address in found.addresses}
+    clients = {address: create_client(client_of, found.at(address)) for address in found.addresses}
     return Probes(clients, found.timeout_s)
 
 
 def serving(found: Target) -> Target:
-    """Return the nodes of a list that serve now. If none does, return all, to be retried."""
+    """Return the listed nodes that are serving, or all of them for a retry if none is."""
     if not found.others:
         return found
-    return found.at(*(probes_of(found).prompt_nodes() or found.addresses))
+    return found.at(*(probes_of(found).responsive_nodes() or found.addresses))
 
 
 def one_node(found: Target) -> Target:
-    """Choose the node for a command that describes a single one, and print which it is.
+    """Choose the node for a single-node command, and print its address.
 
-    That is the first one in a list that responds. Raises CommandError if none does.
+    The first listed node that responds is chosen. Raises CommandError if none responds.
     """
     if not found.others:
         return found
@@ -84,46 +83,39 @@ def one_node(found: Target) -> Target:
     address = probes.first_node()
     if address is None:
         raise error_of_nodes(probes.faults(), found)
-    print_notice(f"regatta: asking {printable(address)}")
+    print_notice(f"regatta: using node {printable(address)}")
     return found.at(address)
 
 
 @contextmanager
 def errors_explained(found: Target, table: str = "") -> Iterator[None]:
-    """Raise errors of the node that was *found* as CommandError. Calls are about that *table*."""
+    """Convert client errors to CommandError; *found* and *table* are used in the message."""
     from regatta_client import RegattaError
 
     try:
         yield
     except RegattaError as error:
         raise explained(error, table, found) from None
-    except UnicodeEncodeError as error:  # of what is sent as text, such as names of new tables
-        problem = f"{escape(from_text(error.object))} is no UTF-8"
+    except UnicodeEncodeError as error:  # from fields sent as text, such as new table names
+        problem = f"{escape(from_text(error.object))} is not valid UTF-8"
         raise CommandError(problem, exit_code=WRONG_USAGE) from None
 
 
-def checked(make: "Callable[[Target], Made]", found: Target) -> "Made":
-    """Return the client that is made for a node. Raises CommandError for wrong settings."""
+def create_client(make: "Callable[[Target], ClientType]", found: Target) -> "ClientType":
+    """Create a client with *make*. Raises CommandError for invalid settings."""
     try:
         return make(found)
     except OSError as error:
-        problem = f"can't read {error.filename}: {error.strerror}"
+        problem = f"cannot read {error.filename}: {error.strerror}"
         raise CommandError(problem, exit_code=WRONG_USAGE) from None
     except ValueError as error:
         raise CommandError(as_flags(str(error)), exit_code=WRONG_USAGE) from None
 
 
-def client_of(found: Target) -> "Client":
-    """Return a client of the nodes that were *found*. Raises OSError or ValueError."""
-    from regatta_client import Client
-
-    return Client(found.addresses, **settings_of(found))
-
-
 def async_client_of(found: Target) -> "AsyncClient":
-    """Return a client for an event loop. Raises OSError or ValueError.
+    """Create an asyncio client for the target nodes. Raises OSError or ValueError.
 
-    It starts at a node that serves, but keeps all: a watch or a lock may outlast an outage.
+    Serving nodes come first, but all are kept: a watch or a lock may outlast an outage.
     """
     from regatta_client import AsyncClient
 
@@ -132,32 +124,10 @@ def async_client_of(found: Target) -> "AsyncClient":
     return AsyncClient(list(addresses), **settings_of(found))
 
 
-def settings_of(found: Target) -> dict[str, Any]:
-    """Return what a client has to know of a node beside its address."""
-    return {
-        "ca": found.ca,
-        "cert": found.cert,
-        "key": found.key,
-        "token": found.token or None,
-        "timeout_s": found.timeout_s,
-        "linearizable": not found.serializable,
-        "insecure": found.insecure,
-    }
-
-
-def load_messages() -> None:
-    """Import the client's messages, and defer Ctrl-C: protobuf crashes if that is interrupted."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
-    try:
-        importlib.import_module("regatta_client.pb.regatta_pb2")
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
-
-
 def explained(error: "RegattaError", table: str = "", found: Target | None = None) -> CommandError:
-    """Return the error of a command whose call to the node that was *found* has failed.
+    """Convert the error of a failed request to a CommandError.
 
-    *table* is the one that the call was about.
+    *table* and *found* are the table and the nodes that the request was sent to.
     """
     from regatta_client import NoConnection
 
@@ -170,14 +140,14 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
             faults = {error.address: error, **faults}
         return error_of_nodes(faults, found)
     if isinstance(error, NoConnection) and found is not None:
-        # Only errors need it, and it takes a while to load.
+        # Imported lazily: it is slow to load and needed only after an error.
         from regatta.cli.client.diagnosis import diagnose
 
         error = diagnose(error, found)
     if error.text == TABLE_NOT_FOUND and table:
-        remedy = "`regatta tables` lists them. The table stands before the key."
+        remedy = "Run `regatta tables` to list the tables. The table name comes before the key."
         return CommandError(f"{error.text}: {table}", remedy, exit_code=NOT_FOUND)
-    if error.text.endswith(TABLE_NOT_FOUND):  # of several tables, it begins with the name
+    if error.text.endswith(TABLE_NOT_FOUND):  # multi-table commands prefix the table name
         return CommandError(error.text, exit_code=NOT_FOUND)
     if error.code == "OUT_OF_RANGE":
         problem, _, remedy = as_flags(error.text).rpartition(": ")
@@ -188,7 +158,7 @@ def explained(error: "RegattaError", table: str = "", found: Target | None = Non
 
 
 def error_of_nodes(faults: "Mapping[str, RegattaError]", found: Target) -> CommandError:
-    """Return one error that names what has failed at each address."""
+    """Combine the errors of several nodes into one that names each address."""
     texts, remedies, exit_codes = [], [], []
     for address, fault in faults.items():
         error = explained(fault, found=found.at(address) if address else None)
@@ -199,22 +169,22 @@ def error_of_nodes(faults: "Mapping[str, RegattaError]", found: Target) -> Comma
     return CommandError("; ".join(texts), remedy, exit_code=exit_codes[0])
 
 
-def is_counted(table: "Table", chosen: Mapping[str, Any]) -> bool:
-    """Return whether the node counts the keys in a range for this caller; print a notice if not."""
+def may_count_keys(table: "Table", chosen: Mapping[str, Any]) -> bool:
+    """Return whether the caller may see key counts for a range; print a notice if not."""
     from regatta_client import PermissionDenied, RegattaError
 
     try:
         list(table.scan(**chosen, limit=1, keys_only=True))
     except PermissionDenied:
-        print_notice("regatta: done, but keys are only counted for callers who may read them")
+        print_notice("regatta: done; the key count is not shown because it needs read permission")
         return False
     except RegattaError:
         pass
     return True
 
 
-def exists(table: "Table") -> bool:
-    """Tell whether there is such a table, or this may not be known."""
+def table_exists(table: "Table") -> bool:
+    """Return whether a table exists; assume that it does if the check fails."""
     from regatta_client import NotFound, RegattaError
 
     try:
@@ -227,7 +197,7 @@ def exists(table: "Table") -> bool:
 
 
 def refused_argument(error: Exception) -> CommandError | None:
-    """Return the usage error for an argument that the client refused; None for other errors."""
+    """Return a usage error if the client library rejected an argument, otherwise None."""
     import traceback
 
     modules = (
@@ -235,11 +205,11 @@ def refused_argument(error: Exception) -> CommandError | None:
     )
     if not any(module.startswith("regatta_client.") for module in modules):
         return None
-    remedy = "Is a variable of the shell empty?" if "empty" in str(error) else ""
+    remedy = "Is a shell variable empty?" if "empty" in str(error) else ""
     return CommandError(f"invalid argument: {as_flags(str(error))}", remedy, exit_code=WRONG_USAGE)
 
 
 def as_flags(text: str) -> str:
-    """Return a text of the client with the names of flags in place of those of its arguments."""
+    """Replace API argument names in an error message with the corresponding flags."""
     text = text.removeprefix("since_revision: ").replace("since_revision", "--since")
     return re.sub(r"`(ca|cert|key|token)`", r"--\1", text.replace("state set", "--state"))

@@ -1,4 +1,4 @@
-"""Named sets of connection flags, in a file that only its owner can read: it may hold tokens."""
+"""Stores named sets of connection flags. The file may hold tokens, so it is private."""
 
 import os
 from pathlib import Path
@@ -7,49 +7,49 @@ from typing import Any
 from regatta.base.errors import StartError
 from regatta.cli.client.addresses import split
 
-Context = dict[str, Any]  # a flag's name, with underscores, to its value
-KINDS = {"insecure": bool, "serializable": bool, "timeout": int | float}  # the others are text
+Context = dict[str, Any]  # flag name (with underscores) -> value
+KINDS = {"insecure": bool, "serializable": bool, "timeout": int | float}  # all others are strings
 # In the file, "address" is only the first node of a list, so that older versions can use it.
 OTHER_ADDRESSES = "other_addresses"
 
 
 def own_directory(variable: str, usual: str) -> Path:
-    """Return a directory of this user, by XDG's rules; it is relative where nobody has a home."""
+    """Return the user's XDG directory for Regatta; the path is relative if there is no home."""
     return Path(os.path.expanduser(os.environ.get(variable) or usual), "regatta")
 
 
 def file_path() -> Path:
-    """Return where the file is, or would be."""
+    """Return the path of the contexts file, which may not exist."""
     return own_directory("XDG_CONFIG_HOME", "~/.config") / "contexts.json"
 
 
 class Contexts:
-    """All contexts of a user, and which one is used when none is named."""
+    """A user's contexts, and the name of the current one."""
 
     def __init__(self, used: str = "", by_name: dict[str, Context] | None = None) -> None:
         self.used = used
         self.by_name = by_name or {}
 
     def find(self, name: str = "") -> Context:
-        """Return the context of that name, or the one in use; empty if there is none in use."""
+        """Return the named context, or else the current one; empty if there is neither."""
         if not name and not self.used:
             return {}
         try:
             return self.by_name[name or self.used]
         except KeyError:
-            known = ", ".join(self.by_name) or "none yet"
-            remedy = f"There are: {known}. `regatta context set NAME --address=URL` makes one."
+            known = ", ".join(self.by_name) or "none"
+            remedy = f"Contexts: {known}. Create one with `regatta context set NAME --address=URL`."
             raise StartError(
-                f'there is no context "{name or self.used}"', remedy, usage=True
+                f'context "{name or self.used}" does not exist', remedy, usage=True
             ) from None
 
 
 def read() -> Contexts:
-    """Return what is in the file. Raises StartError if it is not ours, or damaged."""
+    """Read the contexts file. Raises StartError if it is damaged or owned by another user."""
     path = file_path()
     if not path.exists():
         return Contexts()
-    # Only those who have contexts wait for these.
+    # Imported lazily, so that users without contexts do not pay for them.
     import json
 
     from regatta.base.files import open_own
@@ -61,15 +61,15 @@ def read() -> Contexts:
         by_name = {name: from_stored(checked(one)) for name, one in found["contexts"].items()}
         return Contexts(found["used"], by_name)
     except OSError as error:
-        raise StartError(f"can't read {path}: {error.strerror}") from None
+        raise StartError(f"cannot read {path}: {error.strerror}") from None
     except (ValueError, KeyError, TypeError, AttributeError):
         raise StartError(
-            f"{path} is damaged", "Move it away, and make the contexts anew."
+            f"{path} is damaged", "Move the file away, and create the contexts again."
         ) from None
 
 
 def checked(found: Context) -> Context:
-    """Return a context whose values are what flags have. Raises TypeError if one is not."""
+    """Validate the value types of a context and return it. Raises TypeError."""
     for name, value in found.items():
         if not isinstance(value, KINDS.get(name, str)):
             raise TypeError(name)
@@ -77,14 +77,14 @@ def checked(found: Context) -> Context:
 
 
 def from_stored(stored: Context) -> Context:
-    """Return a context of the file with all of its nodes in "address"."""
+    """Convert a stored context, merging all of its nodes into "address"."""
     if others := stored.pop(OTHER_ADDRESSES, ""):
         stored["address"] += f",{others}"
     return stored
 
 
 def to_stored(context: Context) -> Context:
-    """Return a context as the file has it."""
+    """Convert a context to its stored form."""
     if "address" not in context:
         return context
     first, *others = split(context["address"])
@@ -92,12 +92,12 @@ def to_stored(context: Context) -> Context:
 
 
 def write(contexts: Contexts) -> None:
-    """Put the file in place of the old one. Raises StartError."""
+    """Replace the contexts file atomically. Raises StartError."""
     import json
 
     path = file_path()
     if not path.is_absolute():
-        raise StartError("there is no home directory to keep it in", "Set XDG_CONFIG_HOME.")
+        raise StartError("cannot save contexts: no home directory", "Set XDG_CONFIG_HOME.")
     new = path.with_name(f"{path.name}.{os.getpid()}")
     stored = {name: to_stored(context) for name, context in contexts.by_name.items()}
     text = json.dumps({"used": contexts.used, "contexts": stored}, indent=2)
@@ -107,4 +107,4 @@ def write(contexts: Contexts) -> None:
             file.write(f"{text}\n")
         new.replace(path)
     except OSError as error:
-        raise StartError(f"can't write {path}: {error.strerror}") from None
+        raise StartError(f"cannot write {path}: {error.strerror}") from None

@@ -1,7 +1,8 @@
-"""Finds out why a node can't be reached, where the error of gRPC is incomplete.
+"""Diagnoses connection failures for which gRPC's error is incomplete.
 
-If a name has several addresses, as localhost has, gRPC reports the fault at the last one alone.
-So "nobody listens there" may be true of ::1, while the node is at 127.0.0.1 and has another fault.
+If a host name has several addresses, as localhost does, gRPC reports only the error at the last
+one. It may report a refused connection to ::1 while the node listens on 127.0.0.1 and fails there
+for another reason.
 """
 
 import socket
@@ -10,6 +11,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from regatta.base.printable import printable
+from regatta.cli.client.factory import client_of, load_messages
 from regatta.cli.client.target import Target
 from regatta.config.flags import Address
 from regatta_client.address import parse_address
@@ -18,40 +20,41 @@ from regatta_client.errors import OTHER_NAMES
 if TYPE_CHECKING:
     from regatta_client import RegattaError
 
-attempt_s_max = 2.0  # for each address
+attempt_s_max = 2.0  # per address
 addresses_max = 4
 LOCALHOST = ("127.0.0.1", "::1")  # gRPC tries both, even if the system lists only one
 
 
 def diagnose(error: "RegattaError", found: Target) -> "RegattaError":
-    """Return the *error* of a call to the node that was *found*, or a more precise one."""
+    """Return a more precise error for a failed connection, or *error* if there is none."""
     address = parse_address(found.address)
     if address.is_socket:
         return error
     host, port = address.host, address.port
-    error = fault_where_one_listens(found, host, port) or error
+    error = error_at_listeners(found, host, port) or error
     if OTHER_NAMES in error.text and (names := certificate_names(found, host, port)):
         text = f"no connection to {found.address}: its certificate is for {', '.join(names)}"
-        remedy = f"Call it by one of them, as with --address=https://{Address(names[0], int(port))}"
+        example = f"--address=https://{Address(names[0], int(port))}"
+        remedy = f"Connect using one of these names, for example {example}"
         return type(error)(text, found.address, remedy)
     return error
 
 
-def fault_where_one_listens(found: Target, host: str, port: str) -> "RegattaError | None":
-    """Return what is wrong at the addresses of a name at which a process listens.
+def error_at_listeners(found: Target, host: str, port: str) -> "RegattaError | None":
+    """Return the connection error at those IP addresses of *host* that have a listener.
 
-    None if none does, or if one answers now.
+    Return None if no address has a listener, or if a node responds now.
     """
     from regatta_client import NoConnection
 
     scheme, _, _ = found.address.partition("://")
-    faults: dict[str, RegattaError] = {}  # by what is said of them
+    faults: dict[str, RegattaError] = {}  # keyed by reason
     places: dict[str, str] = {}
     for address in addresses_of(host)[:addresses_max]:
-        if not listens(address, port):
+        if not is_listening(address, port):
             continue
         url = f"{scheme}://{Address(address, int(port))}"
-        fault = fault_at(found._replace(address=url, timeout_s=attempt_s_max))
+        fault = connection_error(found._replace(address=url, timeout_s=attempt_s_max))
         if fault is None:
             return None
         reason = fault.text.removeprefix(f"no connection to {url}: ")
@@ -63,13 +66,12 @@ def fault_where_one_listens(found: Target, host: str, port: str) -> "RegattaErro
         return next(iter(faults.values()), None)
     reasons = " and ".join(f"{reason} ({address})" for reason, address in places.items())
     first = Address(next(iter(places.values())), int(port))
-    remedy = f"Name the one that is meant, as with --address={scheme}://{first}"
+    remedy = f"Specify the IP address, for example --address={scheme}://{first}"
     return NoConnection(f"no connection to {found.address}: {reasons}", found.address, remedy)
 
 
-def fault_at(found: Target) -> "RegattaError | None":
-    """Return why there is no connection to a node, None if there is one."""
-    from regatta.cli.client.connection import client_of, load_messages
+def connection_error(found: Target) -> "RegattaError | None":
+    """Try to connect to a node; return the error, or None on success."""
     from regatta_client import NoConnection, RegattaError, Unauthenticated
 
     load_messages()
@@ -83,8 +85,8 @@ def fault_at(found: Target) -> "RegattaError | None":
     return None
 
 
-def listens(address: str, port: str) -> bool:
-    """Tell whether a process listens there."""
+def is_listening(address: str, port: str) -> bool:
+    """Return whether a TCP connection to the address succeeds."""
     try:
         socket.create_connection((address, int(port)), attempt_s_max).close()
     except OSError:
@@ -93,7 +95,7 @@ def listens(address: str, port: str) -> bool:
 
 
 def addresses_of(host: str) -> list[str]:
-    """Return the IP addresses of a host that is given by its name."""
+    """Resolve a host name; return an empty list for an IP address or an unknown name."""
     try:
         known = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError:
@@ -105,7 +107,7 @@ def addresses_of(host: str) -> list[str]:
 
 
 def certificate_names(found: Target, host: str, port: str) -> list[str]:
-    """Return the names in the certificate that is shown there; none if it is not trusted."""
+    """Return the names in the server's certificate, or an empty list if it is not trusted."""
     try:
         context = ssl.create_default_context(cafile=found.ca)
         context.check_hostname = False

@@ -7,7 +7,7 @@ from typing import Any
 
 
 class LazyModule(ModuleType):
-    """Takes the place of a module, and imports it when one of its attributes is read."""
+    """A placeholder that imports the real module on first attribute access."""
 
     def __getattr__(self, name: str) -> Any:
         if sys.modules.get(self.__name__) is self:
@@ -16,6 +16,6 @@ class LazyModule(ModuleType):
 
 
 def import_lazily(*names: str) -> None:
-    """Make the next `import` of these modules return at once."""
+    """Defer loading these modules from their next `import` until their first use."""
     for name in names:
         sys.modules.setdefault(name, LazyModule(name))

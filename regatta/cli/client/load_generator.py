@@ -1,4 +1,4 @@
-"""Many calls at once, on sessions of the Python client that ask as fast as a node answers."""
+"""Generates benchmark load: concurrent requests, sent as fast as the nodes respond."""
 
 import asyncio
 import itertools
@@ -16,28 +16,28 @@ from regatta.server.net.carrier import Carrier
 from regatta_client.address import parse_address
 from regatta_client.dialer import headers_for
 
-NUMBER = b"0" * 12  # in a message, in whose place each call has a random one
+NUMBER = b"0" * 12  # placeholder in a message; each request replaces it with a random number
 
 
 class Workload(NamedTuple):
-    """What is asked over and over."""
+    """A request that is sent repeatedly."""
 
-    path: str  # of a method of gRPC
-    message: bytes  # which has NUMBER in its key
+    path: str  # gRPC method path
+    message: bytes  # encoded request with NUMBER in its key
 
 
 class Load(NamedTuple):
-    """What a node has to bear."""
+    """The parameters of a benchmark run."""
 
-    calls: list[tuple[float, Workload]]  # with the share of each
+    calls: list[tuple[float, Workload]]  # each workload with its share of the requests
     key_count: int
     connections: int
-    streams: int  # calls at a time on each connection
+    streams: int  # concurrent requests per connection
     duration_s: float
 
 
 class LoadConnection(Carrier):
-    """One connection, on which an answer brings the next call until it is aborted."""
+    """A connection that sends a new request after each response until it is aborted."""
 
     client: BusyClient
 
@@ -47,19 +47,19 @@ class LoadConnection(Carrier):
         self.ended = self._loop.create_future()
 
     def begin(self, streams: int) -> None:
-        """Make the first calls."""
+        """Send the initial requests."""
         self.client.start(streams)
         self.flush()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Tell who waits for the end."""
+        """Resolve the `ended` future."""
         super().connection_lost(exc)
         self.ended.set_result(None)
 
 
 async def run(target: Target, load: Load) -> tuple[Tally, float]:
-    """Return what has come of all calls, and how many seconds they took. Raises CommandError."""
-    tally, templates, made = Tally(), templates_for(load), []
+    """Run the load; return the results and the elapsed seconds. Raises CommandError."""
+    tally, templates, connections = Tally(), templates_for(load), []
     nodes = [(node, context_for(node)) for node in map(target.at, target.addresses)]
     for node, context in itertools.islice(itertools.cycle(nodes), load.connections):
         client = BusyClient(
@@ -71,23 +71,23 @@ async def run(target: Target, load: Load) -> tuple[Tally, float]:
             clock_ns=time.perf_counter_ns,
         )
         try:
-            made.append(await connect(node, context, LoadConnection(client)))
+            connections.append(await connect(node, context, LoadConnection(client)))
         except OSError as error:
             problem = f"no connection to {node.address}: {error}"
             raise CommandError(problem, exit_code=NO_ANSWER) from None
     begun_s = time.perf_counter()
-    for connection in made:
+    for connection in connections:
         connection.begin(load.streams)
-    await asyncio.wait([connection.ended for connection in made], timeout=load.duration_s)
+    await asyncio.wait([connection.ended for connection in connections], timeout=load.duration_s)
     took_s = time.perf_counter() - begun_s
-    for connection in made:
+    for connection in connections:
         connection.abort()
-    await asyncio.gather(*(connection.ended for connection in made))
+    await asyncio.gather(*(connection.ended for connection in connections))
     return tally, took_s
 
 
 def templates_for(load: Load) -> list[Template]:
-    """Return the calls as the client takes them."""
+    """Convert the workloads to request templates."""
     found, share_below = [], 0.0
     for share, call in load.calls:
         share_below += share
@@ -111,7 +111,7 @@ async def connect(
 
 
 def context_for(target: Target) -> ssl.SSLContext | None:
-    """Return how to speak TLS with a node, if that is how it is spoken to."""
+    """Return the TLS context for a node, or None for a plaintext address."""
     if not parse_endpoint(target.address).encrypted:
         return None
     context = ssl.create_default_context(cafile=target.ca)

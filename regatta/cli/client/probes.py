@@ -1,6 +1,6 @@
-"""Finds out which nodes of a list respond, before a command sends anything that has an effect.
+"""Checks which listed nodes respond, before a command sends any request with side effects.
 
-A write that times out at a hanging node can't be sent to another one, but a health check can.
+A write that times out on a hung node cannot be retried on another node, but a health check can.
 """
 
 import threading
@@ -19,8 +19,8 @@ from regatta_client.errors import IN_DOUBT, NOT_WRITTEN, DeadlineExceeded
 
 HEALTH_CHECK = "/grpc.health.v1.Health/Check"  # it needs no permission
 SERVING = b"\x08\x01"  # an encoded response: `regatta get` starts without protobuf
-probe_s_max = 4.0  # a little longer than the client tries to connect
-grace_s = 0.25  # for the other nodes, once one serves
+probe_s_max = 4.0  # slightly longer than the client's connect timeout
+grace_s = 0.25  # extra wait for the other nodes after the first one is found serving
 
 
 class NotServing(Unavailable):
@@ -28,19 +28,19 @@ class NotServing(Unavailable):
 
 
 class Probes:
-    """Health checks of several nodes, all at the same time."""
+    """Concurrent health checks of several nodes."""
 
     def __init__(self, clients: Mapping[str, Client], timeout_s: float) -> None:
-        """Start the checks. *clients* has a client of each node, and each is closed afterwards."""
+        """Start the checks. *clients* maps addresses to clients, which are closed afterwards."""
         self._faults: dict[str, Future[RegattaError | None]] = {}
         for address, client in clients.items():
             fault = self._faults[address] = Future()
             arguments = client, address, min(timeout_s, probe_s_max), fault
-            # A daemon thread, so that a hanging node doesn't delay the exit.
+            # A daemon thread, so that a hung node does not delay the exit.
             threading.Thread(target=check, args=arguments, daemon=True).start()
 
-    def prompt_nodes(self) -> list[str]:
-        """Return the nodes that serve, without waiting long for those slower than the fastest."""
+    def responsive_nodes(self) -> list[str]:
+        """Return the serving nodes that respond within `grace_s` of the fastest one."""
         waiting = set(self._faults.values())
         while waiting:
             done, waiting = wait(waiting, return_when=FIRST_COMPLETED)
@@ -50,7 +50,7 @@ class Probes:
         return [node for node, fault in self._faults.items() if fault.done() and not fault.result()]
 
     def first_node(self) -> str | None:
-        """Return the first node in the list that serves, or else the first one that responds."""
+        """Return the first listed node that is serving, or else the first that responds."""
         for node, fault in self._faults.items():
             if fault.result() is None:
                 return node
@@ -58,14 +58,14 @@ class Probes:
         return next((node for node, fault in faults if isinstance(fault, NotServing)), None)
 
     def faults(self) -> dict[str, RegattaError]:
-        """Return the error of each node that does not serve."""
+        """Return the error of each node that is not serving."""
         return {node: error for node, fault in self._faults.items() if (error := fault.result())}
 
 
 def check(
     client: Client, address: str, timeout_s: float, fault: "Future[RegattaError | None]"
 ) -> None:
-    """Set *fault* to the reason why a node does not serve, or to None."""
+    """Resolve *fault* with the reason why a node is not serving, or with None."""
     try:
         with client:
             fault.set_result(fault_of(client, address, timeout_s))
@@ -75,15 +75,15 @@ def check(
 
 
 def fault_of(client: Client, address: str, timeout_s: float) -> RegattaError | None:
-    """Return why a node does not serve, or None if it does."""
+    """Return why a node is not serving, or None if it is."""
     try:
-        # It is not marked as a read, so that the client tries only once.
+        # The request is not marked as a read, so the client does not retry it.
         response = client._nodes.exchange(HEALTH_CHECK, b"", timeout_s=timeout_s)
     except DeadlineExceeded:
-        text = f"no connection to {address}: it doesn't answer"
+        text = f"no connection to {address}: the node does not respond"
         return NoConnection(text, address, "Is the node running, and is --timeout long enough?")
     except (Unimplemented, PermissionDenied):
-        return None  # a proxy may not pass health checks on
+        return None  # a proxy might not forward health checks
     except RegattaError as error:
         error.text = error.text.removesuffix(f": {IN_DOUBT}").removesuffix(f": {NOT_WRITTEN}")
         return error

@@ -1,4 +1,4 @@
-"""The nodes that a command connects to, and how: one set of flags for all commands."""
+"""The connection flags shared by all commands, and the target nodes that they resolve to."""
 
 import argparse
 import os
@@ -20,7 +20,7 @@ development_certificate = Path("hack/server.crt")
 loopback = ("localhost", "127.0.0.1", "[::1]")
 TRUE = ("1", "t", "true", "yes")
 
-# Flags that belong together: all of a group are taken from the first place that has one of them.
+# Related flags: a whole group is taken from the first source that sets any flag in it.
 GROUPS = (
     ("address",),
     ("ca", "insecure"),
@@ -34,16 +34,16 @@ NAMES = tuple(name for group in GROUPS for name in group)
 
 
 class Target(NamedTuple):
-    """One or more nodes of a cluster, and what a connection to them needs."""
+    """One or more nodes of a cluster, with their connection settings."""
 
-    address: str  # of the first node
+    address: str  # the first node
     ca: str | None
-    insecure: bool  # any certificate of the node is accepted
+    insecure: bool  # accept any server certificate
     cert: str | None
     key: str | None
     token: str
-    timeout_s: float  # of a call
-    serializable: bool  # a node may answer from its own copy, which may be some milliseconds old
+    timeout_s: float  # per request
+    serializable: bool  # allow reads from the local replica, which may be milliseconds stale
     others: tuple[str, ...] = ()  # the addresses of the other nodes
 
     @property
@@ -57,9 +57,9 @@ class Target(NamedTuple):
 
 
 def add_flags(parser: argparse.ArgumentParser, *, reads: bool = False) -> None:
-    """Add the flags that say which node is asked, and how; find() knows what to do without them."""
+    """Add the connection flags and --context. Defaults are applied later, by find()."""
     group = add_connection_flags(parser, reads=reads)
-    group.add_argument("--context", metavar="NAME", help="see `regatta context`")
+    group.add_argument("--context", metavar="NAME", help="context to use; see `regatta context`")
 
 
 def add_connection_flags(
@@ -67,56 +67,56 @@ def add_connection_flags(
 ) -> "argparse._ArgumentGroup":
     """Add the flags that a context can store."""
     group = parser.add_argument_group(
-        "the node that is asked",
-        "Each flag may also be a variable, as REGATTA_CLIENT_ADDRESS, or stand in a context.",
+        "connection options",
+        "These flags can also be set in a context, or in variables such as REGATTA_CLIENT_ADDRESS.",
     )
     group.add_argument(
         "--address",
         metavar="URL",
-        help="https, http, unix or unixs://…, or several nodes with commas between them; "
-        f"host:port is https (default {default_address})",
+        help="node URL (https, http, unix or unixs), or a comma-separated list of nodes; "
+        f"host:port implies https (default {default_address})",
     )
-    group.add_argument("--ca", metavar="FILE", help="certificate of who has signed the node's")
+    group.add_argument("--ca", metavar="FILE", help="CA certificate used to verify the server")
     group.add_argument(
-        "--insecure", action="store_true", default=None, help="take any certificate of the node"
+        "--insecure", action="store_true", default=None, help="accept any server certificate"
     )
-    group.add_argument("--cert", metavar="FILE", help="own certificate, if the node asks for one")
-    group.add_argument("--key", metavar="FILE", help="its private key")
-    group.add_argument("--token", metavar="TOKEN", help="by which the node knows you")
-    group.add_argument("--token-file", metavar="FILE", help="file that holds it")
+    group.add_argument("--cert", metavar="FILE", help="client certificate, if the node needs one")
+    group.add_argument("--key", metavar="FILE", help="private key of the client certificate")
+    group.add_argument("--token", metavar="TOKEN", help="authentication token")
+    group.add_argument("--token-file", metavar="FILE", help="read the token from this file")
     group.add_argument(
         "--timeout",
         type=seconds,
         metavar="SECONDS",
-        help=f"for each answer, like 5 or 300ms (default {default_timeout_s:.0f})",
+        help=f"timeout for each request, such as 5 or 300ms (default {default_timeout_s:.0f})",
     )
     if reads:
         group.add_argument(
             "--serializable",
             action="store_true",
             default=None,
-            help="read the node's own copy: faster, but in a cluster perhaps a little old",
+            help="read from the node's local replica: faster, but may be slightly stale",
         )
     return group
 
 
 def add_max_age(parser: argparse.ArgumentParser) -> None:
-    """Add the flag of commands that can do with data of some age."""
+    """Add --max-age, for commands that can tolerate bounded staleness."""
     parser.add_argument(
         "--max-age",
         type=seconds,
         metavar="SECONDS",
-        help="read the node's own copy if it lacks nothing that is older, like 5 or 300ms",
+        help="read from the node's local replica if it is at most this stale, such as 5 or 300ms",
     )
 
 
 def find(options: argparse.Namespace) -> Target:
-    """Return the node by flags, variables, context and defaults, in this order of precedence.
+    """Resolve the target from flags, variables, context and defaults, in order of precedence.
 
-    Raises StartError for values that are wrong or don't fit together.
+    Raises StartError for invalid or conflicting values.
     """
     given, variables = given_in(options), from_environment()
-    if options.context:  # a flag, so that it precedes the variables
+    if options.context:  # given as a flag, so it takes precedence over the variables
         return target_of(merge(given, context_file.read().find(options.context), variables))
     saved = context_file.read().find(os.environ.get("REGATTA_CLIENT_CONTEXT", ""))
     address = (variables | given).get("address")
@@ -126,7 +126,7 @@ def find(options: argparse.Namespace) -> Target:
 
 
 def given_in(options: argparse.Namespace) -> Context:
-    """Return the flags of the command line. A token is hidden from the list of processes."""
+    """Return the connection flags on the command line, and hide any token from `ps`."""
     if options.token:
         from regatta.server.node.secret_arguments import hide
 
@@ -136,7 +136,7 @@ def given_in(options: argparse.Namespace) -> Context:
 
 
 def from_environment() -> Context:
-    """Return the values of the variables. Raises StartError for a wrong timeout."""
+    """Return the settings from environment variables. Raises StartError for an invalid timeout."""
     found: Context = {}
     for name in NAMES:
         variable = f"REGATTA_CLIENT_{name.upper()}"
@@ -148,13 +148,15 @@ def from_environment() -> Context:
         try:
             found["timeout"] = seconds(found["timeout"])
         except ValueError:
-            remedy = "Write it like 5 or 300ms."
-            raise StartError("REGATTA_CLIENT_TIMEOUT is no time", remedy, usage=True) from None
+            remedy = "Use a value such as 5 or 300ms."
+            raise StartError(
+                "REGATTA_CLIENT_TIMEOUT is not a duration", remedy, usage=True
+            ) from None
     return found
 
 
 def merge(*sources: Mapping[str, Any]) -> Context:
-    """Return each group of settings from the first source that has a part of it."""
+    """Take each group of settings from the first source that sets any part of it."""
     found: Context = {}
     for group in GROUPS:
         for source in sources:
@@ -165,7 +167,7 @@ def merge(*sources: Mapping[str, Any]) -> Context:
 
 
 def target_of(settings: Context) -> Target:
-    """Return the nodes that these settings mean. Raises StartError."""
+    """Validate the settings and build a Target from them. Raises StartError."""
     urls = urls_in(settings.get("address", default_address))
     try:
         for url in urls:
@@ -176,16 +178,18 @@ def target_of(settings: Context) -> Target:
     if "token_file" in settings:
         token = content(settings["token_file"]).strip()
     if token and any(url.startswith("http://") for url in urls):
-        remedy = "Name an address that begins with https:// or unix://."
-        raise StartError("a token is not sent without TLS", remedy, usage=True)
+        remedy = "Use an https:// or unix:// address."
+        raise StartError("cannot send a token without TLS", remedy, usage=True)
     if ("cert" in settings) != ("key" in settings):
-        raise StartError("--cert and --key go together", "Give both, or neither.", usage=True)
+        raise StartError(
+            "--cert and --key must be used together", "Give both or neither.", usage=True
+        )
     plaintext = [url for url in urls if url.startswith(PLAINTEXT)]
-    if plaintext == urls:  # certificates are for other nodes
+    if plaintext == urls:  # any TLS settings are meant for other nodes
         settings = {name: settings[name] for name in settings if name not in TLS}
     elif plaintext and (settings.get("ca") or settings.get("cert")):
-        # Otherwise the failure of one node would switch off the checks that were asked for.
-        problem = f"{plaintext[0]} has no TLS, but --ca or --cert is given for the list"
+        # Otherwise a failover would silently bypass the requested certificate checks.
+        problem = f"{plaintext[0]} does not use TLS, but --ca or --cert is given"
         raise StartError(problem, "List only https:// and unixs:// addresses.", usage=True)
     insecure = settings.get("insecure", False)
     return Target(
@@ -202,24 +206,24 @@ def target_of(settings: Context) -> Target:
 
 
 def content(path: str) -> str:
-    """Return the text of a file that a flag names. Raises StartError."""
+    """Read a text file named by a flag. Raises StartError."""
     from regatta.base.saved_text import decode  # few commands need it
 
     try:
         return decode(Path(path).read_bytes())
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
-        raise StartError(f"can't read {path}: {reason}", usage=True) from None
+        raise StartError(f"cannot read {path}: {reason}", usage=True) from None
 
 
 def is_local_tls(url: str) -> bool:
-    """Return whether *url* is an address with TLS on this machine."""
+    """Return whether *url* is a TLS address on this machine."""
     scheme, _, place = url.partition("://")
     return scheme == "unixs" or (scheme == "https" and place.rpartition(":")[0] in loopback)
 
 
 def development_ca(urls: list[str]) -> str | None:
-    """Return the certificate that `make run` makes, if it is here and so are all nodes."""
+    """Return the certificate created by `make run`, if it exists and all nodes are local."""
     if not all(map(is_local_tls, urls)) or not development_certificate.exists():
         return None
     path = str(development_certificate.absolute())
@@ -228,7 +232,7 @@ def development_ca(urls: list[str]) -> str | None:
 
 
 def print_notice_once(text: str) -> None:
-    """Print *text* on standard error, unless it is the last notice that was printed."""
+    """Print *text* on standard error, unless it repeats the last notice, even of another run."""
     last_notice = context_file.own_directory("XDG_STATE_HOME", "~/.local/state") / "told"
     try:
         if last_notice.exists() and last_notice.read_text() == text:
@@ -237,5 +241,5 @@ def print_notice_once(text: str) -> None:
             last_notice.parent.mkdir(parents=True, exist_ok=True)
             last_notice.write_text(text)
     except OSError:
-        pass  # then it is printed again
+        pass  # the notice will just be printed again next time
     print_notice(f"regatta: {text}")

@@ -1,1 +1,1 @@
-"""The parts of the file that `regatta report` writes."""
+"""Collects the contents of the archive that `regatta report` writes."""

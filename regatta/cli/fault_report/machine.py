@@ -1,4 +1,4 @@
-"""What can be found out about a node without asking it: its process, directories and machine."""
+"""Diagnostics that need no connection to the node: its process, directories and host."""
 
 import os
 import platform
@@ -14,7 +14,7 @@ from regatta.cli.output.columns import aligned
 from regatta.storage.crash import previous_name, report_name
 
 PROC = Path("/proc")
-# Of the machine, and of the node's process; a kernel may be without some.
+# Files to collect for the host and the node's process; some kernels lack some of them.
 MACHINE = ("meminfo", "loadavg", "uptime", "pressure/cpu", "pressure/io", "pressure/memory")
 PROCESS = ("limits", "status", "cgroup", "oom_score_adj", "io")
 CGROUP = ("memory.max", "memory.current", "memory.events", "cpu.max", "cpu.stat")
@@ -25,23 +25,23 @@ unit = "regatta.service"
 
 
 class NotAvailable(Exception):
-    """A part of the report can't be had; str() is the reason."""
+    """A part of the report is unavailable; str() is the reason."""
 
 
 def versions() -> str:
-    """Return those of Regatta, of all packages beside it, and of the system."""
+    """Return the versions of Regatta, the other installed packages and the operating system."""
     lines = [version(), f"Kernel: {platform.release()} ({platform.version()})"]
     lines.append(f"C library: {' '.join(platform.libc_ver())}")
     try:
         lines.append(f"System: {platform.freedesktop_os_release()['PRETTY_NAME']}")
     except (OSError, KeyError):
-        lines.append("System: it does not say")
+        lines.append("System: unknown")
     packages = {(one.name or "?", one.version) for one in metadata.distributions()}
     return "\n".join([*lines, "", *(" ".join(one) for one in sorted(packages))])
 
 
 def machine() -> str:
-    """Return its processors, its memory and how busy it is."""
+    """Return the host's CPU count, memory and load."""
     named = [(f"/proc/{name}", PROC / name) for name in MACHINE]
     own = Path("/sys/fs/cgroup")
     named += [(f"/sys/fs/cgroup/{name}", own / name) for name in CGROUP]
@@ -49,7 +49,7 @@ def machine() -> str:
 
 
 def contents(named: list[tuple[str, Path]]) -> str:
-    """Return what the files hold that are there, each under its name."""
+    """Return the contents of the readable files, each under its name."""
     parts = []
     for name, path in named:
         with suppress(OSError):
@@ -59,41 +59,41 @@ def contents(named: list[tuple[str, Path]]) -> str:
 
 
 def process_of(directory: Path) -> int:
-    """Return the id of the process that has a node's log open, 0 if none is seen that has."""
+    """Return the PID of the process that has the node's Raft log open, or 0 if none is found."""
     wanted = str((directory / "data.mdb").resolve())
     for link in PROC.glob("[0-9]*/fd/*"):
         try:
             if os.readlink(link) == wanted:
                 return int(link.parts[2])
-        except OSError:  # it has ended, or is another user's
+        except OSError:  # the process has exited, or belongs to another user
             continue
     return 0
 
 
-def process(number: int) -> str:
-    """Return the limits of a process, what it takes, and what each of its threads does.
+def process(pid: int) -> str:
+    """Return the limits, resource usage and thread states of a process.
 
-    Raises NotAvailable for 0.
+    Raises NotAvailable if the PID is 0.
     """
-    if not number:
-        raise NotAvailable("no node runs on these directories, or none of this user")
-    place = PROC / str(number)
-    known = contents([(name, place / name) for name in PROCESS])
-    opened = len(list((place / "fd").iterdir()))
-    head = f"process {number}, open files: {opened}\n"
-    return "\n".join([head, known, "== threads", *threads(place)])
+    if not pid:
+        raise NotAvailable("no node of this user is running on these directories")
+    proc_dir = PROC / str(pid)
+    known = contents([(name, proc_dir / name) for name in PROCESS])
+    opened = len(list((proc_dir / "fd").iterdir()))
+    head = f"process {pid}, open files: {opened}\n"
+    return "\n".join([head, known, "== threads", *threads(proc_dir)])
 
 
-def threads(place: Path) -> list[str]:
+def threads(proc_dir: Path) -> list[str]:
     """Return a row for each thread of a process."""
     rows = [("THREAD", "NAME", "STATE", "CPU TIME", "WAITS IN")]
     second = os.sysconf("SC_CLK_TCK")
-    for task in sorted((place / "task").iterdir(), key=lambda task: int(task.name)):
+    for task in sorted((proc_dir / "task").iterdir(), key=lambda task: int(task.name)):
         try:
             name, _, rest = (task / "stat").read_text().partition("(")[2].rpartition(")")
             fields = rest.split()
             waits = (task / "wchan").read_text()
-        except OSError:  # it has just ended
+        except OSError:  # the thread has just exited
             continue
         spent_s = (int(fields[11]) + int(fields[12])) / second
         rows.append((task.name, name, fields[0], f"{spent_s:.2f} s", waits))
@@ -101,17 +101,17 @@ def threads(place: Path) -> list[str]:
 
 
 def directory(path: Path) -> str:
-    """Return how large the files of a directory are, and the file system that has them."""
+    """Return the file sizes in a directory, and the state of its file system."""
     disk = os.statvfs(path)
     free, total = disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize
-    lines = [f"{path}: {free:,} of {total:,} bytes and {disk.f_favail:,} files are free"]
+    lines = [f"{path}: {free:,} of {total:,} bytes and {disk.f_favail:,} inodes are free"]
     lines += [f"mounted: {mount}" for mount in [mount_of(path)] if mount]
     rows = [("BYTES", "ON DISK", "CHANGED", "NAME"), *files_in(path)]
     return "\n".join([*lines, "", *aligned(rows)])
 
 
 def files_in(path: Path) -> Iterator[tuple[str, str, str, str]]:
-    """Yield a row for each file, in all directories below as well."""
+    """Yield a row for each file, recursively."""
     for one in sorted(path.rglob("*")):
         found = one.lstat()
         changed = time.strftime("%Y-%m-%dT%H:%M:%S%z", time.localtime(found.st_mtime))
@@ -120,7 +120,7 @@ def files_in(path: Path) -> Iterator[tuple[str, str, str, str]]:
 
 
 def mount_of(path: Path) -> str:
-    """Return the kernel's line about the file system that has *path*."""
+    """Return the mountinfo line of the file system that contains *path*."""
     device = path.stat().st_dev
     wanted = f"{os.major(device)}:{os.minor(device)}"
     lines = (PROC / "self/mountinfo").read_text(errors="replace").splitlines()
@@ -133,28 +133,28 @@ def crashes(path: Path) -> str:
     return found or "none"
 
 
-def end_of(path: Path) -> str:
-    """Return the newest lines of a file."""
+def tail(path: Path) -> str:
+    """Return the tail of a file."""
     with path.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
         file.seek(max(size - log_bytes_max, 0))
         return file.read(log_bytes_max).decode(errors="replace")
 
 
-def log_of(number: int) -> str:
-    """Return the newest log lines of a process, or for 0 of the service.
+def log_of(pid: int) -> str:
+    """Return the latest log lines of a process, or of the systemd service if the PID is 0.
 
-    Raises NotAvailable if they are stored nowhere, and OSError.
+    Raises NotAvailable if no log is found, or OSError.
     """
-    errors = PROC / str(number) / "fd/2"
-    if number and errors.is_file():
-        return end_of(errors)
-    chosen = f"_PID={number}" if number else f"--unit={unit}"
+    errors = PROC / str(pid) / "fd/2"
+    if pid and errors.is_file():
+        return tail(errors)
+    chosen = f"_PID={pid}" if pid else f"--unit={unit}"
     command = ["journalctl", chosen, f"--lines={journal_lines_max}", "--no-pager", "--output=cat"]
     try:
         done = subprocess.run(command, capture_output=True, timeout=journal_s_max, check=True)
     except (OSError, subprocess.SubprocessError):
         done = None
     if done is None or not done.stdout.strip():
-        raise NotAvailable("the journal has none: name the file that has them with --log")
+        raise NotAvailable("no log lines in the systemd journal: specify the log file with --log")
     return done.stdout[-log_bytes_max:].decode(errors="replace")

@@ -1,4 +1,4 @@
-"""What a running node answers about itself and its cluster."""
+"""Queries a running node for its own state and that of its cluster."""
 
 import argparse
 import http.client
@@ -16,73 +16,73 @@ from regatta.cli.output import status
 from regatta.config import Settings
 from regatta.config.flags import Address
 
-answer_s_max = 10.0  # unless --timeout is given
-answer_bytes_max = 32 << 20
+response_s_max = 10.0  # unless --timeout is given
+response_bytes_max = 32 << 20
 
 
 @dataclass(frozen=True)
 class ReportedNode:
-    """A node by its own settings, and the command line's flags for connecting to it."""
+    """A node to report on: its settings, and the connection flags from the command line."""
 
     settings: Settings
     options: argparse.Namespace
 
-    def operators(self, path: str) -> str:
-        """Return what the operators' port answers. Raises OSError or NotAvailable."""
+    def admin_get(self, path: str) -> str:
+        """Return the response to a GET on the admin port. Raises OSError or NotAvailable."""
         port = self.settings.operators
         if port.address is None:
-            raise NotAvailable("there is no such port: --rest.address is empty")
-        host = reached_at(port.address)
-        connection = http.client.HTTPConnection(host, port.address.port, timeout=answer_s_max)
+            raise NotAvailable("the admin port is disabled: --rest.address is empty")
+        host = local_host(port.address)
+        connection = http.client.HTTPConnection(host, port.address.port, timeout=response_s_max)
         if port.encrypted:
             connection = http.client.HTTPSConnection(
-                *(host, port.address.port), timeout=answer_s_max, context=self._tls()
+                *(host, port.address.port), timeout=response_s_max, context=self._tls()
             )
         try:
             connection.request("GET", path)
-            answer = connection.getresponse()
-            body = answer.read(answer_bytes_max).decode(errors="replace")
+            response = connection.getresponse()
+            body = response.read(response_bytes_max).decode(errors="replace")
         except http.client.HTTPException as error:
-            raise OSError(f"its answer is no HTTP: {error}") from None
+            raise OSError(f"invalid HTTP response: {error}") from None
         finally:
             connection.close()
-        return f"{answer.status} {answer.reason}\n{body}"
+        return f"{response.status} {response.reason}\n{body}"
 
     def _tls(self) -> ssl.SSLContext:
-        """Return what shows the certificate of --cert, and takes that of the node."""
+        """Return a TLS context that presents --cert and trusts the node's own certificate."""
         context = ssl.create_default_context(cafile=str(self.settings.api.cert_filename))
-        context.check_hostname = False  # it is this machine's
+        context.check_hostname = False  # the node is on this machine
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if self.options.cert:
             context.load_cert_chain(self.options.cert, self.options.key)
         return context
 
     def status(self) -> str:
-        """Return how the node and its tables are. Raises CommandError."""
+        """Return the status of the node and its tables. Raises CommandError."""
         with connected(self.options, self._target) as client:
             return status.as_text(client.status())
 
     def cluster(self) -> str:
-        """Return how all nodes are, as `regatta status --all` does. Raises CommandError."""
+        """Return the output of `regatta status --all`. Raises CommandError."""
         found = self._target
         with connected(self.options, found) as client:
             return health.as_text(health.check_all(client, found))
 
     def members(self) -> str:
-        """Return all that is known of each member, a line for each. Raises CommandError."""
+        """Return one JSON line for each member. Raises CommandError."""
         with connected(self.options, self._target) as client:
             return "\n".join(to_json(one._asdict()) for one in client.membership.list())
 
     @cached_property
     def _target(self) -> Target:
-        """Return the address for clients, from flags and variables, else from the settings."""
+        """The node's API address: from flags and variables, or else from the node's settings."""
         options, api = argparse.Namespace(**vars(self.options)), self.settings.api
-        options.timeout = options.timeout or answer_s_max
+        options.timeout = options.timeout or response_s_max
         if options.address or options.context or os.environ.get("REGATTA_CLIENT_ADDRESS"):
             return one_node(target.find(options))
         where = api.address.where
         if isinstance(where, Address):
-            where = Address(reached_at(where), where.port)
+            where = Address(local_host(where), where.port)
         options.address = f"{api.address.scheme}://{where}"
         if api.address.encrypted and not (options.ca or options.insecure):
             options.ca = str(api.cert_filename)
@@ -92,6 +92,6 @@ class ReportedNode:
         return found
 
 
-def reached_at(address: Address) -> str:
-    """Return the host by which this machine reaches a port of its own."""
+def local_host(address: Address) -> str:
+    """Return the host to connect to for a local listen address."""
     return "localhost" if address.host in ("", "0.0.0.0", "::") else address.host

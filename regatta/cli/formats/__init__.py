@@ -1,1 +1,1 @@
-"""How keys, values and transactions are written in arguments, files and output."""
+"""Text formats for keys, values and transactions in arguments, files and output."""

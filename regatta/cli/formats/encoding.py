@@ -1,4 +1,4 @@
-r"""Bytes on the command line and on terminals.
+r"""Encodes and decodes arbitrary bytes for the command line and for terminals.
 
 Text is shown unchanged. In the escaped form a byte is \xff; \\, \n, \r and \t are as in C. So any
 bytes can be copied from a terminal, and passed back with `--in escaped`.
@@ -15,12 +15,12 @@ from regatta.base.printable import UNSAFE, UNSAFE_IN_LINES
 
 SHORT = {"\n": "\\n", "\r": "\\r", "\t": "\\t"}
 ESCAPE = re.compile(rb"\\(?:x([0-9a-fA-F]{2})|(.?))", re.DOTALL)
-# Typographic quotes, which editors and chats make of others.
+# Typographic quotes, which editors and chat programs substitute for straight ones.
 DOUBLE_QUOTES = "\u201c\u201d\u201e\u201f\xab\xbb\uff02"
 SINGLE_QUOTES = "\u2018\u2019\u201a\u201b\u2039\u203a\uff07"
-# What no shell takes away from a word.
+# Stray characters that the shell does not strip from an argument.
 LEFTOVERS = {
-    ".*\r": "a carriage return, as lines of Windows end",
+    ".*\r": "a carriage return (a Windows line ending)",
     "\ufeff.*": "a byte-order mark",
     f"[{DOUBLE_QUOTES}].*[{DOUBLE_QUOTES}]": "typographic quotes",
     f"[{SINGLE_QUOTES}].*[{SINGLE_QUOTES}]": "typographic quotes",
@@ -29,33 +29,33 @@ UNESCAPED = {b"\\": b"\\", b"n": b"\n", b"r": b"\r", b"t": b"\t", b'"': b'"'}
 
 
 def escape(data: bytes) -> str:
-    """Return bytes in the escaped form, which any terminal can show."""
+    """Return bytes in the escaped form, which is safe to show on any terminal."""
     text = data.decode("utf-8", "surrogateescape").replace("\\", "\\\\")
     return UNSAFE.sub(escape_one, text)
 
 
 def escape_one(match: re.Match[str]) -> str:
-    """Return the escape of one character."""
+    """Return the escape sequence for one character."""
     data = match[0].encode("utf-8", "surrogateescape")
     return SHORT.get(match[0]) or "".join(f"\\x{byte:02x}" for byte in data)
 
 
 def unescape(text: str) -> bytes:
-    """Return the bytes that the escaped form means. Raises ValueError for an unknown escape."""
+    """Decode the escaped form. Raises ValueError for an unknown escape sequence."""
     return ESCAPE.sub(unescape_one, text.encode("utf-8", "surrogateescape"))
 
 
 def unescape_one(match: re.Match[bytes]) -> bytes:
-    """Return the byte of one escape."""
+    """Decode one escape sequence."""
     if match[1]:
         return bytes([int(match[1], 16)])
     if match[2] not in UNESCAPED:
-        raise ValueError(r"a backslash is followed by xNN, n, r, t or another one")
+        raise ValueError(r"a backslash must be followed by xNN, n, r, t or another backslash")
     return UNESCAPED[match[2]]
 
 
 def readable(data: bytes, *, lines: bool = False) -> str:
-    """Return bytes for a terminal: text as it is, also with several *lines*; all else escaped."""
+    """Format bytes for a terminal, escaping them unless they are text. *lines* allows newlines."""
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -64,33 +64,33 @@ def readable(data: bytes, *, lines: bool = False) -> str:
 
 
 def from_hex(text: str) -> bytes:
-    """Return the bytes of hexadecimal digits. Raises ValueError."""
+    """Decode hexadecimal digits. Raises ValueError."""
     try:
         return bytes.fromhex(text)
     except ValueError:
-        raise ValueError("hex has two digits a byte, such as 00ff") from None
+        raise ValueError("invalid hex: use two digits per byte, such as 00ff") from None
 
 
 def from_base64(text: str) -> bytes:
-    """Return the bytes of base64. Raises ValueError."""
+    """Decode base64. Raises ValueError."""
     try:
         return base64.b64decode(text, validate=True)
     except binascii.Error:
-        raise ValueError("this is no base64") from None
+        raise ValueError("invalid base64") from None
 
 
 def from_text(text: str) -> bytes:
-    """Return text as it came in, whatever bytes that were."""
+    """Return the original bytes of *text*, even if they are not valid UTF-8."""
     return text.encode("utf-8", "surrogateescape")
 
 
 def as_utf8(argument: str) -> str:
-    """Return a word of the command line as if the locale were one of UTF-8: its bytes count."""
+    """Reinterpret the bytes of a command-line argument as UTF-8, regardless of the locale."""
     return os.fsencode(argument).decode("utf-8", "surrogateescape")
 
 
 def leftover_in(data: bytes) -> str:
-    """Return what a file or an editor has left at the ends of a word, empty if it is clean."""
+    """Describe stray characters at the ends of an argument; return "" if there are none."""
     text = data.decode("utf-8", "surrogateescape")
     return next(
         (what for like, what in LEFTOVERS.items() if re.fullmatch(like, text, re.DOTALL)), ""
@@ -107,18 +107,18 @@ DECODERS: dict[str, Decode] = {
 
 
 def add_flag(parser: argparse.ArgumentParser) -> None:
-    """Add the flag that names the encoding of keys and values."""
+    """Add --in, which selects the encoding of keys and values."""
     parser.add_argument(
         "--in",
         dest="encoding",
         choices=list(DECODERS),
         default="text",
-        help=r"how keys and values are written here; escaped is like \x00\n (default text)",
+        help=r"input encoding of keys and values; escaped accepts \x00 and \n (default text)",
     )
 
 
 def decoder(options: argparse.Namespace) -> Decode:
-    """Return what turns a word of the command line into bytes; it raises StartError."""
+    """Return a function that decodes an argument to bytes, or raises StartError."""
     decode = DECODERS[options.encoding]
 
     def checked(argument: str) -> bytes:

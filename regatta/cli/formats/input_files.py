@@ -1,4 +1,4 @@
-"""Files that commands read; - is standard input."""
+"""Opens the input files of commands; - means standard input."""
 
 import os
 import sys
@@ -16,17 +16,17 @@ word_characters_max = 1 << 16
 
 @contextmanager
 def opened(name: str) -> Iterator[BinaryIO]:
-    """Open a file to read it. Raises StartError if it can't be read."""
+    """Open a file for reading. Raises StartError on failure."""
     with ExitStack() as stack:
         try:
             file = sys.stdin.buffer if name == "-" else stack.enter_context(open(name, "rb"))
         except OSError as error:
-            raise StartError(f"can't read {name}: {error.strerror}", usage=True) from None
+            raise StartError(f"cannot read {name}: {error.strerror}", usage=True) from None
         yield file
 
 
 def words_in(name: str) -> Iterator[str]:
-    """Yield the lines of a file that are not empty, as words of the command line.
+    """Yield the non-empty lines of a file, decoded like command-line arguments.
 
     Raises StartError.
     """
@@ -36,9 +36,9 @@ def words_in(name: str) -> Iterator[str]:
             for piece in chain(pieces_of(cast(Readable, file), "surrogateescape"), "\n"):
                 *lines, rest = (rest + piece).split("\n")
                 if len(rest) > word_characters_max:
-                    raise NotText("a line is far longer than a key: write one key on each line")
+                    raise NotText("a line is too long to be a key: write one key per line")
                 words = (line.removeprefix("\ufeff").removesuffix("\x1a") for line in lines)
                 yield from (os.fsdecode(from_text(word)) for word in words if word)
     except (NotText, OSError) as error:
         shown = "standard input" if name == "-" else name
-        raise StartError(f"can't read {shown}: {error}", usage=True) from None
+        raise StartError(f"cannot read {shown}: {error}", usage=True) from None

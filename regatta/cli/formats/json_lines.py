@@ -1,4 +1,4 @@
-"""Pairs as JSON, one a line: text as it is, and base64 for what is not UTF-8."""
+"""JSON Lines output: UTF-8 data is written as text, and other data as base64."""
 
 import base64
 import json
@@ -7,12 +7,12 @@ from regatta.base.printable import printable
 
 
 def to_json(found: object) -> str:
-    """Return JSON that any terminal can show."""
+    """Serialise to JSON that is safe to show on any terminal."""
     return printable(json.dumps(found, ensure_ascii=False))
 
 
 def field(name: str, data: bytes) -> dict[str, str]:
-    """Return one field of an object, whose name tells whether it is base64."""
+    """Return *data* as the field *name*, or as *name*_base64 if it is not valid UTF-8."""
     try:
         return {name: data.decode()}
     except UnicodeDecodeError:

@@ -1,4 +1,4 @@
-"""Finds the commands in a shell script, as far as is needed to tell which of them read input."""
+"""Parses a shell script just enough to find the commands that read standard input."""
 
 import re
 from dataclasses import dataclass, field
@@ -12,11 +12,11 @@ TOKEN = re.compile(
     rb"|[^ \t\n;&|()<>`'\"\\])++)" % (PARENTHESES, PARENTHESES),
     re.DOTALL,
 )
-# What may come before the name of a command.
+# Words that may precede a command name.
 PREFIX = re.compile(
     rb"if|then|elif|else|while|until|do|time|command|builtin|[!{]|-.*|\w+=.*", re.DOTALL
 )
-# In a here-document: what the shell replaces.
+# The expansions that the shell performs in a here-document.
 EXPANSION = re.compile(rb"\\.|`[^`]*`|\$(?:\w+|\{[^}]*\}|%b|[@*#?$!-])" % PARENTHESES, re.DOTALL)
 QUOTES = re.compile(rb"['\"\\]")
 
@@ -27,26 +27,26 @@ class Command:
 
     words: list[bytes] = field(default_factory=list)
     is_piped: bool = False
-    is_redirected: bool = False  # its standard input, to a file or a here-document
-    document: list[bytes] | None = None  # the text of its here-document, around the expansions
+    is_redirected: bool = False  # standard input comes from a file or a here-document
+    document: list[bytes] | None = None  # its here-document, split at the expansions
 
     @property
     def name(self) -> bytes:
-        """The word that names what is run."""
+        """The command name, without quotes."""
         return next(
             (QUOTES.sub(b"", word) for word in self.words if not PREFIX.fullmatch(word)), b""
         )
 
 
 def commands_of(script: bytes) -> list[Command]:
-    """Return the commands of a script. Raises ValueError if a quote or a document doesn't end."""
+    """Parse a script. Raises ValueError for an unterminated quote or here-document."""
     commands = [Command()]
-    awaited: list[tuple[Command, bytes, bytes]] = []  # here-documents that begin in the next line
+    awaited: list[tuple[Command, bytes, bytes]] = []  # here-documents that start on the next line
     redirection, at = b"", 0
     while at < len(script):
         token = TOKEN.match(script, at)
         if token is None:
-            raise ValueError("a quote doesn't end")
+            raise ValueError("unterminated quote")
         command, at = commands[-1], token.end()
         if token["redirection"]:
             redirection = token["redirection"].removeprefix(b"0")
@@ -67,13 +67,13 @@ def commands_of(script: bytes) -> list[Command]:
 
 
 def take_document(script: bytes, at: int, command: Command, redirection: bytes, word: bytes) -> int:
-    """Give a command the here-document that begins *at* a position, and return where it ends."""
+    """Attach the here-document at offset *at* to a command, and return its end offset."""
     tabs = rb"^\t*" if redirection.endswith(b"-") else rb"^"
     delimiter = QUOTES.sub(b"", word)
     end = re.compile(tabs + re.escape(delimiter) + rb"$", re.MULTILINE).search(script, at)
     if end is None:
-        raise ValueError("a here-document doesn't end")
+        raise ValueError("unterminated here-document")
     text = re.sub(tabs, b"", script[at : end.start()], flags=re.MULTILINE)
-    if redirection.startswith(b"<"):  # and not another descriptor than 0
+    if redirection.startswith(b"<"):  # only descriptor 0
         command.document = EXPANSION.split(text) if delimiter == word else [text]
     return end.end() + 1

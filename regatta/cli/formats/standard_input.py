@@ -1,4 +1,4 @@
-"""Tells whether standard input was given to this command, or belongs to a loop around it."""
+"""Detects whether standard input is meant for this command or for an enclosing shell loop."""
 
 import os
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 from regatta.cli.formats.shell_script import Command, commands_of
 
 SHELLS = re.compile(r"(?:a|ba|da|k|mk|rba|ya|z)?sh(?:[-0-9].*)?|busybox|fish")
-READ = re.compile(rb"(?<![\w./-])read(?![\w./=-])")  # the shell's command
+READ = re.compile(rb"(?<![\w./-])read(?![\w./=-])")  # the shell builtin
 LOOP = re.compile(rb"(?:while|until)\s+(?:\w+=\S*\s+)*read\s")
 PUT = re.compile(rb"(?<![\w./-])put(?![\w./=-])")
 script_bytes_max = 1 << 20
@@ -22,7 +22,7 @@ def is_shared() -> bool:
     if stat.S_ISREG(found.st_mode):
         return os.lseek(0, 0, os.SEEK_CUR) > 0
     # A pipe has no position. In `echo x | regatta ...` no shell has it as its own standard input,
-    # but the shell of a loop does, perhaps behind a wrapper such as `timeout`.
+    # but the shell running a loop does, possibly with a wrapper such as `timeout` in between.
     process = Path(f"/proc/{os.getppid()}")
     is_caller = True  # no other shell is between that process and this one
     try:
@@ -38,7 +38,7 @@ def is_shared() -> bool:
 
 
 def parent_of(process: Path) -> Path:
-    """Return the directory of a process's parent in /proc. Raises OSError."""
+    """Return the /proc directory of a process's parent. Raises OSError."""
     parent = (process / "stat").read_bytes().rpartition(b")")[2].split()[1]
     return Path(f"/proc/{int(parent)}")
 
@@ -61,10 +61,10 @@ def may_have_read(shell: Path, *, is_caller: bool) -> bool:
 
 
 def reads(command: Command) -> bool:
-    """Return whether a command may have its shell read from the shell's standard input."""
+    """Return whether a command may make the shell read its own standard input."""
     if command.name == b"read":
         return not command.is_redirected
-    # Text in quotes may be run, too.
+    # Quoted text may be executed, too.
     pattern = READ if command.name in (b"eval", b"alias", b"trap", b"function") else LOOP
     return any(map(pattern.search, command.words))
 
@@ -80,11 +80,11 @@ def has_only_fed_puts(commands: list[Command]) -> bool:
 
 
 def holds_document(commands: list[Command]) -> bool:
-    """Return whether standard input holds a whole here-document, of which nothing was read."""
+    """Return whether standard input holds a complete, unread here-document."""
     documents = [
         command.document
         for command in commands
-        # If a document begins with an expansion, its first rows can be missing unnoticed.
+        # If a document begins with an expansion, missing leading lines cannot be detected.
         if command.document and command.document[0].strip() and command.name != b"done"
     ]
     held = peek() if documents else b""
@@ -104,8 +104,8 @@ def is_expansion(text: bytes, parts: list[bytes]) -> bool:
 
 
 def peek() -> bytes:
-    """Return what the pipe of standard input holds now, and leave it there."""
-    import ctypes  # which few puts need
+    """Return the current contents of the standard input pipe without consuming them."""
+    import ctypes  # rarely needed
 
     tee = getattr(ctypes.CDLL(None), "tee", None)
     if tee is None:
@@ -120,7 +120,7 @@ def peek() -> bytes:
 
 
 def script_of(shell: Path) -> bytes | None:
-    """Return the text that a shell runs, or None if that is not known."""
+    """Return the script that a shell is running, or None if it is unknown."""
     try:
         words = (shell / "cmdline").read_bytes().split(b"\0")[1:-1]
         if any(re.fullmatch(rb"-[a-z]*c[a-z]*", word) for word in words):

@@ -1,16 +1,16 @@
-"""The language of `regatta txn`: a line each for what is compared and what is done.
+"""Parses the input of `regatta txn`: one comparison or operation per line.
 
     if KEY == VALUE        also !=, < and >
     if exists KEY
-    if revision KEY == N   the revision of its last write, 0 for no such key; also !=, < and >
-    then put KEY VALUE     all in one step, if every comparison is true
-    else get KEY           and if not; also `del KEY`
+    if revision KEY == N   revision of the last write, 0 if the key is absent; also !=, < and >
+    then put KEY VALUE     runs atomically if every comparison is true
+    else get KEY           runs otherwise; `del KEY` is the third operation
 
-A word that has spaces stands in quotes: in double ones a backslash works as in the escaped form, in
-single ones all stays as it is. Editors and chats make typographic quotes of both.
+Words that contain spaces are quoted. Double quotes support the backslash escapes of the escaped
+form; single quotes are literal. The typographic quotes that editors substitute are accepted, too.
 
-A line that makes no sense in this way is read as in version 0.6, where only straight double quotes
-are special. So `then put decade '90s` stores the apostrophe.
+A line that is invalid under these rules is parsed as in version 0.6, where only straight double
+quotes are special. For example, `then put decade '90s` stores the apostrophe.
 """
 
 import re
@@ -30,33 +30,33 @@ WORD = re.compile(
     re.VERBOSE,
 )
 PLAIN_WORD = re.compile(r'\s*(?:"((?:[^"\\]|\\.)*)"(?=\s|$)|([^\s"]\S*))')  # as in version 0.6
-UNCLOSED = "a quote has no end, or no space behind it"
+UNCLOSED = "unterminated quote, or missing space after it"
 
 
 def unspaced(text: str) -> bytes:
-    """Return the bytes of a word in typographic quotes: French ones have spaces inside."""
+    """Decode a word in typographic quotes, removing the inner spaces of French quotes."""
     return unescape(text.strip("\xa0\u202f"))
 
 
-READ_BY = (unescape, unspaced, from_text, from_text, None)  # for each group; None is a plain word
+READ_BY = (unescape, unspaced, from_text, from_text, None)  # per group of WORD; None if unquoted
 Word = tuple[str, Decode | None]
 COMPARISONS = ("==", "!=", "<", ">")
 EXISTS = "exists"
 REVISION = "revision"
-OPERATIONS = {"put": 2, "get": 1, "del": 1}  # with how many words each has
+OPERATIONS = {"put": 2, "get": 1, "del": 1}  # operation -> number of arguments
 
 
 class Comparison(NamedTuple):
-    """What must be true of a key; *how* is one of COMPARISONS, or EXISTS."""
+    """A condition on a key; *how* is one of COMPARISONS, or EXISTS."""
 
     key: bytes
     how: str
     value: bytes = b""
-    revision: int | None = None  # in place of the value
+    revision: int | None = None  # if set, compared instead of the value
 
 
 class Operation(NamedTuple):
-    """What is done with a key; *name* is one of OPERATIONS."""
+    """An operation on a key; *name* is one of OPERATIONS."""
 
     name: str
     key: bytes
@@ -64,7 +64,7 @@ class Operation(NamedTuple):
 
 
 class Txn(NamedTuple):
-    """What a text means."""
+    """A parsed transaction."""
 
     comparisons: list[Comparison]
     then: list[Operation]
@@ -72,9 +72,9 @@ class Txn(NamedTuple):
 
 
 def parse(lines: Iterable[str], decode: Decode) -> Txn:
-    """Return what *lines* mean; *decode* reads words without quotes.
+    """Parse a transaction; *decode* decodes unquoted words.
 
-    Raises ValueError, which names the line.
+    Raises ValueError with the line number.
     """
     found = Txn([], [], [])
     for number, line in enumerate(lines, 1):
@@ -83,12 +83,14 @@ def parse(lines: Iterable[str], decode: Decode) -> Txn:
         except ValueError as error:
             raise ValueError(f"line {number}: {error}") from None
     if not found.then and not found.otherwise:
-        raise ValueError("there is nothing to do: write a line such as `then put KEY VALUE`")
+        raise ValueError(
+            "the transaction has no operations: add a line such as `then put KEY VALUE`"
+        )
     return found
 
 
 def parse_line(line: str, decode: Decode, found: Txn) -> None:
-    """Add what a line means. Raises ValueError."""
+    """Parse a line and add it to *found*. Raises ValueError."""
     if line.lstrip().startswith("#"):
         return
     try:
@@ -103,7 +105,7 @@ def parse_line(line: str, decode: Decode, found: Txn) -> None:
 
 
 def add_line(plain: list[Word], decode: Decode, found: Txn) -> None:
-    """Add what the words of a line mean. Raises ValueError, and adds nothing then."""
+    """Add a tokenised line to *found*. Raises ValueError and leaves *found* unchanged."""
     if not plain:
         return
     first = plain.pop(0)[0]
@@ -114,16 +116,16 @@ def add_line(plain: list[Word], decode: Decode, found: Txn) -> None:
     elif first == "else":
         found.otherwise.append(operation(plain, decode))
     else:
-        raise ValueError(f'a line begins with if, then or else, and not with "{first}"')
+        raise ValueError(f'expected if, then or else, not "{first}"')
 
 
 def words(line: str) -> Iterator[Word]:
-    """Yield each word of a line, and what reads it if it was in quotes. Raises ValueError."""
+    """Yield each word of a line, with its decoder if it was quoted. Raises ValueError."""
     position, end = 0, len(line.rstrip())
     while position < end:
         match = WORD.match(line, position)
         if match and (accent := match[0].strip()[:1]) in "`\xb4" and match[0].endswith(accent):
-            raise ValueError(f"{accent} is an accent: put the word in quotes")
+            raise ValueError(f"{accent} is an accent, not a quote: put the word in quotes")
         if match is None:
             raise ValueError(UNCLOSED)
         group = match.lastindex or 0
@@ -132,7 +134,7 @@ def words(line: str) -> Iterator[Word]:
 
 
 def plain_words(line: str) -> Iterator[Word]:
-    """Yield each word as words() does, but with only straight double quotes as quotes."""
+    """Yield each word as words() does, but treat only straight double quotes as quotes."""
     position, end = 0, len(line.rstrip())
     while position < end:
         match = PLAIN_WORD.match(line, position)
@@ -143,31 +145,31 @@ def plain_words(line: str) -> Iterator[Word]:
 
 
 def comparison(plain: list[Word], decode: Decode) -> Comparison:
-    """Return what stands behind `if`. Raises ValueError."""
+    """Parse the words after `if`. Raises ValueError."""
     if len(plain) == 2 and plain[0] == (EXISTS, None):
         return Comparison(bytes_of(plain[1], decode), EXISTS)
     if len(plain) == 4 and plain[0] == (REVISION, None) and plain[2][0] in COMPARISONS:
         if not plain[3][0].isdecimal():
-            raise ValueError(f'a revision is a number, and not "{plain[3][0]}"')
+            raise ValueError(f'invalid revision "{plain[3][0]}": expected a number')
         key = bytes_of(plain[1], decode)
         return Comparison(key, plain[2][0], revision=int(plain[3][0]))
     if len(plain) != 3 or plain[1][0] not in COMPARISONS:
         raise ValueError(
-            "write `if KEY == VALUE`, also with !=, < or >, or `if exists KEY`, or "
+            "expected `if KEY == VALUE` (also !=, < or >), `if exists KEY` or "
             "`if revision KEY == N`"
         )
     return Comparison(bytes_of(plain[0], decode), plain[1][0], bytes_of(plain[2], decode))
 
 
 def operation(plain: list[Word], decode: Decode) -> Operation:
-    """Return what stands behind `then` or `else`. Raises ValueError."""
+    """Parse the words after `then` or `else`. Raises ValueError."""
     name = plain[0][0] if plain else ""
     if len(plain) - 1 != OPERATIONS.get(name):
-        raise ValueError("write `put KEY VALUE`, `get KEY` or `del KEY`")
+        raise ValueError("expected `put KEY VALUE`, `get KEY` or `del KEY`")
     return Operation(name, *(bytes_of(word, decode) for word in plain[1:]))
 
 
 def bytes_of(word: Word, decode: Decode) -> bytes:
-    """Return the bytes that a word stands for. Raises ValueError."""
+    """Decode a word to bytes. Raises ValueError."""
     text, read = word
     return (read or decode)(text)

@@ -1,1 +1,1 @@
-"""What commands print: results on standard output, progress and questions on standard error."""
+"""Command output: results on standard output, progress and prompts on standard error."""

@@ -1,4 +1,4 @@
-"""Rows in columns, for people."""
+"""Formats rows as aligned columns."""
 
 import itertools
 import os
@@ -8,18 +8,18 @@ from collections.abc import Iterable, Iterator, Sequence
 from regatta.base.printable import printable
 from regatta.cli.output.text import print_text
 
-measured_count = 200  # rows that decide how wide the columns are; the rest may be far more
+measured_count = 200  # leading rows that determine the column widths; many more may follow
 gap = "  "
 
 
 def print_rows(rows: Iterable[Sequence[str]]) -> None:
-    """Print rows whose texts others may have chosen, below one another."""
+    """Print rows as aligned columns, escaping control characters in untrusted text."""
     for line in aligned([printable(cell) for cell in row] for row in rows):
         print_text(line)
 
 
 def aligned(rows: Iterable[Sequence[str]]) -> Iterator[str]:
-    """Yield rows as lines, the first one being the head; no more than some are held."""
+    """Yield rows, header first, as aligned lines. Buffers at most `measured_count` rows."""
     rows = iter(rows)
     first = list(itertools.islice(rows, measured_count))
     widths = [max(map(width_of, column)) for column in zip(*first, strict=True)]
@@ -28,12 +28,12 @@ def aligned(rows: Iterable[Sequence[str]]) -> Iterator[str]:
 
 
 def padded(text: str, width: int) -> str:
-    """Return *text* with spaces behind it, so that it takes *width* columns."""
+    """Pad *text* with trailing spaces to *width* terminal columns."""
     return text + " " * (width - width_of(text))
 
 
 def width_of(text: str) -> int:
-    """Return how many columns of a terminal *text* takes."""
+    """Return the width of *text* in terminal columns."""
     if text.isascii():
         return len(text)
     return sum(
@@ -43,7 +43,7 @@ def width_of(text: str) -> int:
 
 
 def clipped(text: str, width: int) -> str:
-    """Return *text* in that many columns at most; a dot more shows that there is more."""
+    """Truncate *text* to *width* columns, ending in an ellipsis if anything was cut."""
     if width_of(text) <= width:
         return text
     taken = itertools.accumulate(map(width_of, text))
@@ -51,7 +51,7 @@ def clipped(text: str, width: int) -> str:
 
 
 def terminal_width() -> int:
-    """Return how many columns standard output has; very many if it is no terminal."""
+    """Return the width of standard output, or a huge number if it is not a terminal."""
     try:
         return os.get_terminal_size(1).columns or 80
     except OSError:

@@ -1,4 +1,4 @@
-"""Asks for confirmation before something that can't be undone."""
+"""Asks for confirmation before an irreversible action."""
 
 import sys
 
@@ -13,6 +13,6 @@ def is_confirmed(text: str) -> bool:
     Raises StartError if there is no terminal.
     """
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise StartError("nobody can be asked whether that is meant", "Add --yes.", usage=True)
+        raise StartError("cannot ask for confirmation without a terminal", "Add --yes.", usage=True)
     print_notice(f"{printable(text)} [y/N] ", end="")
     return sys.stdin.readline().strip().lower() in ("y", "yes")

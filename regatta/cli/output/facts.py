@@ -1,4 +1,4 @@
-"""Rows of named values, such as those about tables, in the form that -o names."""
+"""Prints rows of named values, such as table listings, in the format selected by -o."""
 
 import argparse
 from collections.abc import Mapping, Sequence
@@ -10,12 +10,14 @@ from regatta.cli.output.text import print_text, write
 
 
 def add_format_flag(parser: argparse.ArgumentParser) -> None:
-    """Add the flag that names the form."""
-    parser.add_argument("-o", dest="format", choices=("text", "json", "jsonl", "table"))
+    """Add -o, which selects the output format."""
+    parser.add_argument(
+        "-o", dest="format", choices=("text", "json", "jsonl", "table"), help="output format"
+    )
 
 
 def print_facts(rows: Sequence[Mapping[str, object]], form: str | None) -> None:
-    """Print rows of named values; in the form `text` only the first value of each."""
+    """Print rows of named values. The `text` format prints only the first value of each row."""
     if form == "json":
         print_text(to_json(rows))
     elif form == "jsonl":

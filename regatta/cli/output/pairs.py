@@ -1,6 +1,6 @@
-"""Pairs on standard output, in the form that -o names.
+"""Prints keys and values on standard output, in the format selected by -o.
 
-A pipe gets bytes as they are stored; a terminal gets no control characters.
+A pipe receives the stored bytes unchanged; on a terminal, control characters are escaped.
 """
 
 import argparse
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 ENDS = {"text": b"\n", "raw": b"", "raw0": b"\0"}
 FORMATS = ("text", "json", "jsonl", "table", "raw", "raw0")
-VALUE, KEYS, PAIRS = "value", "keys", "pairs"  # what is printed
+VALUE, KEYS, PAIRS = "value", "keys", "pairs"  # which parts to print
 
 
 PARTS: "dict[str, Callable[[Pair], tuple[bytes, ...]]]" = {
@@ -26,17 +26,17 @@ PARTS: "dict[str, Callable[[Pair], tuple[bytes, ...]]]" = {
 
 
 def add_format_flag(parser: argparse.ArgumentParser) -> None:
-    """Add the flag that names the form."""
+    """Add -o, which selects the output format."""
     parser.add_argument(
         "-o",
         dest="format",
         choices=FORMATS,
-        help="raw is the values' bytes alone, raw0 has a zero byte after each",
+        help="output format; raw prints only the value bytes, raw0 adds a zero byte after each",
     )
 
 
 def print_pairs(pairs: "Iterable[Pair]", form: str | None, what: str) -> None:
-    """Print pairs as they come, or a part of each; without a form, it depends on the output."""
+    """Stream keys, values or both. The default format depends on whether output is a terminal."""
     if form is None:
         form = "raw" if what == VALUE and not is_terminal() else "text"
     if what == PAIRS and form in ("raw", "raw0"):
@@ -54,7 +54,7 @@ def print_pairs(pairs: "Iterable[Pair]", form: str | None, what: str) -> None:
 
 
 def on_terminal(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
-    """Yield a line for each pair. A value that is printed alone may itself have lines."""
+    """Yield an escaped line for each key. A value printed on its own may span several lines."""
     if what == VALUE:
         for pair in pairs:
             yield readable(pair.value, lines=True).removesuffix("\n").encode() + b"\n"
@@ -64,13 +64,13 @@ def on_terminal(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
 
 
 def as_stored(pairs: "Iterable[Pair]", what: str, end: bytes) -> Iterator[bytes]:
-    """Yield the bytes that are stored, with *end* behind those of each pair."""
+    """Yield the stored bytes of each key-value pair, followed by *end*."""
     for pair in pairs:
         yield b"\t".join(PARTS[what](pair)) + end
 
 
 def as_json(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
-    """Yield a line for each pair, with an object."""
+    """Yield a JSON object for each key, one per line."""
     from regatta.cli.formats.json_lines import field, to_json
 
     for pair in pairs:
@@ -84,7 +84,7 @@ def as_json(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
 
 
 def as_list(lines: Iterable[bytes]) -> Iterator[bytes]:
-    """Yield what makes one JSON list of lines with an object each."""
+    """Wrap JSON lines in a single JSON array."""
     before = b"[\n"
     for line in lines:
         yield before + line[:-1]
@@ -93,7 +93,7 @@ def as_list(lines: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def as_table(pairs: "Iterable[Pair]", what: str) -> Iterator[bytes]:
-    """Yield rows with what each pair is and has been; on a terminal, each takes one line."""
+    """Yield table rows with key, value and revisions, truncated to fit the terminal."""
     from regatta.cli.output.columns import aligned, clipped, terminal_width
 
     width = max((terminal_width() - 24) // 2, 8)  # the revisions take the rest

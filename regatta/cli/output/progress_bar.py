@@ -8,21 +8,21 @@ from typing import Protocol
 from regatta.base import clock
 from regatta.cli.output.text import print_notice
 
-line_s = 10.0  # between lines
+line_s = 10.0  # interval between progress lines
 
 
 class ProgressCallback(Protocol):
     """Called with the progress of a command."""
 
     def __call__(self, count: int, done: int) -> None:
-        """*count* pairs are processed; *done* is in the unit of the total, such as bytes."""
+        """Report *count* processed keys; *done* is in the unit of the total, such as bytes."""
 
 
 @contextmanager
 def shown(what: str, total: int | None, *, prints: bool = False) -> Iterator[ProgressCallback]:
-    """Show progress until the block ends; without a *total*, only the number of pairs.
+    """Show progress until the block exits; without a *total*, show only the key count.
 
-    A command that *prints* its result to the same terminal gets lines in place of a bar.
+    A command that *prints* its result to the same terminal gets lines instead of a bar.
     """
     if sys.stderr.isatty() and not (prints and sys.stdout.isatty()):
         with bar(what, total) as progress:
@@ -39,26 +39,26 @@ class PeriodicLines:
         self._begun_s = self._printed_s = clock.monotonic()
 
     def __call__(self, count: int, done: int) -> None:
-        """Print a line if the last one is old."""
+        """Print a progress line if one is due."""
         now_s = clock.monotonic()
         if now_s < self._printed_s + line_s:
             return
         self._printed_s = now_s
         share = f" ({done / self._total:.0%})" if self._total else ""
         rate = count / (now_s - self._begun_s)
-        print_notice(f"{self._what}: {count:,} pairs{share}, {rate:,.0f} a second")
+        print_notice(f"{self._what}: {count:,} keys{share}, {rate:,.0f} per second")
 
 
 @contextmanager
 def bar(what: str, total: int | None) -> Iterator[ProgressCallback]:
-    """Show a bar until the block ends."""
+    """Show a progress bar until the block exits."""
     from rich.console import Console
     from rich.progress import BarColumn, Progress as Bar, TextColumn, TimeRemainingColumn
 
     columns = (
         TextColumn("{task.description}"),
         BarColumn(),
-        TextColumn("{task.fields[pairs]:,} pairs"),
+        TextColumn("{task.fields[pairs]:,} keys"),
         TimeRemainingColumn(),
     )
     with Bar(*columns, console=Console(stderr=True), transient=True) as shown_bar:

@@ -1,4 +1,4 @@
-"""How a node and its tables are, for people."""
+"""Formats the status of a node and its tables as text."""
 
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
@@ -11,14 +11,14 @@ if TYPE_CHECKING:
 
 
 def as_text(status: "Status") -> str:
-    """Return a few lines for a person."""
+    """Format a node's status as human-readable lines."""
     head = f"node {status.id}, version {status.version}"
     lines = [head, *(f"DAMAGED: {printable(error)}" for error in status.errors)]
     return "\n".join([*lines, *aligned(rows(status))])
 
 
 def rows(status: "Status") -> Iterator[Sequence[str]]:
-    """Yield the head and a row for each table."""
+    """Yield the header, then a row for each table."""
     yield "TABLE", "LEADER", "DATA", "LOG", "ENTRIES", "TO APPLY"
     for name, table in sorted(status.tables.items()):
         late = table.committed_index - table.applied_index
@@ -28,7 +28,7 @@ def rows(status: "Status") -> Iterator[Sequence[str]]:
 
 
 def size(count: int) -> str:
-    """Return a number of bytes for a person."""
+    """Format a byte count with a binary unit."""
     for unit in ("B", "KiB", "MiB", "GiB"):
         if count < 10_000:
             return f"{count:,} {unit}"

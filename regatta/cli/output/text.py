@@ -1,4 +1,4 @@
-"""Text and bytes on standard output and standard error."""
+"""Writes text and bytes to standard output and standard error."""
 
 import os
 import sys
@@ -9,26 +9,26 @@ from regatta.cli.exits import CommandError
 
 
 def is_terminal() -> bool:
-    """Tell whether standard output is a terminal."""
+    """Return whether standard output is a terminal."""
     return sys.stdout.isatty()
 
 
 def write(pieces: Iterable[bytes]) -> None:
-    """Print bytes as they come. Raises CommandError if they can't be written."""
+    """Write chunks of bytes to standard output. Raises CommandError if a write fails."""
     try:
         for piece in pieces:
             written = 0
-            while written < len(piece):  # with PYTHONUNBUFFERED a write may take only a part
+            while written < len(piece):  # with PYTHONUNBUFFERED a write may be partial
                 written += sys.stdout.buffer.write(piece[written:]) or 0
         sys.stdout.buffer.flush()
     except BrokenPipeError:
         raise  # the reader has closed the pipe
     except OSError as error:
-        raise CommandError(f"can't write to standard output: {error.strerror}") from None
+        raise CommandError(f"cannot write to standard output: {error.strerror}") from None
 
 
 def print_text(text: str) -> None:
-    """Print lines of text. If the reader has closed the pipe, the command goes on."""
+    """Print lines of text. If the reader has closed the pipe, the command continues."""
     try:
         write([f"{text}\n".encode("utf-8", "backslashreplace")])
     except BrokenPipeError:
@@ -41,16 +41,16 @@ def discard() -> None:
 
 
 def counted(count: int, noun: str) -> str:
-    """Return a number with its noun, such as 1 pair or 2,000 pairs."""
+    """Format a count with its noun, such as "1 key" or "2,000 keys"."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def print_notice(text: str, end: str = "\n") -> None:
-    """Print on standard error. If that fails, the command goes on."""
+    """Print on standard error, ignoring write errors."""
     with suppress(OSError):
         print(text, end=end, file=sys.stderr, flush=True)
 
 
 def replace_notice(text: str = "") -> None:
-    """Replace the last line on standard error, a terminal, by *text*."""
+    """Overwrite the current line of standard error, which must be a terminal, with *text*."""
     print_notice(f"\r\x1b[K{text}", end="")

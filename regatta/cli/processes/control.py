@@ -6,15 +6,15 @@ message_bytes_max = 256
 
 # To the supervisor. Times are those of the monotonic clock, in seconds.
 START = "start"
-DEADLINE = "deadline"  # when to send SIGTERM, and when to send SIGKILL
-SIGNAL = "signal"  # its number, and 1 if the caller's process group has received it already
-STOP = "stop"  # a signal for the whole tree, and the seconds until SIGKILL
+DEADLINE = "deadline"  # arguments: time to send SIGTERM, time to send SIGKILL
+SIGNAL = "signal"  # arguments: signal number, 1 if the caller's process group already received it
+STOP = "stop"  # arguments: signal for the whole tree, seconds until SIGKILL
 DETACH = "detach"  # the response to DETACHING
 
 # From the supervisor.
-WAITING = "waiting"  # for background jobs of a command that has exited; the id of one
+WAITING = "waiting"  # the command has exited but its background jobs run; argument: a job's PID
 DETACHING = "detaching"  # only processes that may keep running are left
-# Its last message has the command's exit code, or the negative number of the fatal signal.
+# The final message carries the command's exit code, or the negated number of the fatal signal.
 EXITED = "exited"
 STOPPED = "stopped"  # after STOP
 EXPIRED = "expired"  # after the deadline
@@ -25,13 +25,13 @@ AWAIT_JOBS = "await-jobs"
 
 # These ask a program to exit. SIGHUP may also ask a server to reload its configuration.
 TERMINATING = (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM)
-grace_s = 10.0  # from such a signal until SIGKILL, where no deadline requires less
+grace_s = 10.0  # from such a signal until SIGKILL, unless a deadline comes sooner
 
-CANNOT_EXECUTE = 126  # the exit code of shells
+CANNOT_EXECUTE = 126  # the exit code that shells use
 
 
 def encode(name: str, *numbers: float) -> bytes:
-    """Return a message."""
+    """Encode a message."""
     return " ".join([name, *map(str, numbers)]).encode()
 
 

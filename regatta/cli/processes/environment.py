@@ -7,7 +7,7 @@ COERCED = b"LC_CTYPE"  # Python sets it if it starts in the C locale, as under c
 
 
 def inherited_variables() -> dict[bytes, bytes]:
-    """Return the environment of this process without Python's own change."""
+    """Return this process's environment, undoing Python's change to LC_CTYPE."""
     variables = dict(os.environb)
     with suppress(OSError), open("/proc/self/environ", "rb") as file:
         initial = dict(entry.partition(b"=")[::2] for entry in file.read().split(b"\0"))

@@ -1,4 +1,4 @@
-"""Receives signals on behalf of a command, and exits as the command did."""
+"""Forwards signals to a command, and exits by the same signal that killed it."""
 
 import asyncio
 import os
@@ -17,7 +17,7 @@ gather_s = 0.02
 
 @contextmanager
 def handled(numbers: Iterable[int], handle: Callable[[int], None]) -> Iterator[None]:
-    """Handle signals on the event loop. Those that are ignored, as under nohup, stay ignored."""
+    """Handle signals on the event loop. Ignored signals, as under nohup, stay ignored."""
     loop = asyncio.get_running_loop()
     caught = [number for number in numbers if signal.getsignal(number) != signal.SIG_IGN]
     for number in caught:
@@ -32,14 +32,14 @@ def handled(numbers: Iterable[int], handle: Callable[[int], None]) -> Iterator[N
 class SignalForwarder:
     """Finds out whether a signal was sent to this process alone, or to its whole process group.
 
-    A command shares the group, so that it can use the terminal, also in a pipeline. It gets Ctrl-C
-    or `kill %1` directly, and must not get them again. The kernel doesn't say whom a signal was
-    addressed to. So an idle process in the group, the witness, blocks all signals: what is pending
-    there was sent to the group. The witness is `cat`, which `pkill -f regatta` doesn't match.
+    The command shares the group so that it can use the terminal, even in a pipeline. It receives
+    Ctrl-C or `kill %1` directly, and must not get them twice. The kernel does not report a signal's
+    target, so an idle process in the group, the witness, blocks all signals: any signal pending
+    there was sent to the group. The witness is `cat`, which `pkill -f regatta` does not match.
     """
 
     def __init__(self, forward: Callable[[int, bool], None]) -> None:
-        """*forward* gets each signal, and whether the group has received it."""
+        """*forward* is called with each signal and whether the group has received it."""
         self._forward = forward
         self._witness = start_witness()
         self._witnessed: set[int] = set()
@@ -84,15 +84,15 @@ def start_witness() -> "subprocess.Popen[bytes] | None":
         nowhere = subprocess.DEVNULL
         return subprocess.Popen(["/bin/cat"], stdin=subprocess.PIPE, stdout=nowhere, stderr=nowhere)
     except OSError:
-        return None  # every signal is forwarded then
+        return None  # without a witness, every signal is forwarded
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
 
 def exit_by(number: int) -> int:
-    """Kill this process with a signal, so that its parent sees the signal; dump no core.
+    """Kill this process with a signal, without a core dump, so that its parent sees the signal.
 
-    Returns the exit code that shells report for it if the process survives, as process 1 does.
+    If the process survives, as PID 1 does, return the exit code that shells report for the signal.
     """
     prctl(PR_SET_DUMPABLE, 0)
     with suppress(OSError, ValueError):  # SIGKILL has no handler

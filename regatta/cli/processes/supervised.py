@@ -26,17 +26,17 @@ kill_poll_s = 0.02
 
 
 class Result(NamedTuple):
-    """How a command has ended."""
+    """The outcome of a command."""
 
-    outcome: str  # EXITED, STOPPED or EXPIRED of the protocol
-    code: int  # its exit code, or the negative number of the signal that killed it
+    outcome: str  # control.EXITED, control.STOPPED or control.EXPIRED
+    code: int  # the exit code, or the negated number of the fatal signal
 
 
 class Supervised:
     """A command and its descendants. A process runs one at a time, on its event loop.
 
-    If the command is killed, or exits after a signal to do so, its remaining processes are stopped.
-    If it exits by itself, they keep running. If this process dies, all are stopped.
+    If the command is killed, or exits after a terminating signal, its remaining processes are
+    stopped. If it exits by itself, they keep running. If this process dies, all are stopped.
     """
 
     def __init__(
@@ -73,18 +73,18 @@ class Supervised:
         self._start_ticks = Process(self._supervisor.pid).start_ticks
 
     def set_deadline(self, term_s: float, kill_s: float) -> None:
-        """Set the times of the event loop at which the tree gets SIGTERM and SIGKILL."""
+        """Set the event loop times at which the tree gets SIGTERM and SIGKILL."""
         self._send(control.DEADLINE, term_s, kill_s)
 
     def forward(self, number: int, has_reached_group: bool) -> None:
-        """Send a signal to the command, or to the whole tree if it is a terminating one.
+        """Forward a signal to the command, or a terminating signal to the whole tree.
 
-        If it *has_reached_group*, the members of this process's group don't get it again.
+        If *has_reached_group*, members of this process group do not receive it again.
         """
         self._send(control.SIGNAL, number, int(has_reached_group))
 
     def stop(self, number: int = signal.SIGTERM, grace_s: float = control.grace_s) -> None:
-        """Send a signal to the whole tree, and SIGKILL later. Further calls only hasten that."""
+        """Signal the whole tree, and send SIGKILL later. Further calls only shorten the delay."""
         self._send(control.STOP, int(number), grace_s)
 
     async def wait(self) -> Result:
@@ -107,7 +107,7 @@ class Supervised:
         while True:
             try:
                 message = await loop.sock_recv(self._channel, control.message_bytes_max)
-            except ConnectionResetError:  # it has exited with unread messages; its own follow
+            except ConnectionResetError:  # it exited with unread input; its output is still queued
                 continue
             name, numbers = control.decode(message)
             if name == control.WAITING:
@@ -117,7 +117,7 @@ class Supervised:
                     f"such as process {numbers[0]:.0f}",
                 )
             elif name == control.DETACHING:
-                # The command may have exited for a signal that has yet to be forwarded.
+                # The command may have exited because of a signal that is not yet forwarded.
                 await asyncio.sleep(2 * gather_s)
                 prctl(PR_SET_CHILD_SUBREAPER, 0)
                 self._send(control.DETACH)
@@ -144,10 +144,10 @@ class Supervised:
 
 
 def inherited_descriptors() -> list[int]:
-    """Return the descriptors above the standard ones that the caller has passed to this process."""
+    """Return the inherited file descriptors, other than the three standard ones."""
     found = []
     for descriptor in map(int, os.listdir("/proc/self/fd")):
-        with suppress(OSError):  # the descriptor of the listing is closed
+        with suppress(OSError):  # the descriptor that listdir() used is already closed
             if descriptor > 2 and os.get_inheritable(descriptor):
                 found.append(descriptor)
     return found

@@ -25,13 +25,13 @@ from regatta.cli.processes.tree import (
     prctl,
 )
 
-poll_s = 0.1  # between two scans while the tree is stopped: only children cause SIGCHLD
-jobs_poll_s = 1.0  # the same while background jobs run, which may become daemons
+poll_s = 0.1  # scan interval while stopping the tree: only direct children cause SIGCHLD
+jobs_poll_s = 1.0  # scan interval while background jobs run, since they may become daemons
 sleep_s_max = 3600.0
 
 
 class Supervisor:
-    """Runs one command, as the messages on a socket direct."""
+    """Runs one command, controlled by messages on a socket."""
 
     def __init__(self, channel: int, options: Sequence[str]) -> None:
         self._channel, self._options = channel, options
@@ -39,13 +39,13 @@ class Supervisor:
         self._poll = select.poll()
         self._poll.register(channel, select.POLLIN)
         self._pid = 0
-        self._code: int | None = None  # of the command, once it has exited
+        self._code: int | None = None  # the command's exit code, once it has exited
         self._exited_s = math.inf
         self._outcome = control.EXITED
         self._term_s = self._kill_s = math.inf
         self._leftover_kill_s = math.inf
         self._is_signalled = False  # the command was asked to exit
-        self._notified: set[Process] = set()  # these were asked to exit
+        self._notified: set[Process] = set()  # processes that were asked to exit
         self._has_reported_jobs = self._is_detaching = self._is_detached = False
 
     def run(self, command: Sequence[str]) -> None:
@@ -90,7 +90,7 @@ class Supervisor:
         return True
 
     def _step(self) -> float:
-        """Do what is due; return the seconds until the next step."""
+        """Send any signals that are due; return the seconds until the next step."""
         now_s = clock.monotonic()
         if now_s >= self._term_s:
             self._stop(control.EXPIRED, signal.SIGTERM, self._kill_s)
@@ -105,9 +105,9 @@ class Supervisor:
         return min(pause_s, min(self._term_s, kill_s) - clock.monotonic())
 
     def _stop_leftovers(self) -> float:
-        """Terminate the orphans that nothing has asked to exit; return when to look again.
+        """Terminate orphans not yet asked to exit; return the seconds until the next scan.
 
-        The children of the others are spared until SIGKILL, since they may be cleaning up.
+        Children of signalled processes are spared until SIGKILL, since they may be cleaning up.
         """
         if not self._is_stopping:
             self._leftover_kill_s = min(self._leftover_kill_s, clock.monotonic() + control.grace_s)
@@ -117,7 +117,7 @@ class Supervisor:
         return poll_s
 
     def _await_jobs(self) -> float:
-        """Ask to detach once no background job is left; return when to look again."""
+        """Ask to detach once no background job is left; return the seconds until the next scan."""
         if self._is_detaching:
             return sleep_s_max
         children = Tree().children if control.AWAIT_JOBS in self._options else []
@@ -139,14 +139,14 @@ class Supervisor:
         return has_nohup or process.session != self._session
 
     def _stop(self, outcome: str, number: int, kill_s: float) -> None:
-        """Send a signal to the whole tree unless that was done, and kill it by *kill_s*."""
+        """Signal the whole tree unless it is already stopping, and kill it by *kill_s*."""
         self._term_s, self._kill_s = math.inf, min(self._kill_s, kill_s)
         if not self._is_stopping:
             self._outcome = outcome
             self._notify(Tree().walk(), number)
 
     def _forward(self, number: int, has_reached_group: bool) -> None:
-        """Send a signal to the command, or to the whole tree if it is a terminating one."""
+        """Forward a signal to the command, or a terminating signal to the whole tree."""
         tree = Tree().walk()
         reached = {one for one in tree if has_reached_group and one.group == self._group}
         if number not in control.TERMINATING:
@@ -169,7 +169,7 @@ class Supervisor:
         for process in processes:
             process.send(number)
             process.resume()
-            # Shells start background jobs with SIGINT and SIGQUIT ignored: those need a SIGTERM.
+            # Shells start background jobs with SIGINT and SIGQUIT ignored, so jobs need SIGTERM.
             if number == signal.SIGTERM or not process.ignores(number):
                 self._notified.add(process)
 
@@ -207,7 +207,7 @@ def wakeup_on_child_exit() -> int:
 
 
 def start(command: Sequence[str], *, has_own_group: bool) -> int:
-    """Start the command as a child that dies with this process; return its id."""
+    """Start the command as a child that dies with this process; return its PID."""
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if it is ignored, exit codes are discarded
     parent, pending = os.getpid(), signal.sigpending()
     if pid := os.fork():
@@ -220,13 +220,13 @@ def start(command: Sequence[str], *, has_own_group: bool) -> int:
             restore_signals(pending)
             execute(command)
     except OSError as error:
-        print(f"regatta: can't run {command[0]}: {error.strerror}", file=sys.stderr, flush=True)
+        print(f"regatta: cannot run {command[0]}: {error.strerror}", file=sys.stderr, flush=True)
     finally:
         os._exit(control.CANNOT_EXECUTE)
 
 
 def restore_signals(pending: Iterable[int]) -> None:
-    """Undo Python's handlers, and receive what the process group got before this process began."""
+    """Reset Python's signal handlers, and re-raise the signals that arrived before the fork."""
     for number in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(number, signal.SIG_DFL)
     if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
@@ -244,7 +244,7 @@ def execute(command: Sequence[str]) -> None:
     except OSError as error:
         if error.errno != errno.ENOEXEC:
             raise
-    # A shell runs a script that has no #! line.
+    # Run a script without a #! line in a shell.
     os.execve("/bin/sh", ["sh", "-c", '"$0" "$@"', *command], variables)
 
 

@@ -11,7 +11,7 @@ PR_SET_PDEATHSIG, PR_SET_DUMPABLE, PR_SET_CHILD_SUBREAPER = 1, 4, 36
 
 
 class Process:
-    """A process at the time when it was read. Equal objects are the same process."""
+    """A snapshot of a process's state. Snapshots of the same process compare equal."""
 
     def __init__(self, pid: int) -> None:
         """Read the state of a process. Raises OSError if it is gone."""
@@ -26,7 +26,7 @@ class Process:
         self._ignored_mask = int(fields[30])
 
     def __eq__(self, other: object) -> bool:
-        """Compare the start time too, because the kernel reuses process ids."""
+        """Compare the start time too, because the kernel reuses PIDs."""
         if not isinstance(other, Process):
             return NotImplemented
         return (self.pid, self.start_ticks) == (other.pid, other.start_ticks)
@@ -50,7 +50,7 @@ class Process:
 
 
 class Tree:
-    """The descendants of the calling process at one moment."""
+    """A snapshot of the calling process's descendants."""
 
     def __init__(self) -> None:
         self._children: dict[int, list[Process]] = {}

@@ -1,1 +1,1 @@
-"""The subcommands of `regatta`, one in each module."""
+"""The subcommands of `regatta`, one per module."""

@@ -1,4 +1,4 @@
-"""`regatta backup`: writes tables of a node that runs to a directory."""
+"""`regatta backup`: backs up the tables of a running node to a directory."""
 
 from collections.abc import Sequence
 
@@ -15,12 +15,12 @@ from regatta.cli.exits import SUCCESS
 from regatta.cli.output.text import counted
 
 DESCRIPTION = """\
-Write tables of a node that runs to a directory, each as it is at one moment. They can be written
-meanwhile. Whatever goes wrong, the directory keeps the backup that it had."""
+Back up the tables of a running node to a directory. Each table is saved as a consistent snapshot,
+and stays writable meanwhile. If the backup fails, the previous one in the directory is kept."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     directory, report = (
         check_directory(options.dir),
@@ -39,18 +39,18 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta backup", description=DESCRIPTION)
     ways = found.add_mutually_exclusive_group()
     ways.add_argument(
         "--incremental",
         action="store_true",
-        help="add to the backup in the directory what has changed since",
+        help="add only the changes since the last backup in the directory",
     )
     ways.add_argument(
         "--for-regatta",
         action="store_true",
-        help="write it for the original Regatta, whose restore loses a record of every 3 MiB",
+        help="write a backup for Go Regatta, whose restore otherwise loses one record per 3 MiB",
     )
     add_flags(found)
     return found

@@ -1,4 +1,4 @@
-"""`regatta bench`: measures how many calls a node answers, and how fast."""
+"""`regatta bench`: measures a node's throughput and latency."""
 
 import argparse
 import os
@@ -24,25 +24,25 @@ if TYPE_CHECKING:
 
 TABLE = "regatta-bench"
 LOADS = ("read", "write", "mixed", "scan")
-scanned_count = 100  # pairs of a scan
-written_share = 0.1  # of a mixed load
-loaded_count = 1000  # pairs at once
+scanned_count = 100  # keys per scan
+written_share = 0.1  # share of writes in the mixed workload
+loaded_count = 1000  # pending writes while filling the table
 connections_max = 1_000
 keys_max = 10**12 - 1  # a key has twelve digits
 PERCENTILES = (50, 90, 99, 99.9)
 
 USAGE = "read | write | mixed | scan [--duration 10s] [flags]"
 DESCRIPTION = f"""\
-Ask a node as often as it answers, and print how many calls it has answered in a second, and how
-long they took. That is done with a table `{TABLE}`, which is made before and deleted
-afterwards. What else runs on the machine counts, above all this command itself: better run it on
-another one. With a list of nodes, the connections are spread over those that respond."""
+Send requests as fast as the node responds, and print the throughput and latency. The benchmark
+creates the table `{TABLE}` and deletes it afterwards. Other processes on the node's machine
+affect the result, above all this command, so prefer to run it on another machine. With a list of
+nodes, the connections are spread over the nodes that respond."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    # These take longer to load than the help to print.
+    # Imported lazily, so that --help stays fast.
     import uvloop
 
     from regatta.cli.client import load_generator
@@ -60,13 +60,13 @@ def run(arguments: Sequence[str]) -> int:
             tally, took_s = uvloop.run(load_generator.run(nodes, load))
             print_result(tally, took_s, options)
         finally:
-            with suppress(InvalidArgument):  # nothing was ever put
+            with suppress(InvalidArgument):  # the table was never created
                 client.tables.delete(TABLE)
     return FAILED if tally.failures else SUCCESS
 
 
 def fill(client: "Client", options: argparse.Namespace) -> None:
-    """Put all pairs into the table."""
+    """Fill the benchmark table with keys."""
     value = os.urandom(options.value_bytes)
     with client.table(TABLE).batch(max_pending=loaded_count) as batch:
         for number in range(options.keys):
@@ -74,7 +74,7 @@ def fill(client: "Client", options: argparse.Namespace) -> None:
 
 
 def load_for(options: argparse.Namespace, *, linearizable: bool) -> "Load":
-    """Return what the node is asked."""
+    """Build the load that the options describe."""
     from regatta.cli.client.load_generator import Load, Workload
     from regatta.pb.regatta_pb2 import PutRequest, RangeRequest
 
@@ -97,12 +97,12 @@ def load_for(options: argparse.Namespace, *, linearizable: bool) -> "Load":
 
 
 def key_of(number: int) -> bytes:
-    """Return a key."""
+    """Return the benchmark key with this number."""
     return b"key-%012d" % number
 
 
 def print_result(tally: "Tally", took_s: float, options: argparse.Namespace) -> None:
-    """Print calls a second, latencies and failures."""
+    """Print the throughput, latencies and failures."""
     rate = tally.answered / took_s
     shown = {
         f"p{share}": tally.latency_s(share / 100) * 1000 for share in PERCENTILES if tally.answered
@@ -112,22 +112,22 @@ def print_result(tally: "Tally", took_s: float, options: argparse.Namespace) -> 
         latencies = {f"{name}_ms": round(value, 3) for name, value in shown.items()}
         print_text(to_json(facts | latencies | {"failures": tally.failures}))
         return
-    print_text(f"{options.load}: {rate:,.0f} calls a second")
+    print_text(f"{options.load}: {rate:,.0f} requests per second")
     if shown:
         print_text("latency: " + ", ".join(f"{name} {ms:.2f} ms" for name, ms in shown.items()))
     for reason, failed in tally.failures.items():
-        print_text(f"failed: {failed:,} calls: {reason}")
+        print_text(f"failed: {failed:,} requests: {reason}")
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta bench", USAGE, description=DESCRIPTION)
-    found.add_argument("load", choices=LOADS, metavar=" | ".join(LOADS), help="what is asked")
+    found.add_argument("load", choices=LOADS, metavar=" | ".join(LOADS), help="workload to run")
     for name, default, most, text in (
-        ("connections", 8, connections_max, "at once"),
-        ("streams", 32, limits.streams_max, "calls at once on each of them"),
-        ("keys", 100_000, keys_max, "in the table"),
-        ("value-bytes", 100, limits.value_bytes_max, "of each value"),
+        ("connections", 8, connections_max, "number of connections"),
+        ("streams", 32, limits.streams_max, "concurrent requests per connection"),
+        ("keys", 100_000, keys_max, "number of keys in the table"),
+        ("value-bytes", 100, limits.value_bytes_max, "size of each value in bytes"),
     ):
         found.add_argument(
             f"--{name}",
@@ -136,7 +136,11 @@ def parser() -> Parser:
             metavar="N",
             help=f"{text} (default {default:,})",
         )
-    found.add_argument("--duration", type=seconds, default=10.0, metavar="TIME", help="default 10s")
-    found.add_argument("-o", dest="format", choices=("text", "json"), default="text")
+    found.add_argument(
+        "--duration", type=seconds, default=10.0, metavar="TIME", help="run time (default 10s)"
+    )
+    found.add_argument(
+        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
+    )
     target.add_flags(found, reads=True)
     return found

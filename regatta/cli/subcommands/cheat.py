@@ -7,11 +7,11 @@ from regatta.cli.arguments.parser import Parser
 from regatta.cli.exits import SUCCESS
 from regatta.cli.output.text import print_text
 
-DESCRIPTION = "Show three examples of each command, or of one."
+DESCRIPTION = "Show three examples of each command, or of the given command."
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     names = [options.command] if options.command else list(EXAMPLES)
     print_text("\n\n".join(shown(name) for name in names))
@@ -24,7 +24,7 @@ def shown(name: str) -> str:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta cheat", description=DESCRIPTION)
     found.add_argument("command", nargs="?", choices=[*EXAMPLES], metavar="COMMAND")
     return found

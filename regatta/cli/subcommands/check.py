@@ -1,4 +1,4 @@
-"""`regatta check`: looks at all that a stopped node's directories hold, and changes nothing."""
+"""`regatta check`: verifies the directories of a stopped node without modifying them."""
 
 import sys
 import threading
@@ -23,37 +23,37 @@ from regatta.storage._check import PageCheck
 from regatta.storage.offline import Contents, StoredLog
 from regatta.storage.opening import check_format, key_format
 
-SOUND, DAMAGED = 0, 1  # exit codes, beside that of wrong usage
+SOUND, DAMAGED = 0, 1  # exit codes; usage errors exit with 2
 
-USAGE = "[DIRECTORY... | flags of a node]"
+USAGE = "[DIRECTORY... | node flags]"
 DESCRIPTION = """\
-Look for damage in the directories of a stopped node, and change nothing: every page, pair and log
-entry, the journal and the checkpoints. The exit code is 0 if all are sound, and 1 if not.
+Check the directories of a stopped node for damage, without modifying them: every page, record and
+log entry, the journal and the checkpoints. The exit code is 0 if no damage is found, otherwise 1.
 
-Name the directory of the log, that of the data, or both; or give the flags that the node is started
-with, such as --raft.node-host-dir, --raft.wal-dir and --raft.state-machine-dir."""
+Give the log directory, the data directory, or both. Alternatively, give the flags that the node is
+started with, such as --raft.node-host-dir, --raft.wal-dir and --raft.state-machine-dir."""
 
-poll_s, line_s = 0.2, 10.0  # between two updates on a terminal, and between two lines elsewhere
+poll_s, line_s = 0.2, 10.0  # progress intervals: on a terminal, and elsewhere
 faults_shown_max = 3
-files = ("data.mdb", "checkpoint", "journal")  # of which each directory has some
+files = ("data.mdb", "checkpoint", "journal")  # a node's directory contains at least one of these
 
 
 class Verdict(NamedTuple):
-    """The result for one part."""
+    """The check result for one part of a directory."""
 
     part: str
-    has: str  # how much there is of it
+    summary: str  # a summary of its size
     faults: list[str]
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     given, words = FLAGS.read(arguments)
     if "help" in given:
         parser().print_help()
         return SOUND
     if words and given:
-        raise StartError("name directories, or the flags of a node: not both", usage=True)
+        raise StartError("give either directories or node flags, not both", usage=True)
     directories = [Path(word) for word in words]
     if not words:
         settings = raft_settings_of(given)
@@ -65,35 +65,37 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what prints the help; a node's own flags are read as it reads them."""
+    """Build the parser, which only prints the help; node flags are parsed by FLAGS."""
     found = Parser("regatta check", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
-    found.add_argument("directory", nargs="*", metavar="DIRECTORY", help="of a stopped node")
+    found.add_argument(
+        "directory", nargs="*", metavar="DIRECTORY", help="log or data directory of a stopped node"
+    )
     return found
 
 
 def lock_directory(directory: Path, stack: ExitStack) -> None:
-    """Keep a node from starting on *directory* until *stack* ends.
+    """Prevent a node from starting on *directory* until *stack* is closed.
 
-    Raises StartError if one runs there, or none has made it.
+    Raises StartError if a node is running there, or if it is not a Regatta directory.
     """
     try:
-        check_is_of_node(directory)
+        check_is_node_directory(directory)
         stack.enter_context(offline.kept_stopped(directory))
     except OSError as error:
-        problem = f"can't read {directory}: {error.strerror}"
-        raise StartError(problem, "Run it as the user that the node has.", usage=True) from None
+        problem = f"cannot read {directory}: {error.strerror}"
+        raise StartError(problem, "Run the command as the node's user.", usage=True) from None
 
 
-def check_is_of_node(directory: Path) -> None:
-    """Raise StartError unless a node has made *directory*."""
+def check_is_node_directory(directory: Path) -> None:
+    """Raise StartError unless *directory* was created by a node."""
     if not any((directory / name).exists() for name in files):
         inside = sorted({str(path.parent) for path in directory.glob("*/data.mdb")})
-        remedy = f"Do you mean {' '.join(inside)}?" if inside else "Name those that a node has."
-        raise StartError(f"{directory} holds nothing of a node", remedy, usage=True)
+        remedy = f"Did you mean {' '.join(inside)}?" if inside else "Give a log or data directory."
+        raise StartError(f"{directory} is not a Regatta data directory", remedy, usage=True)
 
 
 def read_pages(directory: Path) -> Contents:
-    """Read all pages of a directory with a progress display. Refuse one of a newer format."""
+    """Read all pages of a directory, showing progress. Reject a newer storage format."""
     contents = offline.read(directory, lambda check: watch(check, str(directory)))
     if not contents.faults_in("roots", "records"):
         check_format(directory, contents.records.get(key_format))
@@ -125,7 +127,7 @@ def watch(check: PageCheck, name: str) -> None:
 
 @dataclass
 class LogDirectory:
-    """A directory with a log: its groups, and the verdict on the journal."""
+    """A log directory: its Raft groups, and the check result for its journal."""
 
     contents: Contents
     groups: dict[int, StoredLog]
@@ -133,16 +135,16 @@ class LogDirectory:
 
 
 def print_results(found: list[Contents]) -> int:
-    """Print a verdict on each part, and return the exit code."""
+    """Print the result for each part, and return the exit code."""
     logs = {one.node: open_log(one) for one in found if one.is_log}
     verdicts: list[Verdict] = []
     for one in found:
-        # One that is damaged may not say whose it is.
+        # A damaged directory may have lost its node ID.
         log = logs.get(one.node) if one.node else None
-        of_this = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
+        results = log_verdicts(logs[one.node]) if one.is_log else data_verdicts(one, log)
         print_text(f"{printable(str(one.directory))}:")
-        print_verdicts(of_this)
-        verdicts += of_this
+        print_verdicts(results)
+        verdicts += results
     if len({one.node for one in found if one.node}) > 1:
         print_text("these directories belong to different nodes")
         return DAMAGED
@@ -155,7 +157,7 @@ def print_results(found: list[Contents]) -> int:
 
 
 def open_log(contents: Contents) -> LogDirectory:
-    """Return the log that a start would find."""
+    """Return the log as the node would see it at startup, after replaying the journal."""
     groups = offline.logs_of(contents)
     try:
         count = offline.apply_journal(contents, groups)
@@ -168,14 +170,14 @@ def open_log(contents: Contents) -> LogDirectory:
 
 
 def log_verdicts(log: LogDirectory) -> list[Verdict]:
-    """Return the verdicts on a log."""
+    """Return the check results for a log directory."""
     found = log.contents
-    noted = [fault for name in known.FILES for fault in note_faults(found.directory / name)]
+    noted = [fault for name in known.FILES for fault in state_file_faults(found.directory / name)]
     files = Verdict("files", "", found.faults + noted)
     if not found.is_known:
         return [files]
     entry_count = sum(end - first for one in log.groups.values() for first, end, _ in one.runs)
-    entries = f"{entry_count:,} of {len(log.groups):,} groups"
+    entries = f"{entry_count:,} in {len(log.groups):,} groups"
     return [
         files,
         Verdict("entries", entries, found.faults_in("roots", "records", "pairs")),
@@ -184,8 +186,8 @@ def log_verdicts(log: LogDirectory) -> list[Verdict]:
     ]
 
 
-def note_faults(path: Path) -> list[str]:
-    """Return what is wrong with a file of what a node remembers of its cluster, if there is one."""
+def state_file_faults(path: Path) -> list[str]:
+    """Return the faults in a cluster state file; a missing file is not a fault."""
     try:
         with path.open("rb") as file:
             state_file.lines_in(file.read(state_file.file_bytes_max + 1), known.FILES[path.name])
@@ -197,7 +199,7 @@ def note_faults(path: Path) -> list[str]:
 
 
 def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
-    """Return the verdicts on the data, and whether the *log* continues where it ends."""
+    """Return the check results for a data directory, including its consistency with *log*."""
     files = Verdict("files", "", data.faults)
     if not data.is_known:
         return [files]
@@ -222,24 +224,24 @@ def data_verdicts(data: Contents, log: LogDirectory | None) -> list[Verdict]:
             )
             for one in named
         ),
-        Verdict("pairs of no table", "", offline.other_faults(data, named)),
+        Verdict("orphaned keys", "", offline.other_faults(data, named)),
         Verdict("free pages", "", data.faults_in("free list")),
     ]
 
 
 def size_of(table: TableState, log: LogDirectory | None) -> str:
-    """Return how much a table has, and how many entries a start will apply besides."""
-    text = f"{counted(table.key_count, 'pair')} as of entry {table.applied_index}"
+    """Describe a table's key count, and the log entries that remain to be applied at startup."""
+    text = f"{counted(table.key_count, 'key')} as of entry {table.applied_index}"
     group = log.groups.get(table.group) if log is not None else None
     count = group.last_index - table.applied_index if group is not None else 0
     return f"{text}, and {count:,} more entries in the log" if count > 0 else text
 
 
 def log_faults(table: TableState, groups: dict[int, StoredLog]) -> list[str]:
-    """Return why a start would refuse the log of a table."""
+    """Return the reasons why the node would reject a table's log at startup."""
     log = groups.get(table.group) or StoredLog(log_before(table))
     members = decode_conf_state(table.membership)
-    if not members.voters:  # it is to be copied from another node first
+    if not members.voters:  # the replica is waiting for a snapshot from another node
         log.state = log.state._replace(commit=table.applied_index)
     try:
         StableLog(log, members, table.applied_index, table.applied_term)
@@ -249,14 +251,14 @@ def log_faults(table: TableState, groups: dict[int, StoredLog]) -> list[str]:
 
 
 def print_verdicts(verdicts: Sequence[Verdict]) -> None:
-    """Print a line for each part, and for each fault that is shown."""
+    """Print a line for each sound part, and the first few faults of each damaged part."""
     width = max(len(verdict.part) for verdict in verdicts)
-    for part, has, faults in verdicts:
+    for part, summary, faults in verdicts:
         if not faults:
-            print_text(f"  {part.ljust(width)}  sound    {has}".rstrip())
+            print_text(f"  {part.ljust(width)}  sound    {summary}".rstrip())
         for fault in faults[:faults_shown_max]:
             print_text(f"  {part.ljust(width)}  DAMAGED  {printable(fault)}")
         if len(faults) > faults_shown_max:
             print_text(
-                f"  {part.ljust(width)}  DAMAGED  and {len(faults) - faults_shown_max} more places"
+                f"  {part.ljust(width)}  DAMAGED  and {len(faults) - faults_shown_max} more faults"
             )

@@ -1,4 +1,4 @@
-"""`regatta completion`: prints what has a shell complete these commands."""
+"""`regatta completion`: prints a shell completion script."""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -8,18 +8,18 @@ from regatta.cli.exits import SUCCESS
 from regatta.cli.output.text import print_text
 
 SHELLS = ("bash", "zsh", "fish")
-# What stands for a file or a directory in the usage; shells offer those that there are.
+# Metavars that denote a file or a directory; the shell completes them with existing paths.
 FILES = ("FILE", "FILE | -", "VALUE | @FILE | -", "path")
 DIRECTORIES = ("DIR", "DIRECTORY")
 
-# The tables of the node that variables, or the context in use, name.
+# Lists the tables of the node selected by environment variables or the current context.
 LIST = "regatta tables --timeout=1 2>/dev/null"
 TABLES = {
     "bash": "_regatta_tables",
     "zsh": "_regatta_tables",
     "fish": f"({LIST})",
     "preamble": {
-        # Names are quoted: bash would run the $(...) of a name, and `compgen -W` does so at once.
+        # Names are quoted, or bash would execute a $(...) in a name, as `compgen -W` does.
         "bash": f"""_regatta_tables() {{
   local name
   while IFS= read -r name; do
@@ -32,12 +32,12 @@ TABLES = {
 }
 
 DESCRIPTION = """\
-Print a script that has a shell complete commands, flags and files. The examples show where each
-shell looks for it."""
+Print a shell script that completes commands, flags and files. The examples show where to install
+it for each shell."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     print_text(script_for(parser().parse_args(arguments).shell))
     return SUCCESS
 
@@ -61,7 +61,7 @@ def script_for(shell: str) -> str:
 
 
 def actions_of(found: argparse.ArgumentParser) -> Iterator[argparse.Action]:
-    """Yield all arguments of a parser, and of those below it."""
+    """Yield all arguments of a parser and its subparsers."""
     for action in found._actions:
         yield action
         if isinstance(action, argparse._SubParsersAction):
@@ -70,7 +70,7 @@ def actions_of(found: argparse.ArgumentParser) -> Iterator[argparse.Action]:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta completion", description=DESCRIPTION)
     found.add_argument("shell", choices=SHELLS, metavar="SHELL", help="bash, zsh or fish")
     return found

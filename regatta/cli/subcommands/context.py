@@ -1,4 +1,4 @@
-"""`regatta context`: keeps addresses, certificates and tokens by names."""
+"""`regatta context`: saves addresses, certificates and tokens under a name."""
 
 import argparse
 import os
@@ -15,20 +15,20 @@ from regatta.cli.output.text import print_text
 FILES = ("ca", "cert", "key", "token_file")
 
 DESCRIPTION = """\
-Keep the flags that a node needs under a name, so that commands go without them. The file can be
-read by you alone, as it may hold tokens. A context counts for its own nodes: if --address
-names another one, commands leave it out."""
+Save connection flags under a name, so that other commands do not need them. The file may hold
+tokens, so only you can read it. A context applies only to its own nodes: if --address names
+another node, the current context is ignored."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     found = context_file.read()
     if options.action is None:
         show(found)
         return SUCCESS
     if not options.name:
-        raise StartError("a context needs a name", usage=True)
+        raise StartError("missing context name", usage=True)
     if options.action == "set":
         found.by_name[options.name] = flags_to_store(options)
         found.used = found.used or options.name
@@ -44,19 +44,19 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def flags_to_store(options: argparse.Namespace) -> Context:
-    """Return the flags that are given, with absolute paths. Raises StartError."""
+    """Return the given connection flags, with paths made absolute. Raises StartError."""
     found = target.given_in(options)
     if "address" not in found:
-        raise StartError("a context needs an --address", usage=True)
+        raise StartError("a context requires --address", usage=True)
     found |= {name: os.path.abspath(found[name]) for name in FILES if name in found}
-    target.target_of(found)  # raises StartError for what is wrong
+    target.target_of(found)  # raises StartError for invalid settings
     return found
 
 
 def show(found: Contexts) -> None:
-    """Print all contexts, the one in use with a star."""
+    """Print all contexts, marking the current one with an asterisk."""
     if not found.by_name:
-        print_text("There are none yet. `regatta context set NAME --address=URL` makes one.")
+        print_text("No contexts. Create one with `regatta context set NAME --address=URL`.")
         return
     for name, context in sorted(found.by_name.items()):
         shown = context | ({"token": "***"} if "token" in context else {})
@@ -68,13 +68,13 @@ def show(found: Contexts) -> None:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta context", description=DESCRIPTION)
     actions = found.add_subparsers(dest="action", metavar="ACTION")
     texts = {
-        "set": "keep the flags that are given; the first context is used from then on",
-        "use": "have commands use a context",
-        "remove": "forget a context",
+        "set": "save the given flags; the first context saved becomes the current one",
+        "use": "make a context the current one",
+        "remove": "delete a context",
     }
     for name, text in texts.items():
         action = actions.add_parser(name, help=text, description=text)

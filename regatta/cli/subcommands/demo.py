@@ -1,4 +1,4 @@
-"""`regatta demo`: runs a node with a sample table, and leaves nothing behind."""
+"""`regatta demo`: runs a temporary node with a sample table."""
 
 import errno
 import os
@@ -19,7 +19,7 @@ from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.exits import SUCCESS, CommandError
 from regatta.cli.output.text import print_text
 
-port, operators_port = 8080, 8079  # others if these are taken
+port, preferred_admin_port = 8080, 8079  # preferred ports; free ones are chosen if these are in use
 LOCALHOST = ((socket.AF_INET, "127.0.0.1"), (socket.AF_INET6, "::1"))
 start_s_max = 30.0
 poll_s = 0.05
@@ -41,12 +41,12 @@ SAMPLE = {
 }
 
 DESCRIPTION = """\
-Run a node that only this machine can reach, with a sample table to look at. Ctrl-C ends it, and
-deletes all that it had."""
+Run a temporary node with a sample table, reachable only from this machine. Ctrl-C stops the node
+and deletes its data."""
 
 READY = """\
-A node with a table "{table}" runs until Ctrl-C:
-  clients   {address}
+A node with the table "{table}" is running until you press Ctrl-C:
+  API       {address}
   console   {console}
 
 In another terminal:
@@ -57,22 +57,22 @@ In another terminal:
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
-    chosen = chosen_port(options.port) if options.port else free_port(port)
-    operators = free_port(0 if chosen == operators_port else operators_port)
-    for sign in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(sign, interrupt)
+    api_port = chosen_port(options.port) if options.port else free_port(port)
+    admin_port = free_port(0 if api_port == preferred_admin_port else preferred_admin_port)
+    for signal_number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(signal_number, interrupt)
     with (
         TemporaryDirectory(prefix="regatta-demo-") as directory,
         closing(readiness_socket()) as readiness,
     ):
         log = Path(directory, "log")
-        node = start(command(Path(directory), chosen, operators), log, readiness)
+        node = start(command(Path(directory), api_port, admin_port), log, readiness)
         try:
             wait(readiness, node, log)
-            fill(f"http://localhost:{chosen}")
-            print_addresses(chosen, operators)
+            fill(f"http://localhost:{api_port}")
+            print_addresses(api_port, admin_port)
             node.wait()
         except KeyboardInterrupt:
             pass  # ends the demo
@@ -85,15 +85,15 @@ def run(arguments: Sequence[str]) -> int:
 def readiness_socket() -> socket.socket:
     """Return a socket on which a node reports that it is ready, as it does to systemd."""
     readiness = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-    readiness.bind("")  # the system finds a name, which is in no directory
+    readiness.bind("")  # the kernel assigns an abstract address, which needs no file
     readiness.settimeout(poll_s)
     return readiness
 
 
 def start(command: list[str], log: Path, readiness: socket.socket) -> "subprocess.Popen[bytes]":
-    """Start the node, with its output in a file.
+    """Start the node, with its output redirected to a file.
 
-    It doesn't get variables that may be meant for another node.
+    Most environment variables are withheld, because they may configure another node.
     """
     variables = {name: os.environ[name] for name in PASSED_VARIABLES if name in os.environ}
     variables["NOTIFY_SOCKET"] = readiness.getsockname().decode().replace("\0", "@")
@@ -103,15 +103,15 @@ def start(command: list[str], log: Path, readiness: socket.socket) -> "subproces
         )
 
 
-def command(directory: Path, chosen: int, operators: int) -> list[str]:
-    """Return the command line of the node; its empty file is read in place of another node's."""
+def command(directory: Path, api_port: int, admin_port: int) -> list[str]:
+    """Return the node's command line. An empty config file keeps it from finding another one."""
     config = directory / "config.yaml"
     config.touch()
     return [
         *(sys.executable, "-m", "regatta", "--log-level=WARN"),
         f"--config={config}",
-        f"--api.address=http://localhost:{chosen}",
-        f"--rest.address=http://127.0.0.1:{operators}",
+        f"--api.address=http://localhost:{api_port}",
+        f"--rest.address=http://127.0.0.1:{admin_port}",
         "--api.reflection-api",
         f"--raft.node-host-dir={directory / 'raft'}",
         f"--raft.state-machine-dir={directory / 'data'}",
@@ -119,9 +119,9 @@ def command(directory: Path, chosen: int, operators: int) -> list[str]:
 
 
 def wait(readiness: socket.socket, node: "subprocess.Popen[bytes]", log: Path) -> None:
-    """Return once the node serves. Raises CommandError if it doesn't start.
+    """Wait until the node reports that it is ready. Raises CommandError if it fails to start.
 
-    Until then, it may be another node that answers at its address.
+    Polling the address would not do, because another node might respond there.
     """
     deadline_s = clock.monotonic() + start_s_max
     while node.poll() is None and clock.monotonic() < deadline_s:
@@ -129,11 +129,11 @@ def wait(readiness: socket.socket, node: "subprocess.Popen[bytes]", log: Path) -
             readiness.recv(100)
             return
     problem = log.read_text(errors="replace").strip().removeprefix("regatta: ")
-    raise CommandError(problem or "the node doesn't start")
+    raise CommandError(problem or "the node failed to start")
 
 
 def fill(address: str) -> None:
-    """Put the sample into the table. Raises CommandError."""
+    """Write the sample data to the table. Raises CommandError."""
     from regatta.cli.client.connection import explained
     from regatta_client import Client, RegattaError
 
@@ -145,24 +145,24 @@ def fill(address: str) -> None:
         raise explained(error) from None
 
 
-def print_addresses(chosen: int, operators: int) -> None:
+def print_addresses(api_port: int, admin_port: int) -> None:
     """Print the addresses of the node, and commands to try."""
-    address, console = f"http://localhost:{chosen}", f"http://localhost:{operators}/console"
+    address, console = f"http://localhost:{api_port}", f"http://localhost:{admin_port}/console"
     print_text(READY.format(table=TABLE, address=address, console=console))
 
 
 def chosen_port(wanted: int) -> int:
-    """Return the port that was asked for. Raises StartError if it can't be had."""
+    """Return the requested port. Raises StartError if it is unavailable."""
     try:
         return bound_port(wanted)
     except OSError as error:
-        problem = f"can't listen on port {wanted}: {os.strerror(error.errno or 0)}"
-        remedy = "Name another one, or leave out --port to have a free one chosen."
+        problem = f"cannot listen on port {wanted}: {os.strerror(error.errno or 0)}"
+        remedy = "Choose another port, or omit --port to use a free one."
         raise StartError(problem, remedy, usage=True) from None
 
 
 def free_port(wanted: int) -> int:
-    """Return a port on which nobody listens, the *wanted* one if it can be."""
+    """Return a free port, preferably *wanted*."""
     for tried in (wanted, 0):
         with suppress(OSError):
             return bound_port(tried)
@@ -170,9 +170,9 @@ def free_port(wanted: int) -> int:
 
 
 def bound_port(wanted: int) -> int:
-    """Return a port that can be had at all addresses of localhost. Raises OSError.
+    """Return a port that is free on all addresses of localhost. Raises OSError.
 
-    Who has it at one of them would get a part of the calls.
+    A process listening on any one of them would receive some of the requests.
     """
     found = wanted
     with ExitStack() as stack:
@@ -190,17 +190,17 @@ def bound_port(wanted: int) -> int:
 
 
 def interrupt(*_: object) -> NoReturn:
-    """Take another signal for Ctrl-C, so that the node is ended and its directory deleted."""
+    """Treat a signal like Ctrl-C, so that the node is stopped and its directory is deleted."""
     raise KeyboardInterrupt
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta demo", description=DESCRIPTION)
     found.add_argument(
         "--port",
         type=partial(number, most=65_535),
         metavar="PORT",
-        help=f"for clients (default {port}, or a free one)",
+        help=f"API port (default {port}, or a free port if that is in use)",
     )
     return found

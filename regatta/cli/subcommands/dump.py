@@ -1,4 +1,4 @@
-"""`regatta dump`: prints a table as lines of JSON, for `regatta load`."""
+"""`regatta dump`: exports a table as JSON lines, for `regatta load`."""
 
 import os
 from collections.abc import Iterator, Sequence
@@ -18,15 +18,15 @@ if TYPE_CHECKING:
 
 USAGE = "TABLE [flags]"
 DESCRIPTION = """\
-Print all pairs of a table, as they are at one moment, as lines of JSON in the order of their keys.
-`regatta load` puts them into a table again; `regatta backup` does more for whole nodes.
+Print a consistent snapshot of a table as JSON lines, in key order. `regatta load` imports the
+output. To back up all tables of a node, use `regatta backup`.
 
-A pair that ends has "ttl_ms", the milliseconds that it has left. After a load it has as much from
-then on."""
+Keys with a TTL have the field "ttl_ms", their remaining time in milliseconds. That time starts
+again when the key is loaded."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options) as client:
         write(lines(client.table(os.fsencode(options.table))))
@@ -34,7 +34,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def lines(table: "Table") -> Iterator[bytes]:
-    """Yield a line for each pair, and show the progress."""
+    """Yield a JSON line for each key, showing progress."""
     with progress_bar.shown("dumping", table.count(), prints=True) as advance:
         for count, pair in enumerate(table.scan(), 1):
             facts: dict[str, object] = {**field("key", pair.key), **field("value", pair.value)}
@@ -45,8 +45,8 @@ def lines(table: "Table") -> Iterator[bytes]:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta dump", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
+    found.add_argument("table", metavar="TABLE", help="table name")
     target.add_flags(found, reads=True)
     return found

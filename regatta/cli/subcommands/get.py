@@ -17,37 +17,37 @@ if TYPE_CHECKING:
 
 USAGE = "TABLE KEY... | TABLE --keys-from=FILE [flags]"
 DESCRIPTION = """\
-Print the value of a key; in a pipe exactly the bytes that are stored, and nothing else. Of several
-keys, print a line each with key and value. Up to 1,000 are read with one call."""
-asked_max = 1000  # keys of one call
-shown_max = 10  # missing keys
+Print the value of a key. In a pipe, the output is exactly the stored bytes. For several keys, print
+one line per key with the key and its value. Up to 1,000 keys are read in one request."""
+batch_keys_max = 1000  # keys per request
+shown_max = 10  # missing keys named in the error
 
 
 class Reader:
-    """Reads keys of a table, many with each call, and notes those that are missing."""
+    """Reads keys in batches, and records the missing ones."""
 
     def __init__(self, table: "Table", max_age_s: float | None) -> None:
         self._table, self._max_age_s = table, max_age_s
-        self._asked_max = asked_max
-        self.missing: list[str] = []  # the first ones
+        self._batch_keys_max = batch_keys_max
+        self.missing: list[str] = []  # at most `shown_max` of them
         self.missing_count = 0
 
     def pairs(self, keys: Iterable[bytes]) -> "Iterator[Pair]":
-        """Yield the pairs that are there."""
+        """Yield the key-value pair of each key that exists."""
         left = iter(keys)
-        while asked := list(islice(left, self._asked_max)):
-            found = self._read(asked)
+        while batch := list(islice(left, self._batch_keys_max)):
+            found = self._read(batch)
             if found is None:
-                self._asked_max = len(asked) // 2
-                yield from self.pairs(asked)
+                self._batch_keys_max = len(batch) // 2
+                yield from self.pairs(batch)
                 continue
             yield from filter(None, found)
-            missing = [key for key, pair in zip(asked, found, strict=True) if pair is None]
+            missing = [key for key, pair in zip(batch, found, strict=True) if pair is None]
             self.missing += map(encoding.readable, missing[: shown_max - len(self.missing)])
             self.missing_count += len(missing)
 
     def _read(self, keys: list[bytes]) -> "list[Pair | None] | None":
-        """Return the pairs, or None if fewer keys must be asked for at once."""
+        """Read a batch of keys; return None if it must be split into smaller batches."""
         from regatta_client import InvalidArgument, PermissionDenied, ResourceExhausted
 
         if len(keys) == 1:
@@ -55,11 +55,11 @@ class Reader:
         try:
             return self._table.get_many(keys, max_age_s=self._max_age_s)
         except (InvalidArgument, PermissionDenied, ResourceExhausted):
-            return None  # a transaction has limits, and keys before a forbidden one are printed
+            return None  # stay within transaction limits, and print the keys before a denied one
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     reads = parser()
     options = reads.parse_args(arguments)
     if not options.keys and options.keys_from is None:
@@ -78,18 +78,18 @@ def run(arguments: Sequence[str]) -> int:
         more = reader.missing_count - len(reader.missing)
         shown = ", ".join(reader.missing) + (f" and {more} more" if more else "")
         remedy = "--keys-from=- reads keys from standard input." if shown == "-" else ""
-        problem = f"there is no key {shown} in {options.table}"
+        problem = f"key {shown} not found in {options.table}"
         raise CommandError(problem, remedy, exit_code=NOT_FOUND)
     return SUCCESS
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta get", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("keys", nargs="*", metavar="KEY", help="one or several")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("keys", nargs="*", metavar="KEY", help="keys to read")
     found.add_argument(
-        "--keys-from", metavar="FILE", help="has a key on each line; - is standard input"
+        "--keys-from", metavar="FILE", help="read keys from FILE, one per line; - is standard input"
     )
     target.add_max_age(found)
     add_format_flag(found)

@@ -1,4 +1,4 @@
-"""`regatta hash`: prints a hash of what tables hold."""
+"""`regatta hash`: prints a hash of the contents of tables."""
 
 import os
 from collections.abc import Sequence
@@ -11,12 +11,12 @@ from regatta.cli.output.text import print_text
 
 USAGE = "[TABLE] [flags]"
 DESCRIPTION = """\
-Print a hash of all tables with their keys and values, or of one table. Nodes that have the same
-data have the same hash. Of a list of nodes, the first one that responds is asked."""
+Print a hash of the keys and values in all tables, or in one table. Nodes with the same data have
+the same hash. With a list of nodes, the first node that responds is used."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options, one_node(target.find(options))) as client:
         print_text(f"{client.hash(os.fsencode(options.table)):016x}")
@@ -24,8 +24,10 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta hash", USAGE, description=DESCRIPTION)
-    found.add_argument("table", nargs="?", default="", metavar="TABLE", help="default: all")
+    found.add_argument(
+        "table", nargs="?", default="", metavar="TABLE", help="table name (default: all tables)"
+    )
     target.add_flags(found)
     return found

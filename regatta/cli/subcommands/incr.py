@@ -1,4 +1,4 @@
-"""`regatta incr`: adds to a number."""
+"""`regatta incr`: increments a counter."""
 
 import os
 from collections.abc import Sequence
@@ -14,12 +14,12 @@ from regatta.cli.output.text import print_text
 USAGE = "TABLE KEY [BY] [--ttl TIME] [flags]"
 DESCRIPTION = """\
 Add to a counter atomically, and print its new value. A missing key counts as 0. With --ttl, a
-counter that is new or has no TTL gets that TTL, and any other keeps its deadline: so it counts
-within a fixed window."""
+counter that is new or has no TTL gets that TTL. Any other counter keeps its expiry time, so it
+counts within a fixed window."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     key = encoding.decoder(options)(options.pair_key)
     with connected(options) as client:
@@ -29,13 +29,15 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta incr", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("pair_key", metavar="KEY", help="the key of the number")
-    found.add_argument("by", nargs="?", type=int, default=1, metavar="BY", help="default: 1")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("pair_key", metavar="KEY", help="key of the counter")
     found.add_argument(
-        "--ttl", type=time_to_live, metavar="TIME", help="of a new counter, such as 15s or 1h"
+        "by", nargs="?", type=int, default=1, metavar="BY", help="amount to add (default 1)"
+    )
+    found.add_argument(
+        "--ttl", type=time_to_live, metavar="TIME", help="TTL of a new counter, such as 15s or 1h"
     )
     encoding.add_flag(found)
     target.add_flags(found)

@@ -1,4 +1,4 @@
-"""`regatta load`: stores the pairs that a file has."""
+"""`regatta load`: imports keys and values from a file."""
 
 import argparse
 import codecs
@@ -34,42 +34,42 @@ if TYPE_CHECKING:
 
 USAGE = "TABLE [FILE | -] [flags]"
 DESCRIPTION = """\
-Store the pairs of a file, or of standard input. Other keys of the table stay as they are. It may be
+Import keys and values from a file or standard input. Other keys in the table are left unchanged.
+Supported formats:
+  - JSON lines such as {"key": "ada", "value": "1"}, as printed by `regatta dump`, or a JSON array
+    of such objects; binary data uses "key_base64" or "value_base64"
+  - a JSON object such as {"ada": "1"}, as printed by `redis-cli --json hgetall`
+  - the output of `consul kv export` or `etcdctl get "" --prefix -w json`
+  - CSV with a header that has the columns key and value
 
-  - lines of JSON such as {"key": "ada", "value": "1"}, as `regatta dump` prints them, or a list;
-    what is no text is "key_base64" or "value_base64"
-  - an object, {"ada": "1"}, as `redis-cli --json hgetall` prints it
-  - what `consul kv export` and `etcdctl get "" --prefix -w json` print
-  - CSV of a spreadsheet, with a header that has key and value
-
-and compressed with gzip, bzip2 or xz. A pair with a field or column "ttl_ms" ends after so many
-milliseconds from now on, or never if that is 0. A file is checked before its first pair is stored.
-A file that can be read in two ways is refused, and the message names the flag that decides."""
-FORMATS_HELP = "what it is, if that can't be seen: " + "; ".join(map(": ".join, FORMATS.items()))
-shown_every = 256  # pairs
+The input may be compressed with gzip, bzip2 or xz. A field or column "ttl_ms" makes the key expire
+that many milliseconds from now; 0 means never. A file is validated before any key is stored. An
+ambiguous file is rejected, and the error names the flag that resolves the ambiguity."""
+FORMATS_HELP = "input format (default: detect); " + "; ".join(map(": ".join, FORMATS.items()))
+shown_every = 256  # keys between progress updates
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     wanted = wanted_by(options)
     if options.file is None and sys.stdin.isatty():
-        say_what_is_awaited(options.table)
+        prompt_for_input(options.table)
     with interrupted_by(signal.SIGTERM, signal.SIGHUP), opened(options.file or "-") as file:
-        is_checked = size_of(file) is not None  # the others can be read only once
+        is_checked = size_of(file) is not None  # pipes and terminals can be read only once
         if is_checked:
             check(file, wanted)
         notes = Notes()
         pairs = Pairs(file, wanted, Notes() if is_checked else notes)
         count = store(options, pairs if is_checked else compared(pairs, notes), file)
-    tell(notes)
-    print_text(f"{counted(count, 'pair')} stored")
+    print_notes(notes)
+    print_text(f"{counted(count, 'key')} stored")
     return SUCCESS
 
 
 @contextmanager
 def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
-    """Make signals interrupt a block as Ctrl-C does, and then end the process as they would."""
+    """Make signals interrupt the block like Ctrl-C, then re-raise them to end the process."""
     received: list[int] = []
     handled = [one for one in signals if signal.getsignal(one) == signal.SIG_DFL]  # not if ignored
 
@@ -91,7 +91,7 @@ def interrupted_by(*signals: signal.Signals) -> Iterator[None]:
 
 
 def wanted_by(options: argparse.Namespace) -> ImportOptions:
-    """Return what the flags say about the file. Raises StartError if they contradict each other."""
+    """Return the import options given by the flags. Raises StartError if they conflict."""
     wanted = ImportOptions(
         form=options.format,
         columns=options.columns,
@@ -105,39 +105,39 @@ def wanted_by(options: argparse.Namespace) -> ImportOptions:
     )
     if wanted.is_table and wanted.form not in ("", "csv"):
         raise StartError(
-            f"--format={wanted.form} is JSON, but a flag for tables is given",
-            "Leave out --format, or --separator, --header, --quotes, --spaces, --line-end and "
+            f"--format={wanted.form} is JSON, but a CSV flag is given",
+            "Omit --format, or omit --separator, --header, --quotes, --spaces, --line-end and "
             "--drop-extra-cells.",
             usage=True,
         )
     if wanted.columns and wanted.form in ("map", "redis"):
-        problem = f"with --format={wanted.form} each field is a pair, so there are no columns"
-        raise StartError(problem, "Leave out --format or --columns.", usage=True)
+        problem = f"--columns does not apply to --format={wanted.form}, where each field is a key"
+        raise StartError(problem, "Omit --format or --columns.", usage=True)
     return wanted
 
 
 def check(file: BinaryIO, wanted: ImportOptions) -> None:
-    """Read a file to its end, and go back. Raises StartError for what is wrong there."""
+    """Validate a whole file, then rewind it. Raises StartError if it is invalid."""
     begin, notes = file.tell(), Notes()
     pairs = compared(Pairs(file, wanted, notes), notes)
     try:
-        with closing(shown(pairs, "checking", file)) as read:
+        with closing(with_progress(pairs, "checking", file)) as read:
             deque(read, maxlen=0)
     except StartError as error:
         raise StartError(
-            str(error), f"{error.remedy} Nothing is stored.".strip(), usage=True
+            str(error), f"{error.remedy} Nothing was stored.".strip(), usage=True
         ) from None
     except KeyboardInterrupt:
-        print_notice("regatta: interrupted. Nothing is stored yet.")
+        print_notice("regatta: interrupted. Nothing was stored.")
         raise
     if not size_of(file):
         notes.say("The file is empty.")
-    tell(notes)
+    print_notes(notes)
     file.seek(begin)
 
 
 def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) -> int:
-    """Store pairs, and return how many. Raises StartError, which says how to go on."""
+    """Store the keys and return their number. Raises StartError, which says how to resume."""
     found = target.find(options)
     with connected(options, found) as client:
         from regatta.cli.client.bulk_writer import BulkWriter
@@ -145,7 +145,10 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
 
         sender = BulkWriter(client.table(os.fsencode(options.table)))
         try:
-            with closing(shown(islice(pairs, options.skip, None), "loading", file)) as read, sender:
+            with (
+                closing(with_progress(islice(pairs, options.skip, None), "loading", file)) as read,
+                sender,
+            ):
                 try:
                     for pair in read:
                         sender.put(*pair)
@@ -154,21 +157,21 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
                         sender.finish()
                     raise
         except KeyboardInterrupt:
-            print_notice(f"regatta: interrupted. {stored(sender, options)}")
+            print_notice(f"regatta: interrupted. {resume_hint(sender, options)}")
             raise
         except RegattaError as error:
             end = explained(error, options.table, found)
-            remedy = f"{end.remedy} {stored(sender, options)}".strip()
+            remedy = f"{end.remedy} {resume_hint(sender, options)}".strip()
             raise CommandError(str(end), remedy, exit_code=end.exit_code) from None
         except StartError as error:
             count = sender.stored + options.skip
-            rest = f"Mend it, and go on with --skip={count}. All before it is stored."
+            rest = f"All earlier keys were stored. Fix the input, and resume with --skip={count}."
             if isinstance(error.__cause__, Ambiguous):
                 rest = (
-                    f"{counted(count, 'pair')} from the beginning are stored, and may have been "
+                    f"{counted(count, 'key')} stored so far, which may have been "
                     "misread: load everything again, without --skip."
                     if count
-                    else "Nothing is stored."
+                    else "Nothing was stored."
                 )
             elif not count:
                 rest = ""
@@ -177,16 +180,16 @@ def store(options: argparse.Namespace, pairs: Iterable[Pair], file: BinaryIO) ->
     return sender.stored
 
 
-def stored(sender: "BulkWriter", options: argparse.Namespace) -> str:
-    """Return how much is stored, and how to go on."""
+def resume_hint(sender: "BulkWriter", options: argparse.Namespace) -> str:
+    """Describe how many keys were stored, and how to resume."""
     count = sender.stored + options.skip
     if not count:
-        return "0 pairs are stored."
-    return f"{counted(count, 'pair')} from the beginning are stored. Go on with --skip={count}."
+        return "0 keys stored."
+    return f"{counted(count, 'key')} stored so far. Resume with --skip={count}."
 
 
-def shown(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
-    """Yield pairs, and show how far that is. Raises StartError for what can't be read."""
+def with_progress(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
+    """Yield *pairs* while showing progress. Raises StartError for invalid input."""
     size = size_of(file)
     with nullcontext() if file.isatty() else progress_bar.shown(what, size) as show:
         try:
@@ -198,45 +201,45 @@ def shown(pairs: Iterable[Pair], what: str, file: BinaryIO) -> Generator[Pair]:
             raise StartError(str(error), getattr(error, "remedy", ""), usage=True) from error
 
 
-def tell(notes: Notes) -> None:
-    """Print what is to be known of what was read."""
+def print_notes(notes: Notes) -> None:
+    """Print the notes collected while reading the input."""
     for line in notes.lines():
         print_notice(f"regatta: {printable(line)}")
 
 
-def say_what_is_awaited(table: str) -> None:
-    """Tell a person what the command waits for. Raises StartError if the table was forgotten."""
+def prompt_for_input(table: str) -> None:
+    """Prompt for terminal input. Raises StartError if *table* is actually a file name."""
     if Path(table).is_file():
         line = shlex.join(["regatta", "load", "TABLE", table])
-        remedy = f"Write `{line}`; or - behind the table, to type its pairs."
-        raise StartError(f"{table} is a file, and no table is named", remedy, usage=True)
+        remedy = f"Run `{line}`. To type the input instead, add - after the table name."
+        raise StartError(f"missing table name: {table} is a file", remedy, usage=True)
     print_notice(
-        'Type pairs such as {"key": "ada", "value": "1"}, and end with Ctrl-D. '
+        'Type lines such as {"key": "ada", "value": "1"}, and finish with Ctrl-D. '
         "`regatta load TABLE FILE` reads a file."
     )
 
 
 def size_of(file: BinaryIO) -> int | None:
-    """Return how many bytes a file has; None for a pipe."""
+    """Return the size of a regular file in bytes, or None for a pipe."""
     found = os.fstat(file.fileno())
     return found.st_size if stat.S_ISREG(found.st_mode) else None
 
 
 def columns(text: str) -> tuple[str, ...]:
-    """Return the names of two columns. Raises ArgumentTypeError."""
+    """Parse two comma-separated column names. Raises ArgumentTypeError."""
     names = tuple(name.strip() for name in text.split(","))
     if len(names) != 2 or not all(names):
-        raise argparse.ArgumentTypeError(f"{text!r} names no two columns, such as id,name")
+        raise argparse.ArgumentTypeError(f"expected two columns such as id,name, not {text!r}")
     return names
 
 
 def separator(text: str) -> str:
-    """Return the character that separates cells. Raises ArgumentTypeError."""
+    """Parse a cell separator. Raises ArgumentTypeError."""
     found = ({name: mark for mark, name in SEPARATORS.items()} | {r"\t": "\t"}).get(text, text)
     if len(found) != 1 or found in '"\r\n':
         names = ", ".join(SEPARATORS.values())
         raise argparse.ArgumentTypeError(
-            f"{text!r} can't separate cells: give one character, or one of {names}"
+            f"invalid separator {text!r}: give one character, or one of {names}"
         )
     return found
 
@@ -247,68 +250,70 @@ def encoding(text: str) -> str:
         "a".encode(text)
     except (LookupError, ValueError):
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not a text encoding, such as utf-8, cp1252 or utf-16-le"
+            f"unknown text encoding {text!r}: use a name such as utf-8, cp1252 or utf-16-le"
         ) from None
     return codecs.lookup(text).name
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta load", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("file", nargs="?", metavar="FILE | -", help="default: -")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument(
+        "file", nargs="?", metavar="FILE | -", help="input file (default: standard input)"
+    )
     found.add_argument("--format", choices=list(FORMATS), default="", help=FORMATS_HELP)
     found.add_argument(
         "--columns",
         type=columns,
         default=(),
         metavar="KEY,VALUE",
-        help="columns or fields that have them, such as id,name; 1,2 if a table has no header",
+        help="columns or fields with the key and value, such as id,name; 1,2 if there is no header",
     )
     found.add_argument(
         "--encoding",
         type=encoding,
         metavar="NAME",
-        help="such as cp1252; default: UTF-8, or what a byte-order mark says",
+        help="text encoding, such as cp1252 (default: from the byte-order mark, or else UTF-8)",
     )
     found.add_argument(
         "--separator",
         type=separator,
         metavar="CHAR",
-        help="between the cells of a table: a character, or tab, comma, semicolon or bar",
+        help="CSV cell separator: a character, or tab, comma, semicolon or bar",
     )
     found.add_argument(
         "--header",
         type=number,
         default=0,
         metavar="LINE",
-        help="the line of a table's header; the lines above it are left out",
+        help="line number of the CSV header; the lines above it are skipped",
     )
     found.add_argument(
         "--quotes",
         choices=["csv", "none"],
         default="",
-        help="csv: double quotes enclose cells; none: they are data",
+        help="csv: double quotes enclose cells; none: quotes are data",
     )
     found.add_argument(
         "--spaces",
         choices=["keep", "trim"],
         default="",
-        help="whether spaces around unquoted cells are data or padding",
+        help="keep or trim the spaces around unquoted cells",
     )
     found.add_argument(
         "--line-end",
         choices=list(LINE_ENDS),
         default="",
-        help="what ends a row of a table; other line ends are data",
+        help="line ending of CSV rows; other line endings are data",
     )
     found.add_argument(
         "--drop-extra-cells",
         action="store_true",
-        help="accept rows with more cells than the others, and leave those cells out",
+        help="accept rows with more cells than the others, and ignore the extra cells",
     )
     found.add_argument(
-        "--skip", type=number, default=0, metavar="N", help="leave out the first N pairs"
+        "--skip", type=number, default=0, metavar="N", help="skip the first N keys of the input"
     )
     target.add_flags(found)
     return found

@@ -1,4 +1,4 @@
-"""`regatta lock`: runs a command while it holds a lock."""
+"""`regatta lock`: runs a command while holding a lock."""
 
 import argparse
 import asyncio
@@ -13,7 +13,7 @@ from regatta.cli.arguments.command_words import check_there, split
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.arguments.times import time_to_live, waiting_time
 from regatta.cli.client import target
-from regatta.cli.client.connection import async_client_of, checked, errors_explained
+from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
 from regatta.cli.exits import CONDITION_FALSE, INTERRUPTED, WRONG_USAGE, CommandError, Misread
 from regatta.cli.formats import encoding
@@ -30,32 +30,32 @@ FORWARDED = (
     *control.TERMINATING,
     *(signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM, signal.SIGWINCH),
 )
-release_s_max = 5.0  # for a release; the lock expires if that fails
-lookup_s_max = 2.0  # for the holder's name, after --wait has passed
+release_s_max = 5.0  # timeout for releasing the lock, which otherwise expires
+lookup_s_max = 2.0  # timeout for looking up the holder after --wait has elapsed
 
 USAGE = "NAME [--ttl TIME] [--wait TIME] [flags] -- COMMAND"
 DESCRIPTION = """\
 Wait for a lock, and hold it while a command and its background jobs run. Signals are forwarded to
-the command, and the exit status is the command's.
+the command, and its exit code is returned.
 
-If the lock can't be renewed, the command and all processes that it has started get SIGTERM, and a
-quarter of --ttl later SIGKILL, before the lock can expire. The exit code is then 1.
+If the lock cannot be renewed, the command and all its descendants get SIGTERM, and then SIGKILL a
+quarter of --ttl later, before the lock can expire. The exit code is then 1.
 
-REGATTA_LOCK_TOKEN in the command's environment is a number that is higher for each holder. What the
-lock protects should refuse a lower one than it has seen."""
+The command's environment contains REGATTA_LOCK_TOKEN, a fencing token that increases with each
+holder. The protected resource should reject any token lower than the highest one it has seen."""
 
 
 class Schedule(NamedTuple):
-    """The times that depend on a lock's TTL.
+    """Timing parameters derived from a lock's TTL.
 
     A renewal is due when two thirds of the TTL remain. It has 38 % of the TTL to succeed, which is
-    enough to give up on a hanging node and to ask another one.
+    enough to give up on a hung node and try another one.
     """
 
     grace_s: float  # from SIGTERM until SIGKILL
     margin_s: float  # from SIGKILL until the lock can expire
-    start_s_min: float  # that must remain for the command to start
-    poll_s: float  # between two looks at the remaining time
+    start_s_min: float  # minimum remaining TTL for starting the command
+    poll_s: float  # interval between checks of the remaining TTL
 
     @classmethod
     def of(cls, ttl_s: float) -> "Schedule":
@@ -64,13 +64,13 @@ class Schedule(NamedTuple):
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     arguments, command = split(arguments)
     options = parser().parse_args(arguments)
     if not command or not command[0]:
-        raise Misread("nothing says what to run", "A command stands behind --, as in -- make test")
+        raise Misread("missing command", "Put the command after --, as in: -- make test")
     if not options.name:
-        raise CommandError("the name of the lock is empty", exit_code=WRONG_USAGE)
+        raise CommandError("the lock name is empty", exit_code=WRONG_USAGE)
     check_there(command)
     found = target.find(options)
     with errors_explained(found, options.lock_table):
@@ -79,8 +79,8 @@ def run(arguments: Sequence[str]) -> int:
 
 
 async def run_locked(found: Target, options: argparse.Namespace, command: Sequence[str]) -> int:
-    """Run the command with the lock; return its exit code, or the negative number of a signal."""
-    async with checked(async_client_of, found) as client:
+    """Run the command under the lock; return its exit code, or the negated signal number."""
+    async with create_client(async_client_of, found) as client:
         name = encoding.decoder(options)(options.name)
         lock = client.lock(name, table=os.fsencode(options.lock_table), ttl_s=options.ttl)
         return await Holder(lock, options).run(command)
@@ -93,11 +93,11 @@ class Holder:
         self._lock, self._name, self._wait_s = lock, options.name, options.wait
         self._schedule = Schedule.of(options.ttl)
         self._acquiring: asyncio.Task[None] | None = None
-        self._forwarder: SignalForwarder | None = None  # from the start of the command on
-        self._interruption = 0  # the signal that came before that
+        self._forwarder: SignalForwarder | None = None  # set once the command starts
+        self._interruption = 0  # a signal received before the command started
 
     async def run(self, command: Sequence[str]) -> int:
-        """Return the command's exit code, or the negative number of a signal.
+        """Return the command's exit code, or the negated signal number.
 
         Raises CommandError if the lock is not acquired, or is lost.
         """
@@ -136,15 +136,15 @@ class Holder:
         with suppress(RegattaError, TimeoutError):
             async with asyncio.timeout(lookup_s_max):
                 holder = await self._lock.holder()
-            return f"{encoding.readable(holder.value)} holds" if holder else "somebody else held"
-        return "no node says who holds"
+            return f"{encoding.readable(holder.value)} holds" if holder else "another client held"
+        return "an unknown client holds"
 
     async def _supervise(self, command: Sequence[str]) -> int:
         variables = {**inherited_variables(), b"REGATTA_LOCK_TOKEN": b"%d" % self._lock.token}
         try:
             tree = Supervised(command, variables, awaits_jobs=True)
         except OSError as error:
-            problem = f"can't run {command[0]}: {error.strerror}"
+            problem = f"cannot run {command[0]}: {error.strerror}"
             raise CommandError(problem, exit_code=control.CANNOT_EXECUTE) from None
         expiry_s = self._extend_deadline(tree, -math.inf)
         guards = [
@@ -156,14 +156,14 @@ class Holder:
         for guard in guards:
             guard.cancel()
         if outcome == control.EXPIRED:
-            raise self._not_renewed("the command was ended")
+            raise self._not_renewed("the command was terminated")
         if outcome == control.STOPPED:
-            raise CommandError(f"the lock {self._name} is lost: the command was ended")
+            raise CommandError(f"the lock {self._name} was lost: the command was terminated")
         return code
 
     def _extend_deadline(self, tree: Supervised, expiry_s: float) -> float:
         """Move the deadline if the lock was renewed beyond *expiry_s*; return the new expiry."""
-        now_s = asyncio.get_running_loop().time()  # first: a pause must not extend the deadline
+        now_s = asyncio.get_running_loop().time()  # first, so a pause cannot extend the deadline
         renewed_s = now_s + self._lock.remaining_s
         if renewed_s < expiry_s + self._schedule.poll_s:
             return expiry_s
@@ -194,31 +194,35 @@ class Holder:
 
     def _not_renewed(self, consequence: str) -> CommandError:
         return CommandError(
-            f"the lock {self._name} is lost, as it was not renewed in time: {consequence}",
-            "Check the connection and the credentials. A longer --ttl outlasts longer outages.",
+            f"the lock {self._name} was lost because it was not renewed in time: {consequence}",
+            "Check the connection and the credentials. A longer --ttl tolerates longer outages.",
         )
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta lock", USAGE, description=DESCRIPTION)
-    found.add_argument("name", metavar="NAME", help="of the lock, which is a key")
+    found.add_argument("name", metavar="NAME", help="lock name, used as the key")
     found.add_argument(
         "--ttl",
         type=time_to_live,
         default=15.0,
         metavar="TIME",
-        help="until the lock of a failed holder expires; default 15s",
+        help="time until the lock of a failed holder expires (default 15s)",
     )
     found.add_argument(
         "--wait",
         type=waiting_time,
         default=math.inf,
         metavar="TIME",
-        help="give up after it with exit code 4; 0 for at once",
+        help="give up after this time, with exit code 4; 0 means do not wait",
     )
     found.add_argument(
-        "--table", dest="lock_table", default="locks", metavar="TABLE", help="default: locks"
+        "--table",
+        dest="lock_table",
+        default="locks",
+        metavar="TABLE",
+        help="table that stores the lock (default locks)",
     )
     encoding.add_flag(found)
     target.add_flags(found)

@@ -1,4 +1,4 @@
-"""`regatta members`: nodes are taken into a cluster and out of it."""
+"""`regatta members`: lists and changes the members of a cluster."""
 
 import argparse
 import math
@@ -12,7 +12,7 @@ from regatta.cli.client.connection import connected
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.output.columns import print_rows
-from regatta.cli.output.text import print_notice, print_text
+from regatta.cli.output.text import counted, print_notice, print_text
 
 if TYPE_CHECKING:
     from regatta_client import MemberStatus
@@ -23,17 +23,17 @@ poll_s = 0.5
 METAVARS = {"id": "ID", "new_id": "NEW-ID", "place": "HOST:PORT"}
 
 DESCRIPTION = """\
-Take nodes into a cluster and out of it. Any node can be asked. All tables follow one after the
-other, and go on whatever stops meanwhile; `list` shows how far they are."""
+List, add and remove cluster members. The command can be sent to any node. A change is applied to
+the tables one at a time, and resumes after any interruption; `list` shows its progress."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with connected(options) as client:
         if options.action == "transfer":
             count = client.membership.transfer(options.id, options.table)
-            print_text(f"tables that node {options.id} is to lead now: {count}")
+            print_text(f"transferring leadership of {counted(count, 'table')} to node {options.id}")
             return SUCCESS
         members = change(client.membership, options)
         print_members(members)
@@ -45,7 +45,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     root = Parser("regatta members", description=DESCRIPTION)
     actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
 
@@ -56,24 +56,26 @@ def parser() -> Parser:
             added.add_argument(field, type=kind, metavar=METAVARS[field])
         target.add_flags(added)
         if name != "transfer":
-            added.add_argument("--wait", action="store_true", help="until all tables have followed")
+            added.add_argument(
+                "--wait", action="store_true", help="wait until all tables have applied the change"
+            )
         return added
 
-    action("list", "show all members, and how far the tables have followed")
-    added = action("add", "take a node in; it votes as soon as it has all tables", "id", "place")
-    added.add_argument("--learner", action="store_true", help="it never votes")
-    action("remove", "take a node out for ever, or give up adding it", "id")
-    action("replace", "have a new node take the place of another one", "id", "new_id", "place")
-    action("promote", "have a node vote that learns, or that was about to leave", "id")
-    action("drain", "have others lead all tables, until the node is taken back", "id")
-    action("undrain", "take a node back, which gets tables to lead again", "id")
-    moved = action("transfer", "have a node lead a table, or all of them", "id")
-    moved.add_argument("--table", type=as_utf8, default="", help="its name; without it, all tables")
+    action("list", "show all members and the progress of membership changes")
+    added = action("add", "add a node; it votes once it has received all tables", "id", "place")
+    added.add_argument("--learner", action="store_true", help="add it as a non-voting learner")
+    action("remove", "remove a node permanently, or cancel adding it", "id")
+    action("replace", "replace a member with a new node", "id", "new_id", "place")
+    action("promote", "make a learner a voter, or cancel a pending removal", "id")
+    action("drain", "move all table leadership off a node until it is undrained", "id")
+    action("undrain", "allow a drained node to lead tables again", "id")
+    moved = action("transfer", "transfer the leadership of one or all tables to a node", "id")
+    moved.add_argument("--table", type=as_utf8, default="", help="table name (default: all tables)")
     return root
 
 
 def change(membership: "Membership", options: argparse.Namespace) -> "list[MemberStatus]":
-    """Do what *options* say, and return the members as they are then."""
+    """Perform the requested action, and return the resulting member list."""
     if options.action == "add":
         return membership.add(options.id, options.place, learner=options.learner)
     if options.action == "remove":
@@ -94,7 +96,7 @@ def print_members(members: "list[MemberStatus]") -> None:
         (
             str(one.id),
             role_of(one),
-            "there" if one.is_there else "not there",
+            "up" if one.is_there else "down",
             followed(one),
             str(one.led_count),
             *(one.version or "?", one.address or "?", one.client_url or "?"),
@@ -108,14 +110,14 @@ def print_members(members: "list[MemberStatus]") -> None:
 
 
 def role_of(member: "MemberStatus") -> str:
-    """Return what a node is in its cluster."""
+    """Describe a member's role."""
     if member.replaces:
-        return f"{member.role}, for {member.replaces}"
+        return f"{member.role}, replacing {member.replaces}"
     return f"{member.role}, drained" if member.is_drained else member.role
 
 
 def followed(member: "MemberStatus") -> str:
-    """Return how many tables have followed, and how far those are that are being copied."""
+    """Format how many tables have applied the change, with any snapshot transfer progress."""
     count = f"{member.table_count + 1 - member.unfinished_count}/{member.table_count + 1}"
     if not member.copying_bytes:
         return count
@@ -124,15 +126,15 @@ def followed(member: "MemberStatus") -> str:
 
 
 def unfinished(member: "MemberStatus") -> str:
-    """Return which tables have yet to follow, and why they don't."""
+    """Describe the tables that have not applied the change yet, and what they wait for."""
     more = member.unfinished_count - len(member.unfinished)
     names = ", ".join(member.unfinished) + (f" and {more} more" if more else "")
     waits = f"; waiting for {member.waits_for}" if member.waits_for else ""
-    return f"still to follow: {names}{waits}"
+    return f"pending tables: {names}{waits}"
 
 
 def how_to_start(members: "list[MemberStatus]", options: argparse.Namespace) -> str:
-    """Return the flags with which a new node finds the others."""
+    """Return instructions for starting the new node."""
     new_id = options.new_id if options.action == "replace" else options.id
     others = [
         f"{one.id}={one.address}"
@@ -140,21 +142,21 @@ def how_to_start(members: "list[MemberStatus]", options: argparse.Namespace) -> 
         if one.id != new_id and one.address not in ("", options.place)
     ]
     return (
-        f"\nStart node {new_id} on its machine, with new directories, like the others but for:\n"
+        f"\nStart node {new_id} with empty directories and the other nodes' flags, except for:\n"
         f"  --raft.node-id={new_id} --raft.address={options.place} "
         f"--raft.initial-members={','.join(others)}"
     )
 
 
 def wait(membership: "Membership") -> None:
-    """Return once all tables have followed; print the progress."""
+    """Wait until all tables have applied the membership change, printing progress."""
     printed = ""
     while True:
         late = [one for one in membership.list() if one.unfinished_count or one.role == "leaving"]
         if not late:
-            print_text("all tables have followed")
+            print_text("all tables have applied the change")
             return
-        text = "; ".join(f"node {one.id}: {one.unfinished_count} still to follow" for one in late)
+        text = "; ".join(f"node {one.id}: {one.unfinished_count} pending" for one in late)
         if text != printed:
             print_notice(text)
         printed = text

@@ -1,4 +1,4 @@
-"""`regatta put`: stores a value, if its key is as it should be."""
+"""`regatta put`: stores a value, optionally under a condition."""
 
 import argparse
 import os
@@ -21,20 +21,20 @@ from regatta.cli.output.text import print_notice
 if TYPE_CHECKING:
     from regatta_client import Pair, Table
 
-bytes_max = 4 << 20  # more is never sent: a request has no room for it
+bytes_max = 4 << 20  # a larger value cannot fit in a request, so it is never sent
 
-AT_SIGN = r"A value that begins with @ is written \x40… with --in=escaped."
+AT_SIGN = r"To store a value that begins with @, write it as \x40… with --in=escaped."
 
 USAGE = "TABLE KEY [VALUE | @FILE | -] [--ttl TIME] [--if-absent | --if-value V] [flags]"
 DESCRIPTION = """\
-Store a value, in place of the old one if there is one. The first put to a table makes it. With - as
-its value, that is what comes from standard input, and with @FILE the content of a file: both are
-stored byte for byte. Without a value, it is read from a pipe or a redirected file, unless a loop
-of the shell reads from that."""
+Store a value, replacing any existing one. The first put to a table creates the table. The value -
+reads standard input, and @FILE reads a file; both are stored byte for byte. If the value is
+omitted, it is read from a pipe or a redirected file, unless a shell loop is reading the same
+input."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     decode = encoding.decoder(options)
     key, value = decode(options.pair_key), value_of(options.value, decode)
@@ -57,9 +57,9 @@ def run(arguments: Sequence[str]) -> int:
     if options.show_previous and previous is not None:
         print_pairs([previous], options.format, VALUE)
     if not is_done:
-        problem = "has another value" if expected is not None else "is there already"
-        problem = "has another revision" if options.if_revision is not None else problem
-        problem = "is not there" if previous is None else problem
+        problem = "has a different value" if expected is not None else "already exists"
+        problem = "has a different revision" if options.if_revision is not None else problem
+        problem = "does not exist" if previous is None else problem
         raise CommandError(
             f"{encoding.readable(key)} {problem}: nothing was written", exit_code=CONDITION_FALSE
         )
@@ -67,7 +67,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def warn_of_leftovers(key: bytes, value: bytes) -> None:
-    """Say what is probably not meant to be a part of words that were typed, or read by a loop."""
+    """Warn about stray characters, such as a carriage return, in a key or value argument."""
     for name, data in (("key", key), ("value", value)):
         if leftover := encoding.leftover_in(data):
             print_notice(f"regatta: the {name} is stored with {leftover}")
@@ -79,9 +79,9 @@ def put_if(
     pair: tuple[bytes, bytes],
     expected: bytes | None,
 ) -> "tuple[bool, Pair | None]":
-    """Store a pair if the flags allow it; *expected* is the value that the key must have.
+    """Perform a conditional put; *expected* is the value that the key must have.
 
-    Return whether it was stored, and the pair as it was.
+    Return whether the value was stored, and the previous key-value pair.
     """
     from regatta_client import Get, Key, Put
 
@@ -92,76 +92,76 @@ def put_if(
     else:
         condition = key.exists() if expected is None else key == expected
     put = [Put(*pair, previous=True, ttl_s=options.ttl, keep_ttl=options.keep_ttl)]
-    look = [Get(pair[0])]
+    get = [Get(pair[0])]
     done = table.txn(
-        when=[condition], then=look if is_absent else put, otherwise=put if is_absent else look
+        when=[condition], then=get if is_absent else put, otherwise=put if is_absent else get
     )
     return done.succeeded is not is_absent, done.results[0].pair
 
 
 def value_of(word: str | None, decode: encoding.Decode) -> bytes:
-    """Return the value that a word of the command line stands for. Raises StartError."""
+    """Return the value given by an argument: a literal, @FILE or -. Raises StartError."""
     if word is None:
         check_standard_input()
     if word is None or word == "-":
         found = sys.stdin.buffer.read(bytes_max + 1)
     elif word == "@":
-        raise StartError("there is no name of a file behind @", AT_SIGN, usage=True)
+        raise StartError("missing file name after @", AT_SIGN, usage=True)
     elif word.startswith("@"):
         try:
             with Path(word[1:]).open("rb") as file:
                 found = file.read(bytes_max + 1)
         except OSError as error:
-            problem = f"can't read {word[1:]}: {error.strerror}"
+            problem = f"cannot read {word[1:]}: {error.strerror}"
             raise StartError(problem, AT_SIGN, usage=True) from None
     else:
         return decode(word)
     if len(found) > bytes_max:
-        raise StartError("the value is too large: 2 MiB are the most", usage=True)
+        raise StartError("the value is too large: the limit is 2 MiB", usage=True)
     return found
 
 
 def check_standard_input() -> None:
     """Raise StartError unless a missing value can be read from standard input."""
-    remedy = "Give a value, @FILE, or - for what comes from standard input."
+    remedy = "Give a value, @FILE, or - to read standard input."
     if sys.stdin is None or sys.stdin.isatty():
-        raise Misread("there is no value", remedy)
-    # xargs and cron connect /dev/null, so that a forgotten value would erase the old one.
+        raise Misread("missing value", remedy)
+    # xargs and cron attach /dev/null, so a forgotten value would otherwise erase the old one.
     if stat.S_ISCHR(os.fstat(0).st_mode):
-        raise StartError("there is no value", remedy, usage=True)
-    from regatta.cli.formats import standard_input  # a put with a value starts faster
+        raise StartError("missing value", remedy, usage=True)
+    from regatta.cli.formats import standard_input  # lazy, so a put with a value starts faster
 
     if standard_input.is_shared():
-        problem = "there is no value, and the shell also reads from standard input"
+        problem = "missing value, and the shell also reads from standard input"
         raise StartError(problem, remedy, usage=True)
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta put", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("pair_key", metavar="KEY", help="up to 1,024 bytes")
-    found.add_argument("value", nargs="?", metavar="VALUE | @FILE | -", help="up to 2 MiB")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("pair_key", metavar="KEY", help="key, up to 1,024 bytes")
+    found.add_argument("value", nargs="?", metavar="VALUE | @FILE | -", help="value, up to 2 MiB")
     conditions = found.add_mutually_exclusive_group()
-    conditions.add_argument("--if-absent", action="store_true", help="only if there is no such key")
-    conditions.add_argument("--if-value", metavar="V", help="only if this is its value")
+    conditions.add_argument(
+        "--if-absent", action="store_true", help="write only if the key does not exist"
+    )
+    conditions.add_argument("--if-value", metavar="V", help="write only if the current value is V")
     conditions.add_argument(
         "--if-revision",
         type=int,
         metavar="N",
-        help="only if its last write has this revision, 0 for no such key",
+        help="write only if the key was last written at revision N; 0 means it does not exist",
     )
-    lasting = found.add_mutually_exclusive_group()
-    lasting.add_argument(
+    ttl_flags = found.add_mutually_exclusive_group()
+    ttl_flags.add_argument(
         "--ttl",
         type=time_to_live,
         metavar="TIME",
-        help="delete it after that, as after 30s, 12h or 7d, unless it is renewed",
+        help="expire the key after this time unless it is renewed, such as 30s, 12h or 7d",
     )
-    lasting.add_argument("--keep-ttl", action="store_true", help="keep the time that it has left")
-    found.add_argument(
-        "--show-previous", action="store_true", help="print the value as it was before"
-    )
+    ttl_flags.add_argument("--keep-ttl", action="store_true", help="keep the key's expiry time")
+    found.add_argument("--show-previous", action="store_true", help="print the previous value")
     add_format_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)

@@ -1,4 +1,4 @@
-"""`regatta recover`: when most nodes are lost for good, one that is left begins a new cluster."""
+"""`regatta recover`: starts a new cluster from a surviving node after the majority is lost."""
 
 import argparse
 import socket
@@ -22,38 +22,38 @@ from regatta.config.flags import Address, parse_address
 from regatta.storage.opening import open_stores
 from regatta.storage.recovery_mark import mark, marked, unmark
 
-connect_s = 2.0  # that another node has to answer
+connect_s = 2.0  # timeout for connecting to another node
 
 DESCRIPTION = """\
-When most nodes of a cluster are lost for good, make a stopped node that is left the only one of a
-new cluster. What that node never got is lost. Run it with the flags that the node is started with,
-but for --raft.cluster-id: that is a new one."""
+After a majority of nodes is permanently lost, make a stopped, surviving node the only member of a
+new cluster. Writes that this node never received are lost. Run the command with the flags that the
+node is started with, but with a new --raft.cluster-id."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options, others = parser().parse_known_args(arguments)
     given, words = FLAGS.read(others)
     if words:
         raise StartError(f'unexpected argument: "{words[0]}"', usage=True)
     if not (options.force_new_cluster or options.dry_run):
         raise StartError(
-            "nothing is done without --force-new-cluster",
-            "With --dry-run it says what this node has.",
+            "recovery requires --force-new-cluster",
+            "Use --dry-run to see what data this node has.",
             usage=True,
         )
     if "raft.cluster-id" not in given and not options.dry_run:
         raise StartError(
             "--raft.cluster-id must be given",
-            "Choose a number that no cluster of yours has had: by it nodes of the old one are "
-            "refused.",
+            "Choose an ID that none of your clusters has used, so that nodes of the old cluster "
+            "are rejected.",
             usage=True,
         )
     settings = raft_settings_of(given)
-    source = source_of(settings, only_looks=options.dry_run)
+    source = source_of(settings, is_dry_run=options.dry_run)
     is_begun = marked(settings.log_dir) is not None
-    survivor = look(settings.log_dir, source)
-    if options.dry_run or not is_begun:  # else an earlier run has printed it
+    survivor = inspect_stores(settings.log_dir, source)
+    if options.dry_run or not is_begun:  # otherwise an earlier run has printed it
         print_survivor(survivor, settings.node_id)
     if options.dry_run:
         return 0
@@ -64,63 +64,63 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the flags that a node doesn't have."""
+    """Build the parser for the flags that are not node flags."""
     root = Parser("regatta recover", description=DESCRIPTION, others=FLAGS.by_name)
-    root.add_argument("--force-new-cluster", action="store_true", help="do it")
-    root.add_argument("--dry-run", action="store_true", help="only say what this node has")
+    root.add_argument("--force-new-cluster", action="store_true", help="perform the recovery")
+    root.add_argument("--dry-run", action="store_true", help="only show what data this node has")
     root.add_argument(
         "--even-if-others-answer",
         action="store_true",
-        help="also where most nodes of the old cluster can be reached",
+        help="proceed even if a majority of the old cluster is reachable",
     )
     root.add_argument(
         "--accept-missing-tables",
         action="store_true",
-        help="also where tables were yet to be copied to this node: they begin empty",
+        help="proceed even if this node has not received some tables; they start empty",
     )
     return root
 
 
-# Where the data is.
+# Locating the data.
 
 
-def source_of(settings: RaftSettings, *, only_looks: bool) -> Path:
-    """Return where the node's data is. Raises StartError if that is not clear."""
+def source_of(settings: RaftSettings, *, is_dry_run: bool) -> Path:
+    """Return the node's data directory. Raises StartError if it is missing or ambiguous."""
     target = settings.data_dir
     if not (settings.log_dir / "data.mdb").exists():
         raise StartError(
-            f"there is no log in {settings.log_dir}",
-            f"Give the {settings.log_flag} that the node had.",
+            f"no Raft log found in {settings.log_dir}",
+            f"Give the {settings.log_flag} that the node was started with.",
             usage=True,
         )
     is_begun = marked(settings.log_dir) == settings.cluster_id
-    if target.exists() and (is_begun or only_looks):
-        return target  # where an earlier run has moved it, or as it is
+    if target.exists() and (is_begun or is_dry_run):
+        return target  # already moved by an earlier run, or only being inspected
     if target.exists():
         raise StartError(
-            f"{target} is there already: cluster {settings.cluster_id} is not new",
-            "Give a --raft.cluster-id that no cluster of yours has had.",
+            f"{target} already exists: cluster ID {settings.cluster_id} is not new",
+            "Give a --raft.cluster-id that none of your clusters has used.",
             usage=True,
         )
     stem = escape(target.name.rsplit("-", 2)[0])
     found = sorted(target.parent.glob(f"{stem}-*-{settings.node_id}/data.mdb"))
     if not found:
         raise StartError(
-            f"there is no data of node {settings.node_id} in {target.parent}",
-            "Give the --raft.node-id and the --raft.state-machine-dir that the node had.",
+            f"no data of node {settings.node_id} found in {target.parent}",
+            "Give the --raft.node-id and --raft.state-machine-dir that the node was started with.",
             usage=True,
         )
     if len(found) > 1:
         raise StartError(
-            f"there is data of several clusters: {', '.join(str(path.parent) for path in found)}",
-            "Move away those that are not meant.",
+            f"found data of several clusters: {', '.join(str(path.parent) for path in found)}",
+            "Move away all directories except the one to recover.",
             usage=True,
         )
     return found[0].parent
 
 
-def look(log_dir: Path, data_dir: Path) -> NodeData:
-    """Return what a stopped node has."""
+def inspect_stores(log_dir: Path, data_dir: Path) -> NodeData:
+    """Inspect the stores of a stopped node."""
     stores = open_stores(log_dir, data_dir)
     try:
         return recovery.inspect_node(stores)
@@ -128,13 +128,13 @@ def look(log_dir: Path, data_dir: Path) -> NodeData:
         stores.close()
 
 
-# What is lost.
+# Assessing the data loss.
 
 
 def print_survivor(survivor: NodeData, node: int) -> None:
-    """Print what this node has, and so what may be lost."""
+    """Print the last entry of each table, and warn about what may be lost."""
     others = [voter for voter in survivor.voters if voter != node]
-    print_text(f"Node {node} has this of a cluster with nodes {listed(others)}:\n")
+    print_text(f"Node {node}, from a cluster with nodes {listed(others)}, has this data:\n")
     rows = [("TABLE", "LAST ENTRY", "UNCONFIRMED")]
     rows += [
         (
@@ -146,56 +146,58 @@ def print_survivor(survivor: NodeData, node: int) -> None:
     ]
     print_rows(rows)
     print_text(
-        "\nLater entries of these tables, which only other nodes had, are LOST, also where clients"
-        "\nwere told that they are written. Unconfirmed ones are kept: whether they were"
-        "\nacknowledged can't be told here.\n"
+        "\nLater entries of these tables, which only other nodes had, are LOST, even if they were"
+        "\nacknowledged to clients. Unconfirmed entries are kept: this node cannot determine"
+        "\nwhether they were acknowledged.\n"
     )
 
 
 def check_lost(survivor: NodeData, settings: RaftSettings, options: argparse.Namespace) -> None:
-    """Raise StartError if the old cluster still works, or another node has more."""
+    """Raise StartError if the old cluster may still work, or this node lacks data."""
     node, voters = settings.node_id, survivor.voters
     if not voters:
-        raise StartError(f"node {node} has nothing yet of any cluster", "Take another node.")
+        raise StartError(f"node {node} has no cluster data yet", "Recover from another node.")
     if set(voters) == {node}:
-        raise StartError(f"node {node} is alone already: start it", usage=True)
-    there = answering(addresses(survivor, settings))
-    is_most = 2 * len({node, *there}.intersection(voters)) > len(voters)
-    if is_most and not options.even_if_others_answer:
+        raise StartError(f"node {node} is already the only voter: start it normally", usage=True)
+    reachable = reachable_nodes(addresses(survivor, settings))
+    has_majority = 2 * len({node, *reachable}.intersection(voters)) > len(voters)
+    if has_majority and not options.even_if_others_answer:
         raise StartError(
-            f"nodes {listed(there)} answer, so that most of nodes {listed(voters)} are there",
-            f"Start node {node} as it was, and the cluster goes on. If these are not what they "
-            "seem: --even-if-others-answer.",
+            f"nodes {listed(reachable)} are reachable: a majority of nodes {listed(voters)} is up",
+            f"Start node {node} normally, and the cluster will resume. If other processes are "
+            "using those addresses, add --even-if-others-answer.",
         )
-    if there:
+    if reachable:
         print_notice(
-            f"Nodes {listed(there)} answer: stop them for good. Clients would read old data there."
+            f"Nodes {listed(reachable)} are reachable: stop them permanently, or clients may read "
+            "stale data from them."
         )
     missing = [table_name(one.name) for one in survivor.tables if one.is_missing]
     if missing and not options.accept_missing_tables:
         raise StartError(
-            f"tables that were yet to be copied to node {node}: {', '.join(missing)}",
-            "Take another node, if one is left. With --accept-missing-tables they begin empty.",
+            f"node {node} has not yet received these tables: {', '.join(missing)}",
+            "Recover from another node if possible, or add --accept-missing-tables to start them "
+            "empty.",
         )
 
 
 def addresses(survivor: NodeData, settings: RaftSettings) -> dict[int, Address]:
-    """Return where the other nodes were."""
+    """Return the last known addresses of the other nodes."""
     found = dict(settings.initial_members)
     found |= {one.id: parse_address(one.address) for one in survivor.members.members if one.address}
     found.pop(settings.node_id, None)
     return found
 
 
-def answering(nodes: Mapping[int, Address]) -> list[int]:
-    """Return which of *nodes* can be connected to."""
+def reachable_nodes(nodes: Mapping[int, Address]) -> list[int]:
+    """Return the IDs of the *nodes* that accept a connection."""
     with ThreadPoolExecutor(max(len(nodes), 1)) as pool:
-        answers = pool.map(is_there, nodes.values())
+        answers = pool.map(is_reachable, nodes.values())
         return sorted(node for node, answer in zip(nodes, answers, strict=True) if answer)
 
 
-def is_there(address: Address) -> bool:
-    """Tell whether a process listens there."""
+def is_reachable(address: Address) -> bool:
+    """Return whether a TCP connection to *address* succeeds."""
     try:
         socket.create_connection(address, timeout=connect_s).close()
     except OSError:
@@ -203,16 +205,16 @@ def is_there(address: Address) -> bool:
     return True
 
 
-# What is done.
+# Performing the recovery.
 
 
 def recover(settings: RaftSettings, source: Path) -> None:
-    """Begin the new cluster with the data in *source*; after a crash, go on with that."""
+    """Create the new cluster from the data in *source*, or resume doing so after a crash."""
     target, node = settings.data_dir, settings.node_id
     mark(settings.log_dir, settings.cluster_id)
     if source != target:
         move(source, target)
-    known.delete_files(settings.log_dir)  # they can't be members of the new cluster
+    known.delete_files(settings.log_dir)  # the old peers cannot be members of the new cluster
     stores = open_stores(settings.log_dir, target)
     try:
         damaged = recovery.force_new_cluster(stores, node)
@@ -220,24 +222,24 @@ def recover(settings: RaftSettings, source: Path) -> None:
         stores.close()
     unmark(settings.log_dir)
     for name in damaged:
-        print_notice(f"table {table_name(name)} lacks writes: pages of it are damaged")
+        print_notice(f"table {table_name(name)} is missing writes: some of its pages are damaged")
     print_text(
-        f"Node {node} is the only one of cluster {settings.cluster_id} now, with its data in"
+        f"Node {node} is now the only member of cluster {settings.cluster_id}, with its data in"
         f"\n{target}."
-        "\nStart it as before, but for:"
+        "\nStart it with its previous flags, except for:"
         f"\n  --raft.cluster-id={settings.cluster_id} "
         f"--raft.initial-members={node}={settings.address}"
-        "\nThen take in new nodes with `regatta members add`, and ids that no node had."
+        "\nThen add new nodes with `regatta members add`, using node IDs that were never used."
     )
 
 
 def move(source: Path, target: Path) -> None:
-    """Give the data's directory the name that it has in the new cluster."""
+    """Rename the data directory for the new cluster ID."""
     try:
         source.rename(target)
     except OSError as error:
         raise StartError(
-            f"can't rename {source} to {target}: {error.strerror}",
+            f"cannot rename {source} to {target}: {error.strerror}",
             "Rename it yourself, or mount it there, and run the command again.",
         ) from None
     sync_directory(target.parent)

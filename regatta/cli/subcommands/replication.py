@@ -1,4 +1,4 @@
-"""`regatta replication`: shows whom a node follows, holds tables, and promotes a follower."""
+"""`regatta replication`: shows replication status, holds tables, and promotes follower clusters."""
 
 import os
 from collections.abc import Sequence
@@ -16,22 +16,22 @@ from regatta.cli.output.text import counted, print_text
 if TYPE_CHECKING:
     from regatta_client import Client, Follower, ReplicationStatus
 
-DESCRIPTION = "Show how a follower is doing, hold or release its tables, or promote it."
+DESCRIPTION = "Show a follower cluster's status, hold or release its tables, or promote it."
 HOLD = """\
-Keep tables as they are in this cluster and in those that follow it, until they are released. They
-can be read, and writes to them are refused here."""
+Pause the replication of tables to this cluster and its follower clusters until they are released.
+Held tables can be read, but this cluster rejects writes to them."""
 PROMOTE = """\
-Have this cluster take the writes in the place of its leader, when that is lost for good. What it
-never got is lost. Its followers stay with it; give all others its address."""
-QUESTION = "Promote this cluster, and give up what it has not got from its leader?"
-RELEASE = "Let held tables follow their leader again. They get all changes since they were held."
+Make this cluster accept writes in place of a leader cluster that is permanently lost. Writes that
+it never received are lost. Its own follower clusters stay attached; point all others at it."""
+QUESTION = "Promote this cluster, losing any writes not yet received from the leader cluster?"
+RELEASE = "Resume the replication of held tables. They receive all changes made while held."
 STATUS = """\
-Show the cluster that a node follows, how far each table is behind it, and the nodes below
-this one. The exit code is 1 if the leader or one of the tables is not followed now."""
+Show the node's leader cluster, the lag of each table, and the downstream follower nodes. The exit
+code is 1 if replication from the leader cluster, or of any table, is currently not running."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     given = parser().parse_args(arguments)
     found = target.find(given)
     with connected(given, one_node(found) if given.action == "status" else found) as client:
@@ -48,9 +48,9 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def promote(client: "Client", *, force: bool) -> None:
-    """Promote the cluster, and print up to where its tables are the leader's."""
+    """Promote the cluster, and print the last replicated revision of each table."""
     rows = [(name, f"{revision:,}") for name, revision in client.promote(force=force).items()]
-    print_text("this cluster takes the writes now")
+    print_text("this cluster now accepts writes")
     if rows:
         print_rows([("TABLE", "LAST REVISION OF THE LEADER"), *rows])
 
@@ -62,12 +62,12 @@ def show(status: "ReplicationStatus") -> int:
         print_text("")
         head = "FOLLOWER", "CLUSTER", "TABLES", "LAG", "STATE"
         print_rows([head, *map(row_of, status.followers)])
-    is_well = not (status.problem or any(table.waits_for for table in status.tables))
-    return SUCCESS if is_well else FAILED
+    is_healthy = not (status.problem or any(table.waits_for for table in status.tables))
+    return SUCCESS if is_healthy else FAILED
 
 
 def row_of(follower: "Follower") -> Sequence[str]:
-    """Return the line of a node below this one, indented by its depth."""
+    """Return the row for a downstream node, indented by its depth."""
     state = "following"
     if follower.silent_s:
         state = f"silent for {follower.silent_s:.0f} s"
@@ -78,12 +78,12 @@ def row_of(follower: "Follower") -> Sequence[str]:
 
 
 def print_leader(status: "ReplicationStatus") -> None:
-    """Print whom a node follows, and a line for each table."""
+    """Print the node's leader cluster, and a row for each table."""
     if not status.leader:
-        promoted = "this cluster was promoted, and takes the writes" * status.is_promoted
+        promoted = "this cluster was promoted and accepts writes" * status.is_promoted
         print_text(printable(status.problem or promoted or "this node follows no other cluster"))
     elif status.problem:
-        print_text(printable(f"not connected to the leader: {status.problem}"))
+        print_text(printable(f"not connected to the leader cluster: {status.problem}"))
     else:
         print_text(printable(f"following {status.leader}, as of {status.lag_s:.1f} s ago"))
     rows = [
@@ -99,21 +99,23 @@ def print_leader(status: "ReplicationStatus") -> None:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     root = Parser("regatta replication", description=DESCRIPTION)
     actions = root.add_subparsers(dest="action", required=True, metavar="ACTION")
-    text = "show the leader, the lag of each table, and the followers"
+    text = "show the leader cluster, the lag of each table, and the follower nodes"
     target.add_flags(actions.add_parser("status", help=text, description=STATUS))
     for name, text, description in (
-        ("hold", "keep tables of a follower as they are", HOLD),
-        ("release", "let them follow again", RELEASE),
+        ("hold", "pause the replication of tables to a follower cluster", HOLD),
+        ("release", "resume the replication of held tables", RELEASE),
     ):
         action = actions.add_parser(name, help=text, description=description)
-        action.add_argument("tables", nargs="*", metavar="TABLE", help="all, if none is named")
+        action.add_argument("tables", nargs="*", metavar="TABLE", help="tables (default: all)")
         target.add_flags(action)
-    text = "take the writes in the place of the leader"
+    text = "accept writes in place of the leader cluster"
     action = actions.add_parser("promote", help=text, description=PROMOTE)
-    action.add_argument("--force", action="store_true", help="also if the leader answers")
-    action.add_argument("--yes", "-y", action="store_true", help="don't ask")
+    action.add_argument(
+        "--force", action="store_true", help="promote even if the leader cluster responds"
+    )
+    action.add_argument("--yes", "-y", action="store_true", help="do not ask for confirmation")
     target.add_flags(action)
     return root

@@ -1,4 +1,4 @@
-"""`regatta report`: writes one file with what somebody needs to know who looks for a fault."""
+"""`regatta report`: collects diagnostics for a bug report in one archive."""
 
 import io
 import os
@@ -25,25 +25,25 @@ from regatta.config.flags import Source, starred
 from regatta.config.sources import find_sources
 from regatta.server.node.secret_arguments import hide
 
-USAGE = "[--output FILE] [--log FILE] [flags of the node] [flags]"
+USAGE = "[--output FILE] [--log FILE] [node flags] [flags]"
 DESCRIPTION = """\
-Write one file with what somebody needs to know who looks for a fault: versions, settings, how the
-node and its cluster are, metrics, log, directories and the machine. There are no tokens and no
-passwords in it, no keys and no values.
+Collect diagnostics for a bug report in one archive: versions, settings, node and cluster status,
+metrics, the log, directory listings and host information. The archive contains no tokens,
+passwords, keys or values.
 
-Run it as the user that the node has, with the flags that the node is started with. If the node is
-down, the file has what can be had then."""
+Run the command as the node's user, with the flags that the node is started with. If the node is
+down, the archive contains whatever is available without it."""
 
 WRITTEN = """\
 {path}: {files}, {size}
-Look through it before you pass it on: it names tables, nodes and addresses.
+Review the archive before sharing it: it contains table names, node names and addresses.
   tar -xzOf {path} | less"""
 
-secret_length_min = 6  # of a property's value; shorter ones are words such as true
+secret_length_min = 6  # for property values; shorter ones are words such as "true"
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options, others = parser().parse_known_args(arguments)
     given, words = FLAGS.read(others)
     hide(secrets_in(given))
@@ -56,31 +56,35 @@ def run(arguments: Sequence[str]) -> int:
     report.add("machine.txt", machine.machine)
     settings = add_settings(report, given)
     if settings is not None:
-        add_answers(report, ReportedNode(settings, options))
+        add_responses(report, ReportedNode(settings, options))
     add_files(report, given, options.log)
     data = report.packed()
     write(path, data)
     size = f"{len(data):,} bytes"
     print_text(WRITTEN.format(path=path, files=counted(report.count, "file"), size=size))
     if report.missing:
-        print_text("\n".join(["What could not be had:", *report.missing]))
+        print_text("\n".join(["Could not collect:", *report.missing]))
     return SUCCESS
 
 
 def parser() -> Parser:
-    """Return what reads the flags that a node doesn't have."""
+    """Build the parser for the flags that are not node flags."""
     found = Parser("regatta report", USAGE, description=DESCRIPTION, others=FLAGS.by_name)
-    found.add_argument("--output", metavar="FILE", help="to write, in place of one with the time")
-    found.add_argument("--log", metavar="FILE", help="with the node's log, if the journal has none")
+    found.add_argument(
+        "--output", metavar="FILE", help="archive to write (default: a timestamped name)"
+    )
+    found.add_argument(
+        "--log", metavar="FILE", help="the node's log file, if it does not log to the journal"
+    )
     target.add_flags(found)
     return found
 
 
 class Report:
-    """The parts of a report, and what could not be had. No part shows a secret that is known."""
+    """The files of a report, and a list of the missing ones. Known secrets are redacted."""
 
     def __init__(self, name: str) -> None:
-        """*name* is that of the directory in which the parts are."""
+        """*name* is the top-level directory in the archive."""
         self._name = name
         self._parts: dict[str, str] = {}
         self._secrets: set[str] = set()
@@ -88,25 +92,25 @@ class Report:
 
     @property
     def count(self) -> int:
-        """How many files there are."""
+        """The number of files in the report."""
         return len(self._parts)
 
     def hide(self, secrets: Iterable[str]) -> None:
-        """Have no part show any of *secrets*."""
+        """Redact *secrets* from every file."""
         self._secrets.update(filter(None, secrets))
 
     def add(self, name: str, make: Callable[[], str]) -> None:
-        """Add what *make* returns, or note why there is nothing."""
+        """Add the text that *make* returns as a file, or record why it failed."""
         try:
             self._parts[name] = make()
         except OSError as error:
             place = f"{error.filename}: " if error.filename else ""
-            self.miss(name, f"{place}{error.strerror or error}")
+            self.add_missing(name, f"{place}{error.strerror or error}")
         except (NotAvailable, StartError, ValueError) as error:
-            self.miss(name, str(error))
+            self.add_missing(name, str(error))
 
-    def miss(self, name: str, reason: str) -> None:
-        """Note why there is no part of that name."""
+    def add_missing(self, name: str, reason: str) -> None:
+        """Record why a file is missing from the report."""
         self.missing.append(f"  {name}: {printable(reason)}")
 
     def packed(self) -> bytes:
@@ -123,19 +127,19 @@ class Report:
         return packed.getvalue()
 
     def _without_secrets(self, text: str) -> str:
-        for secret in sorted(self._secrets, key=len, reverse=True):  # one may be a part of another
+        for secret in sorted(self._secrets, key=len, reverse=True):  # one may contain another
             text = text.replace(secret, starred)
         return text
 
 
 def add_settings(report: Report, given: Source) -> Settings | None:
-    """Add what the node goes by, and return it; None if that is wrong."""
+    """Add the node's effective settings and return them, or None if they are invalid."""
     try:
         sources, _, _ = find_sources(given, os.environ)
         report.hide(known_secrets(sources))
         settings, path = gather(given, os.environ)
     except StartError as error:
-        report.miss("settings.txt", str(error))
+        report.add_missing("settings.txt", str(error))
         return None
     report.hide([settings.tables.token, settings.maintenance.token])
     lines = [
@@ -151,36 +155,36 @@ def add_settings(report: Report, given: Source) -> Settings | None:
 
 
 def known_secrets(sources: Iterable[Source]) -> list[str]:
-    """Return the secrets in *sources*, and the values of properties by themselves."""
+    """Return the secrets in *sources*, plus the value part of each key=value property."""
     texts = [text for source in sources for text in secrets_in(source)]
     values = [text.partition("=")[2].strip() for text in texts]
     return texts + [value for value in values if len(value) >= secret_length_min]
 
 
-def add_answers(report: Report, node: ReportedNode) -> None:
-    """Add the answers of the node."""
-    report.add("readyz.txt", lambda: node.operators("/readyz"))
-    report.add("healthz.txt", lambda: node.operators("/healthz"))
-    report.add("metrics.txt", lambda: node.operators("/metrics"))
+def add_responses(report: Report, node: ReportedNode) -> None:
+    """Add the node's responses to health, metrics and status queries."""
+    report.add("readyz.txt", lambda: node.admin_get("/readyz"))
+    report.add("healthz.txt", lambda: node.admin_get("/healthz"))
+    report.add("metrics.txt", lambda: node.admin_get("/metrics"))
     report.add("status.txt", node.status)
     report.add("cluster.txt", node.cluster)
     report.add("members.txt", node.members)
 
 
 def add_files(report: Report, given: Source, log: str | None) -> None:
-    """Add what process, directories and log of the node show."""
-    number = 0
+    """Add the node's process information, directory listings and log."""
+    pid = 0
     try:
         raft = raft_settings_of(given)
     except StartError as error:
-        report.miss("directories", str(error))
+        report.add_missing("directories", str(error))
     else:
-        number = machine.process_of(raft.log_dir)
-        report.add("process.txt", lambda: machine.process(number))
+        pid = machine.process_of(raft.log_dir)
+        report.add("process.txt", lambda: machine.process(pid))
         report.add("log-directory.txt", lambda: machine.directory(raft.log_dir))
         report.add("data-directory.txt", lambda: machine.directory(raft.data_dir))
         report.add("crashes.txt", lambda: machine.crashes(raft.data_dir))
-    report.add("log.txt", lambda: machine.end_of(Path(log)) if log else machine.log_of(number))
+    report.add("log.txt", lambda: machine.tail(Path(log)) if log else machine.log_of(pid))
 
 
 def write(path: Path, data: bytes) -> None:
@@ -189,6 +193,6 @@ def write(path: Path, data: bytes) -> None:
         with open(path, "xb", opener=open_own) as file:
             file.write(data)
     except OSError as error:
-        problem = f"can't write {path}: {error.strerror}"
-        remedy = "Name another file with --output."
+        problem = f"cannot write {path}: {error.strerror}"
+        remedy = "Choose another file with --output."
         raise CommandError(problem, remedy, exit_code=WRONG_USAGE) from None

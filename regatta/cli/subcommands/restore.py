@@ -1,4 +1,4 @@
-"""`regatta restore`: puts tables back that `regatta backup` has written."""
+"""`regatta restore`: restores tables from a backup written by `regatta backup`."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
@@ -19,23 +19,23 @@ from regatta_client import CopiedTable
 if TYPE_CHECKING:
     from regatta_client import Client
 
-hash_timeout_s = 600.0  # of a large table
+hash_timeout_s = 600.0  # long enough for a large table
 
 DESCRIPTION = """\
-Put tables back as a backup has them. Each takes the place of the one of its name in one moment,
-once all of it is there; until then that one can be read and written. After an interruption the same
-command goes on where it was."""
+Restore tables from a backup. Once a table is fully uploaded, it atomically replaces the table of
+the same name, which stays readable and writable until then. After an interruption, run the same
+command again to resume."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     directory = check_directory(options.dir)
     with files_explained("read", directory), connected(options) as client:
         report = RestoreReport(client, as_json=options.json)
         if options.give_up:
             for name in client.give_up_restore(directory, tables=options.table):
-                report.result("given up", f"{name}: no restore is under way", table=name)
+                report.result("given up", f"{name}: no restore is in progress", table=name)
             return SUCCESS
         tables = client.restore(directory, tables=options.table, listener=report)
     report.result("finished", f"restored {counted(len(tables), 'table')}", tables=len(tables))
@@ -43,19 +43,19 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta restore", description=DESCRIPTION)
     found.add_argument(
         "--give-up",
         action="store_true",
-        help="restore nothing, and free what unfinished restores of the tables take on the disk",
+        help="cancel unfinished restores of the tables and free their disk space",
     )
     add_flags(found)
     return found
 
 
 class RestoreReport(ResultPrinter):
-    """Prints the content of each restored table; equal tables have equal hashes on all nodes."""
+    """Prints a summary of each restored table; equal tables have equal hashes on all nodes."""
 
     def __init__(self, client: "Client", *, as_json: bool) -> None:
         super().__init__("restoring", as_json=as_json)
@@ -63,12 +63,12 @@ class RestoreReport(ResultPrinter):
         self._begun_s = clock.monotonic()
 
     def finished(self, table: CopiedTable) -> None:
-        """Print how many pairs a table has, its hash and how long it took."""
+        """Print a restored table's key count, hash and elapsed time."""
         took_s = clock.monotonic() - self._begun_s
         found = self._hash(table.name)
         self.result(
             "table",
-            f"{table.name}: {counted(table.key_count, 'pair')}, hash {found}, {took_s:.1f} s",
+            f"{table.name}: {counted(table.key_count, 'key')}, hash {found}, {took_s:.1f} s",
             **{"table": table.name, "pairs": table.key_count},
             **{"hash": found, "index": table.revision},
         )
@@ -81,5 +81,5 @@ class RestoreReport(ResultPrinter):
         try:
             return f"{self._client.hash(name_of(name), timeout_s=hash_timeout_s):016x}"
         except RegattaError as error:
-            self.note(f"{name}: it is restored, but has no hash: {error}")
+            self.note(f"{name}: restored, but cannot compute its hash: {error}")
             return "unknown"

@@ -1,4 +1,4 @@
-"""`regatta scan`: prints the pairs of a table in the order of their keys."""
+"""`regatta scan`: prints the keys and values of a table in key order."""
 
 import os
 from collections.abc import Sequence
@@ -14,12 +14,12 @@ from regatta.cli.output.text import print_text
 
 USAGE = "TABLE [--prefix P | --from A [--to B]] [--limit N] [--keys] [--count] [flags]"
 DESCRIPTION = """\
-Print pairs in the order of their keys, as all of them are at one moment. They come as they are
-read, however many there are."""
+Print keys and values in key order, from a consistent snapshot. The output is streamed, so there is
+no limit on its size."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     chosen = ranges.chosen(options, encoding.decoder(options))
     with connected(options) as client:
@@ -36,13 +36,13 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta scan", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
+    found.add_argument("table", metavar="TABLE", help="table name")
     ranges.add_flags(found)
-    found.add_argument("--limit", type=number, metavar="N", help="the first N of them")
-    found.add_argument("--keys", action="store_true", help="without the values")
-    found.add_argument("--count", action="store_true", help="only how many there are")
+    found.add_argument("--limit", type=number, metavar="N", help="print at most N keys")
+    found.add_argument("--keys", action="store_true", help="print keys without their values")
+    found.add_argument("--count", action="store_true", help="print only the number of keys")
     target.add_max_age(found)
     add_format_flag(found)
     encoding.add_flag(found)

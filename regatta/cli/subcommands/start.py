@@ -21,59 +21,61 @@ Regatta is a read-optimised key-value store: gRPC and REST on one port.
 
 Usage:
   regatta [flags]   start a node; it runs until SIGINT or SIGTERM
-  regatta leader    the same with the defaults of the original Regatta: http://0.0.0.0:8443 as
+  regatta leader    start a node with the defaults of Go Regatta: http://0.0.0.0:8443 as
                     --api.address, INFO as --log-level, --api.reflection-api, and
                     --tables.auto-create=false
-  regatta follower  the same for a node that follows --replication.leader-address
-  regatta version   print the version, as --version does
-  regatta help      print this, as --help does; `regatta help get` is about one command
+  regatta follower  like `leader`, but replicate from --replication.leader-address
+  regatta version   print the version (same as --version)
+  regatta help      print this help (same as --help); `regatta help get` describes one command
 
 {commands}
 
-To try it: `regatta demo`, or regatta --dev-mode --api.reflection-api for a node of your own
+To try it, run `regatta demo`, or start your own node with regatta --dev-mode --api.reflection-api
 
-Flags are written --flag=value or --flag value; a bool flag alone means true. Lists repeat the flag
-or separate with commas. Durations are written like 300ms, 10s or 1m30s.
+Write flags as --flag=value or --flag value; a boolean flag alone means true. For a list, repeat the
+flag or separate the items with commas. Durations are written like 300ms, 10s or 1m30s.
 
 Flags take precedence over environment variables (REGATTA_RAFT_ADDRESS or RAFT_ADDRESS for
---raft.address), and those over the configuration file: the one that --config names, or else the
-first config.yaml, .yml, .json, .toml, .properties, .ini or .env in /etc/regatta, /config,
-$HOME/.regatta and the current directory.
+--raft.address), which take precedence over the configuration file. That file is given by --config,
+or else is the first config.yaml, .yml, .json, .toml, .properties, .ini or .env in /etc/regatta,
+/config, $HOME/.regatta or the current directory.
 
 """
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for and return the exit code. Raises StartError."""
+    """Start a node, or print the help or version; return the exit code. Raises StartError."""
     if len(arguments) > 2 and arguments[0] == "-h" and is_host(arguments[1]):
-        raise Misread("-h asks for help, and has no value", "Write `regatta --help`.")
+        raise Misread("-h means --help and takes no value", "Run `regatta --help`.")
     role = arguments[0] if arguments and arguments[0] in ("leader", "follower") else ""
     try:
         given, words = FLAGS.read(arguments[1:] if role else arguments)
-    except StartError as error:  # perhaps a flag of a command, in front of it
+    except StartError as error:  # possibly a subcommand's flag placed before the subcommand
         raise Misread(str(error), error.remedy) from None
     hide(secrets_in(given))
     if words[:1] == ["help"] and words[1:] not in ([], ["leader"], ["follower"]):
         del words[0]
     elif "help" in given or words[:1] == ["help"]:
-        return say(USAGE.format(commands=listed()) + FLAGS.help())
+        return print_output(USAGE.format(commands=listed()) + FLAGS.help())
     if "version" in given or words == ["version"]:
-        return say(installation.version())
+        return print_output(installation.version())
     if words:
         # The value of key=value is not shown: it may be a password.
         shown = words[0].partition("=")[0]
         raise Misread(f'unexpected argument: "{shown}"', remedy_for(words[0]))
     settings, path = gather(given, os.environ, *([LEADER_DEFAULTS] if role else []))
     if role == "follower" and settings.replication is None:
-        remedy = "Add --replication.leader-address=https://HOST:8443, the clients' port of a node."
-        raise StartError("a follower needs the address of its leader", remedy, usage=True)
+        remedy = "Add --replication.leader-address=https://HOST:8443, using a node's API port."
+        raise StartError(
+            "a follower requires the address of its leader cluster", remedy, usage=True
+        )
     return start(settings, path)
 
 
 def start(settings: Settings, config_path: Path | None) -> int:
     """Run a node until a signal stops it, and return its exit code."""
-    gc.disable()  # imports create no garbage, only objects that stay
-    # Imported here, so that help, version and mistakes don't wait for them.
+    gc.disable()  # imports create only long-lived objects
+    # Imported lazily, so that help, version and usage errors stay fast.
     import uvloop
 
     from regatta.base import logs
@@ -92,7 +94,7 @@ def start(settings: Settings, config_path: Path | None) -> int:
     if settings.kafka.tls is not None:
         warn_if_exposed(settings.kafka.tls.key, "the private key for the brokers")
     if settings.replication is not None and settings.replication.key_filename is not None:
-        warn_if_exposed(settings.replication.key_filename, "the private key for the leader")
+        warn_if_exposed(settings.replication.key_filename, "the private key for the leader cluster")
     if settings.raft.tls is not None:
         warn_if_exposed(settings.raft.tls.key_filename, "the private key for other nodes")
     for warning in (*settings.warnings, *installation.warnings()):
@@ -109,28 +111,28 @@ def start(settings: Settings, config_path: Path | None) -> int:
 
 
 def set_core_dumps(*, allowed: bool) -> None:
-    """Have this process and those that it starts leave a core dump when they crash, or not.
+    """Enable or disable core dumps for this process and its children.
 
-    A dump holds the private key, and whatever clients have stored.
+    A core dump contains the private key and client data.
     """
     _, hard = resource.getrlimit(resource.RLIMIT_CORE)
     resource.setrlimit(resource.RLIMIT_CORE, (hard, hard) if allowed else (0, 0))
 
 
 def is_host(word: str) -> bool:
-    """Tell whether a word behind -h is that of somebody who means redis-cli's flag of the name."""
+    """Return whether the word after -h looks like a host, as in `redis-cli -h HOST`."""
     return not word.startswith("-") and word not in COMMANDS
 
 
 def remedy_for(word: str) -> str:
-    """Return what to do about an argument that is no flag and no command."""
+    """Return the remedy for an argument that is neither a flag nor a command."""
     if word in ("true", "false"):
-        return f"A bool flag takes its value with an equals sign: --flag={word}."
+        return f"A boolean flag takes its value after an equals sign: --flag={word}."
     return "`regatta [flags]` starts a node, and `regatta help` lists the commands."
 
 
-def say(text: str) -> int:
-    """Print *text* and return the exit code; a reader that has gone is not an error."""
+def print_output(text: str) -> int:
+    """Print *text* and return the exit code; a closed pipe is not an error."""
     try:
         print(text, flush=True)
     except OSError:

@@ -1,4 +1,4 @@
-"""`regatta status`: shows a node and its tables, once or all the time."""
+"""`regatta status`: shows the status of a node and its tables, once or continuously."""
 
 import argparse
 import time
@@ -18,20 +18,19 @@ if TYPE_CHECKING:
     from regatta_client import Status
 
 poll_s = 1.0
-clear = "\x1b[H\x1b[J"  # the cursor goes to the beginning, and all behind it away
+clear = "\x1b[H\x1b[J"  # move the cursor home and clear the screen
 
 USAGE = "[--all | --watch] [flags]"
 DESCRIPTION = """\
-Show the node that is asked, and its tables: which node leads each, how much it holds, and how many
-entries of its log are still to be applied here. Of a list of nodes, the first one that responds is
-asked.
+Show the status of a node and, for each table, its leader, its size, and the number of log entries
+that this node has yet to apply. With a list of nodes, the first node that responds is used.
 
-With --all, ask all nodes of the cluster, at the addresses that they have for clients, and show of
-each whether it is well. If one is not, the exit code is 1."""
+With --all, query every node of the cluster at its advertised client URL, and show whether it is
+healthy. The exit code is 1 if any node is unhealthy."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     show = as_json if options.format == "json" else as_text
     found = target.find(options)
@@ -73,17 +72,19 @@ def watch(
 
 
 def as_json(status: "Status") -> str:
-    """Return the node's whole answer as one line."""
+    """Return the node's full status as one line of JSON."""
     tables = {name: table._asdict() for name, table in status.tables.items()}
     return to_json(status._asdict() | {"tables": tables})
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta status", USAGE, description=DESCRIPTION)
     kinds = found.add_mutually_exclusive_group()
-    kinds.add_argument("--all", action="store_true", help="how all nodes of the cluster are")
-    kinds.add_argument("--watch", action="store_true", help="again every second, until Ctrl-C")
-    found.add_argument("-o", dest="format", choices=("text", "json"), default="text")
+    kinds.add_argument("--all", action="store_true", help="show the health of all cluster nodes")
+    kinds.add_argument("--watch", action="store_true", help="refresh every second until Ctrl-C")
+    found.add_argument(
+        "-o", dest="format", choices=("text", "json"), default="text", help="output format"
+    )
     target.add_flags(found)
     return found

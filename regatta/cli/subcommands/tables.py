@@ -9,7 +9,7 @@ from regatta.base import limits
 from regatta.base.errors import StartError
 from regatta.cli.arguments.parser import Parser, number
 from regatta.cli.client import target
-from regatta.cli.client.connection import connected, exists
+from regatta.cli.client.connection import connected, table_exists
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import as_utf8
 from regatta.cli.formats.json_lines import field
@@ -26,19 +26,21 @@ LIST, CREATE, DELETE, RAISE = "list", "create", "delete", "raise-revision"
 
 USAGE = "[list | create NAME... | delete NAME... | raise-revision NAME...] [flags]"
 DESCRIPTION = """\
-List tables, make empty ones, or delete some with all that they hold.
-raise-revision makes the revisions of tables continue above the number in --above."""
+List tables, create empty tables, or delete tables with all their keys.
+raise-revision makes the revisions of tables continue above the number given by --above."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     if (options.action == LIST) is bool(options.names):
-        remedy = "`regatta tables create NAME` makes one, and `regatta tables` lists all."
-        raise StartError("names go with create and delete", remedy, usage=True)
+        remedy = "`regatta tables create NAME` creates a table; `regatta tables` lists all tables."
+        raise StartError(
+            "list takes no table names, and the other actions require them", remedy, usage=True
+        )
     if (options.action == RAISE) is (options.above is None):
         remedy = "For example: regatta tables raise-revision locks --above=5000"
-        raise StartError("raise-revision and --above go together", remedy, usage=True)
+        raise StartError("raise-revision and --above must be used together", remedy, usage=True)
     with connected(options) as client:
         if options.action == LIST:
             show(client, options.format)
@@ -52,7 +54,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def show(client: "Client", form: str | None) -> None:
-    """Print all tables; into a pipe their names go byte for byte, as other commands take them."""
+    """Print all tables. A pipe receives the exact name bytes, for use in other commands."""
     tables = client.tables.list()
     if form in (None, "text") and not is_terminal():
         write(stored_name(client, table.name) + b"\n" for table in tables)
@@ -66,7 +68,7 @@ def show(client: "Client", form: str | None) -> None:
 
 
 def raise_revisions(client: "Client", names: Sequence[str], above: int, form: str | None) -> None:
-    """Raise the revisions of tables, and print the revision that each has then."""
+    """Raise the revisions of tables, and print the resulting revision of each."""
     rows = []
     for name in names:
         with about(name):
@@ -77,24 +79,24 @@ def raise_revisions(client: "Client", names: Sequence[str], above: int, form: st
 def stored_name(client: "Client", listed: str) -> bytes:
     """Return the bytes of a table's name.
 
-    Nodes list a byte that is no UTF-8 as a backslash with xff, which may also be the name itself.
+    Nodes list invalid UTF-8 bytes as backslash escapes, but a name may also contain such text.
     """
     text = listed.encode()
     data = ESCAPED.sub(lambda match: bytes([int(match[1], 16)]), text)
     if data.decode(errors="backslashreplace") != listed or data == text:
         return text
-    return data if exists(client.table(data)) else text
+    return data if table_exists(client.table(data)) else text
 
 
 def change(names: Sequence[str], how: Callable[[str], object]) -> None:
-    """Change tables one by one; an error names the one at which it stopped."""
+    """Apply *how* to each table in turn; an error names the table that failed."""
     for name in names:
         with about(name):
             how(name)
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta tables", USAGE, description=DESCRIPTION)
     found.add_argument(
         "action",
@@ -104,13 +106,13 @@ def parser() -> Parser:
         metavar="ACTION",
         help="list (default), create, delete or raise-revision",
     )
-    found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="of a table")
-    found.add_argument("--yes", action="store_true", help="delete without a question")
+    found.add_argument("names", type=as_utf8, nargs="*", metavar="NAME", help="table names")
+    found.add_argument("--yes", action="store_true", help="delete without asking for confirmation")
     found.add_argument(
         "--above",
         type=partial(number, most=limits.raised_revision_max),
         metavar="N",
-        help="later writes get higher revisions",
+        help="for raise-revision: later writes get revisions above N",
     )
     add_format_flag(found)
     target.add_flags(found)

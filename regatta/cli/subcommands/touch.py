@@ -11,7 +11,7 @@ from regatta.cli.arguments import ranges
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.arguments.times import time_to_live
 from regatta.cli.client import target
-from regatta.cli.client.connection import connected, is_counted
+from regatta.cli.client.connection import connected, may_count_keys
 from regatta.cli.exits import NOT_FOUND, SUCCESS, Misread
 from regatta.cli.formats import encoding
 from regatta.cli.output.text import print_notice, print_text
@@ -21,26 +21,26 @@ if TYPE_CHECKING:
 
 USAGE = "TABLE KEY... | --prefix P | --from A [--to B]  --ttl TIME [--add-ttl] [flags]"
 DESCRIPTION = """\
-Renew keys, and print how many were renewed. They live at least as long as --ttl says, from now on.
-Keys without a TTL are left as they are, unless --add-ttl is given. The exit code is 3 if none was
+Extend the TTL of keys so that they live at least --ttl from now, and print how many were renewed.
+Keys without a TTL are left unchanged unless --add-ttl is given. The exit code is 3 if no key was
 renewed."""
 explained_keys_max = 10
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     decode = encoding.decoder(options)
     keys, chosen = [decode(key) for key in options.keys], ranges.chosen(options, decode)
     if bool(keys) == any(chosen.values()):
-        raise Misread("name what is to be renewed: keys, or --prefix, or --from and --to")
+        raise Misread("give exactly one of: keys to renew, --prefix, or --from and --to")
     with connected(options) as client:
         table = client.table(os.fsencode(options.table))
         if keys:
             count = touch_keys(table, keys, options)
         else:
             count = table.touch_range(**chosen, ttl_s=options.ttl, add_ttl=options.add_ttl)
-            if not count and not is_counted(table, chosen):
+            if not count and not may_count_keys(table, chosen):
                 return SUCCESS
             if not count:
                 print_notice(f"regatta: {range_reason(table, chosen, adds_ttl=options.add_ttl)}")
@@ -49,7 +49,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def touch_keys(table: "Table", keys: list[bytes], options: argparse.Namespace) -> int:
-    """Renew *keys*, say why any was not renewed, and return how many were."""
+    """Renew *keys*, report why any were skipped, and return the number renewed."""
     skipped = [
         (key, name)
         for key, name in zip(keys, options.keys, strict=True)
@@ -92,13 +92,13 @@ def finds(read: Callable[[], object]) -> bool | None:
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta touch", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("keys", nargs="*", metavar="KEY", help="one or several")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("keys", nargs="*", metavar="KEY", help="keys to renew")
     ranges.add_flags(found)
     found.add_argument(
-        "--ttl", type=time_to_live, required=True, metavar="TIME", help="such as 15s or 1h"
+        "--ttl", type=time_to_live, required=True, metavar="TIME", help="new TTL, such as 15s or 1h"
     )
     found.add_argument(
         "--add-ttl", action="store_true", help="also give this TTL to keys that have none"

@@ -1,4 +1,4 @@
-"""`regatta txn`: compares and writes in one atomic step."""
+"""`regatta txn`: compares and writes in one atomic transaction."""
 
 import operator
 import os
@@ -20,33 +20,33 @@ from regatta.cli.output.text import print_notice
 if TYPE_CHECKING:
     from regatta_client import Condition, Delete, Get, Put
 
-file_bytes_max = 64 << 20  # nodes take 4 MiB, each byte of which may be an escape
+file_bytes_max = 64 << 20  # nodes accept 4 MiB, and each byte may be written as an escape
 
 USAGE = "TABLE [FILE | -] [flags]"
 DESCRIPTION = """\
-Do what the lines of a file say, or of standard input, in one step: others see all of it or
-nothing.
+Run a transaction from a file or standard input. It is atomic: other clients see all of its writes
+or none of them.
 
   if KEY == VALUE       also !=, < and >
   if exists KEY
-  if revision KEY == N  of its last write, 0 for no such key
-  then put KEY VALUE    if all of this is true
-  else get KEY          and if not; likewise `del KEY`
+  if revision KEY == N  revision of the last write, 0 if the key does not exist
+  then put KEY VALUE    runs if all comparisons are true
+  else get KEY          runs otherwise; `del KEY` is the third operation
 
-Words with spaces stand in quotes. What is read is printed. The exit code is 4 if a
-comparison is false, and what `else` says was done."""
+Quote words that contain spaces. The results of `get` are printed. The exit code is 4 if a
+comparison was false, in which case the `else` operations ran."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     options = parser().parse_args(arguments)
     with opened(options.file) as file:
         if file.isatty():
-            print_notice("Write lines such as `then put KEY VALUE`. Ctrl-D ends them.")
+            print_notice("Type lines such as `then put KEY VALUE`, and finish with Ctrl-D.")
         try:
             asked = read_txn(file, encoding.DECODERS[options.encoding])
         except ValueError as error:
-            remedy = "`regatta txn --help` shows the lines that there are."
+            remedy = "See `regatta txn --help` for the syntax."
             raise StartError(str(error), remedy, usage=True) from None
     with connected(options) as client:
         done = client.table(os.fsencode(options.table)).txn(
@@ -60,13 +60,13 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def read_txn(file: BinaryIO, decode: encoding.Decode) -> txn_language.Txn:
-    """Return the transaction in a file as editors save it, or in one with any bytes.
+    """Parse a transaction from a text file in any common encoding, or from raw bytes.
 
     Raises ValueError.
     """
     data = file.read(file_bytes_max + 1)
     if len(data) > file_bytes_max:
-        raise ValueError(f"a transaction has {file_bytes_max >> 20} MiB at most")
+        raise ValueError(f"the transaction is too large: the limit is {file_bytes_max >> 20} MiB")
     raw = data.decode("utf-8", "surrogateescape")
     try:
         text = saved_text.decode(data)
@@ -82,7 +82,7 @@ def read_txn(file: BinaryIO, decode: encoding.Decode) -> txn_language.Txn:
 
 
 def condition(asked: Comparison) -> "Condition":
-    """Return a comparison as the client takes it."""
+    """Convert a parsed comparison to a client condition."""
     from regatta_client import Key
 
     key = Key(asked.key)
@@ -98,7 +98,7 @@ def condition(asked: Comparison) -> "Condition":
 
 
 def operation(asked: Operation) -> "Get | Put | Delete":
-    """Return an operation as the client takes it."""
+    """Convert a parsed operation to a client operation."""
     from regatta_client import Delete, Get, Put
 
     if asked.name == "put":
@@ -107,10 +107,16 @@ def operation(asked: Operation) -> "Get | Put | Delete":
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta txn", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("file", nargs="?", default="-", metavar="FILE | -", help="default: -")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument(
+        "file",
+        nargs="?",
+        default="-",
+        metavar="FILE | -",
+        help="input file (default: standard input)",
+    )
     add_format_flag(found)
     encoding.add_flag(found)
     target.add_flags(found)

@@ -1,4 +1,4 @@
-"""`regatta watch`: prints the changes of a table as they happen, or runs a command at each."""
+"""`regatta watch`: prints the changes of a table as they happen, or runs a command on them."""
 
 import argparse
 import os
@@ -11,7 +11,7 @@ from regatta.cli.arguments import ranges
 from regatta.cli.arguments.command_words import check_there, split
 from regatta.cli.arguments.parser import Parser
 from regatta.cli.client import target
-from regatta.cli.client.connection import async_client_of, checked, errors_explained
+from regatta.cli.client.connection import async_client_of, create_client, errors_explained
 from regatta.cli.client.target import Target
 from regatta.cli.exits import SUCCESS
 from regatta.cli.formats import encoding
@@ -21,24 +21,24 @@ POSITION = re.compile(r"[1-9][0-9]{0,18}(-[0-9a-f]{32})?")
 
 USAGE = "TABLE [KEY | --prefix P] [flags] [--exec COMMAND | -- COMMAND]"
 DESCRIPTION = """\
-Print a line for each change of a table or of some keys, from now on until Ctrl-C. It goes on when a
-node is restarted, and leaves nothing out.
+Print a line for each change to a table, a key or a key range, until Ctrl-C. The watch resumes after
+a node restart without missing any change.
 
-With --exec, or with a command behind --, run that instead: at once at the first change, never twice
-at a time, and then once for all that has changed meanwhile. REGATTA_EVENT, _KEY, _VALUE and
-_REVISION in its environment are the newest change, and REGATTA_COUNT is how many keys have changed.
-Its standard input has all changes, as -o json prints them. A command that fails is retried, with
-the same changes and newer ones."""
+With --exec, or a command after --, run that command instead. It starts immediately on the first
+change and never runs concurrently; changes made during a run are passed together to the next run.
+The variables REGATTA_EVENT, _KEY, _VALUE and _REVISION describe the latest change, and
+REGATTA_COUNT is the number of changed keys. Standard input contains all changes in the -o json
+format. A failed command is retried with the same changes plus any newer ones."""
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what *arguments* ask for, and return the exit code."""
+    """Run the command and return its exit code."""
     arguments, command = split(arguments)
     options = parser().parse_args(arguments)
     command = checked_command(command, options)
     check_key(options)
     found = target.find(options)
-    import asyncio  # takes longer than all before
+    import asyncio  # takes longer to import than everything above
 
     with errors_explained(found, options.table):
         ended_by = asyncio.run(follow(found, options, command))
@@ -52,31 +52,31 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def check_key(options: argparse.Namespace) -> None:
-    """Raise StartError if a single key is given that can't be watched."""
+    """Raise StartError if the KEY argument is empty or is combined with a range."""
     if options.one_key is None:
         return
     if any(bound is not None for bound in (options.prefix, options.start, options.end)):
-        raise StartError("a key goes without --prefix, --from and --to", usage=True)
+        raise StartError("a key cannot be combined with --prefix, --from or --to", usage=True)
     if not encoding.decoder(options)(options.one_key):
-        raise StartError("the key is empty", "Leave it out to watch the whole table.", usage=True)
+        raise StartError("the key is empty", "Omit it to watch the whole table.", usage=True)
 
 
 def checked_command(words: Sequence[str], options: argparse.Namespace) -> Sequence[str]:
     """Return the command to run, empty if there is none. Raises StartError."""
     if options.exec is None:
-        remedy = r"Write a key that begins with a dash as in --in=escaped '\x2dkey'."
+        remedy = r"To watch a key that begins with a dash, write --in=escaped '\x2dkey'."
         check_there(words, remedy if words and words[0][:1] == "-" else "")
         return words
     if words:
-        raise StartError("a command stands behind --exec or behind --", "Give one.", usage=True)
+        raise StartError("--exec conflicts with a command after --", "Give only one.", usage=True)
     if not options.exec.strip():
         raise StartError("--exec is empty", usage=True)
     return "/bin/sh", "-c", options.exec
 
 
 async def follow(found: Target, options: argparse.Namespace, command: Sequence[str]) -> int:
-    """Print changes or run a command at them; return the signal that has ended it, 0 for none."""
-    from regatta.cli.watching.notices import noted
+    """Print changes or run a command on them; return the signal that ended the watch, or 0."""
+    from regatta.cli.watching.notices import with_notices
     from regatta.cli.watching.printing import print_all
     from regatta.cli.watching.replacing import with_deletes
     from regatta.cli.watching.runner import Runner, run_at
@@ -85,13 +85,13 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
     decode = encoding.decoder(options)
     key = None if options.one_key is None else decode(options.one_key)
     bounds = ranges.chosen(options, decode)
-    async with checked(async_client_of, found) as client:
+    async with create_client(async_client_of, found) as client:
         table = client.table(os.fsencode(options.table))
         watch = table.watch(
             key, **bounds, since=options.since, state=options.state, keys_only=options.keys
         )
         updates = with_deletes(
-            noted(watch.updates(), options.table),
+            with_notices(watch.updates(), options.table),
             *watched_range(key, **bounds),
             is_resumed=options.since is not None,
         )
@@ -105,28 +105,35 @@ async def follow(found: Target, options: argparse.Namespace, command: Sequence[s
 
 
 def position(text: str) -> str:
-    """Return where a watch goes on. Raises ArgumentTypeError."""
+    """Validate the revision or position to resume from. Raises ArgumentTypeError."""
     if not POSITION.fullmatch(text):
-        raise argparse.ArgumentTypeError(f"{text!r} is no revision, and no position of -o json")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a revision or a position from -o json")
     return text
 
 
 def parser() -> Parser:
-    """Return what reads the command line."""
+    """Build the argument parser."""
     found = Parser("regatta watch", USAGE, description=DESCRIPTION)
-    found.add_argument("table", metavar="TABLE", help="its name")
-    found.add_argument("one_key", nargs="?", metavar="KEY", help="this one alone")
+    found.add_argument("table", metavar="TABLE", help="table name")
+    found.add_argument("one_key", nargs="?", metavar="KEY", help="watch only this key")
     ranges.add_flags(found)
-    found.add_argument("--state", action="store_true", help="begin with all pairs that are there")
+    found.add_argument("--state", action="store_true", help="start with all existing keys")
     found.add_argument(
         "--since",
         type=position,
         metavar="REVISION",
-        help="begin with the changes after it; with --state too, with all pairs if they are gone",
+        help="start after this revision; with --state, fall back to all existing keys if those "
+        "changes are no longer available",
     )
-    found.add_argument("--keys", action="store_true", help="without the values")
-    found.add_argument("-o", dest="format", choices=FORMATS, default="text", help="json has all")
-    found.add_argument("--exec", metavar="COMMAND", help="what a shell runs at each change")
+    found.add_argument("--keys", action="store_true", help="omit the values")
+    found.add_argument(
+        "-o",
+        dest="format",
+        choices=FORMATS,
+        default="text",
+        help="output format; json includes all fields",
+    )
+    found.add_argument("--exec", metavar="COMMAND", help="shell command to run on each change")
     found.add_argument("--fail-fast", action="store_true", help="exit when the command fails")
     encoding.add_flag(found)
     target.add_flags(found, reads=True)

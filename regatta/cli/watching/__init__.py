@@ -1,1 +1,1 @@
-"""What `regatta watch` does with changes: prints them, or runs a command."""
+"""Handles the changes that `regatta watch` receives: prints them, or runs a command."""

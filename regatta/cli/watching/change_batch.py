@@ -1,4 +1,4 @@
-"""Changes that a command is run for, as its variables and its standard input."""
+"""A batch of changes, passed to a command in environment variables and on standard input."""
 
 import os
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple
@@ -8,26 +8,26 @@ from regatta.cli.watching.change_lines import as_json, event_of
 if TYPE_CHECKING:
     from regatta_client import Change, Update
 
-batch_bytes_max = 16 << 20  # of changes that wait for a command; then no more are read
-variable_bytes_max = 64 << 10  # Linux takes 128 KiB
+batch_bytes_max = 16 << 20  # the watch stops reading once this many bytes of changes are pending
+variable_bytes_max = 64 << 10  # Linux allows 128 KiB
 
 VARIABLES = (
     *(b"REGATTA_COUNT", b"REGATTA_EVENT", b"REGATTA_REVISION"),
     *(b"REGATTA_KEY", b"REGATTA_VALUE"),
 )
 
-Subject = tuple[bytes, bytes | None] | str  # a key with the end of its range, or the name of a mark
+Subject = tuple[bytes, bytes | None] | str  # (key, range end), or the name of a marker event
 
 
 class Line(NamedTuple):
-    """A change or a mark as a line of JSON."""
+    """A change or a marker event as a JSON line."""
 
     text: bytes
     subject: Subject
 
 
 class ChangeBatch:
-    """Changes in their order."""
+    """An ordered batch of changes."""
 
     def __init__(self, *, keys_only: bool = False) -> None:
         self._keys_only = keys_only
@@ -37,21 +37,21 @@ class ChangeBatch:
         self._newest: Change | None = None
 
     def __bool__(self) -> bool:
-        """Tell whether there is anything in it."""
+        """Return whether the batch is non-empty."""
         return bool(self._lines)
 
     @property
     def is_full(self) -> bool:
-        """Tell whether no more should be added."""
+        """Whether the batch has reached its size limit."""
         return self._size >= batch_bytes_max
 
     @property
     def key_count(self) -> int:
-        """How many keys have changed; a range that was deleted counts as one."""
+        """The number of changed keys; a deleted range counts as one."""
         return len(self._keys)
 
     def add(self, update: "Update") -> None:
-        """Add what an update of a watch has."""
+        """Append the changes and markers of a watch update."""
         subjects: list[Subject]
         subjects = [*((change.key, change.range_end) for change in update.changes), update.kind]
         for text, subject in zip(
@@ -84,9 +84,9 @@ class ChangeBatch:
         return dropped_count
 
     def variables(self) -> dict[bytes, bytes]:
-        """Return what a command finds in its environment: the newest change, and how many keys.
+        """Return the command's environment variables: the latest change and the key count.
 
-        A key or a value that no variable can hold is only on standard input.
+        A key or value that is too long or contains a zero byte is passed only on standard input.
         """
         values: list[bytes | None] = [b"%d" % self.key_count]
         if (newest := self._newest) is not None:
@@ -99,7 +99,7 @@ class ChangeBatch:
         }
 
     def file(self) -> BinaryIO:
-        """Return all changes as lines of JSON in a file without a name, at its beginning."""
+        """Return an anonymous file with all changes as JSON lines, positioned at its start."""
         found = os.fdopen(os.memfd_create("regatta-changes"), "w+b")
         found.writelines(line.text for line in self._lines)
         found.seek(0)

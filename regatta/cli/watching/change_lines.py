@@ -1,4 +1,4 @@
-"""Changes as lines: of text for people and simple scripts, or of JSON with all there is."""
+"""Formats changes as text lines for people and simple scripts, or as JSON with all fields."""
 
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
@@ -13,16 +13,16 @@ PUT, DELETE, DELETE_RANGE = "put", "delete", "delete-range"
 
 
 def event_of(change: "Change") -> str:
-    """Return what a change is called."""
+    """Return the event name of a change."""
     if change.pair is not None:
         return PUT
     return DELETE if change.range_end is None else DELETE_RANGE
 
 
 def as_text(update: "Update", *, for_people: bool, keys_only: bool) -> Iterator[bytes]:
-    """Yield a line for each change: what it is, the key, and the value or where a range ends.
+    """Yield a line for each change: the event, the key, and the value or range end.
 
-    Backslashes are only escaped where somebody may have to undo it.
+    Output for scripts is always escaped, so that it can be decoded unambiguously.
     """
     shown: Callable[[bytes], str] = readable if for_people else escape
     for change in update.changes:
@@ -35,7 +35,7 @@ def as_text(update: "Update", *, for_people: bool, keys_only: bool) -> Iterator[
 
 
 def as_json(update: "Update", *, keys_only: bool) -> Iterator[bytes]:
-    """Yield an object for each change, and for what else a copy of the table has to know."""
+    """Yield a JSON line for each change, and for the markers needed to mirror the table."""
     for change in update.changes:
         facts: dict[str, object] = {"event": event_of(change), **field("key", change.key)}
         if change.range_end is not None:
@@ -47,16 +47,16 @@ def as_json(update: "Update", *, keys_only: bool) -> Iterator[bytes]:
         if change.expired:
             facts["expired"] = True
         facts["revision"] = change.revision
-        yield as_line(facts | place(change.position))
+        yield as_line(facts | position_field(change.position))
     if update.kind in ("state-begin", "state-end", "progress"):
-        yield as_line({"event": update.kind} | place(update.position))
+        yield as_line({"event": update.kind} | position_field(update.position))
 
 
-def place(position: "Position") -> dict[str, object]:
-    """Return where another watch can go on; nowhere as long as pairs of the state are missing."""
+def position_field(position: "Position") -> dict[str, object]:
+    """Return the position field for resuming; empty while the initial state is incomplete."""
     return {"position": str(position)} if position.revision else {}
 
 
 def as_line(facts: dict[str, object]) -> bytes:
-    """Return an object of JSON as a line."""
+    """Encode an object as a JSON line."""
     return to_json(facts).encode() + b"\n"

@@ -1,4 +1,4 @@
-"""Prints the changes of a watch as they come."""
+"""Prints the changes of a watch as they arrive."""
 
 import asyncio
 import os
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 async def print_all(updates: "AsyncIterator[Update]", form: str, *, keys_only: bool) -> None:
-    """Print updates until there are no more. Raises BrokenPipeError once nobody reads them."""
+    """Print updates until the watch ends. Raises BrokenPipeError if the reader closes the pipe."""
     before: Position | None = None
     with closed_pipe_noticed():
         async for update in updates:
@@ -31,9 +31,9 @@ async def print_all(updates: "AsyncIterator[Update]", form: str, *, keys_only: b
 
 @contextmanager
 def closed_pipe_noticed() -> Iterator[None]:
-    """Raise BrokenPipeError in this block when the reader of standard output has gone.
+    """Raise BrokenPipeError in this block as soon as the reader closes standard output.
 
-    Without that, the next change would show it, for which one may wait for long.
+    Otherwise only the next write would detect it, and the next change may be a long time away.
     """
     output = sys.stdout.fileno()
     if not stat.S_ISFIFO(os.fstat(output).st_mode):
@@ -49,7 +49,7 @@ def closed_pipe_noticed() -> Iterator[None]:
         if task is not None:
             task.cancel()
 
-    loop.add_reader(output, end)  # of a pipe that is written to, there is only its end to read
+    loop.add_reader(output, end)  # a pipe's write end polls as readable only once the reader closes
     try:
         yield
     except asyncio.CancelledError:

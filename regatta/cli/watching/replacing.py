@@ -1,4 +1,4 @@
-"""Turns the replacement of a state into deletes, for readers that only apply changes."""
+"""Emits deletes when a watch resends the full state, for readers that only apply changes."""
 
 from collections.abc import AsyncIterator
 
@@ -8,13 +8,13 @@ from regatta_client import Change, Position, Update
 async def with_deletes(
     updates: AsyncIterator[Update], key: bytes, range_end: bytes, *, is_resumed: bool
 ) -> AsyncIterator[Update]:
-    """Yield the updates of a watch, and a delete wherever a state replaces what the reader knows.
+    """Yield the updates of a watch, adding a delete when a new state replaces the reader's state.
 
     A range is deleted as a whole before its new state. A single key is deleted only if the new
-    state lacks it. The reader of a watch that *is_resumed* knows a state from the start.
+    state lacks it. If *is_resumed*, the reader already has a state when the watch starts.
     """
     is_known = is_resumed
-    is_stale = False  # the reader may have the single key, and the new state has not had it yet
+    is_stale = False  # the reader may hold the single key, which the new state has not yet included
     async for update in updates:
         if update.kind == "state-end" and is_stale:
             yield deleted(key, None, update.position.revision)
@@ -28,6 +28,6 @@ async def with_deletes(
 
 
 def deleted(key: bytes, range_end: bytes | None, revision: int) -> Update:
-    """Return a delete that is part of a state, so that no watch can resume after it."""
+    """Return a synthetic delete. It is part of a state, so it has no position to resume from."""
     nowhere = Position(0)
     return Update("state", nowhere, (Change(key, None, revision, None, range_end, nowhere),))

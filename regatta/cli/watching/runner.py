@@ -1,6 +1,6 @@
-"""Runs a command when something has changed: at once, never twice at a time, and until it succeeds.
+"""Runs a command on changes: immediately, never concurrently, and with retries until it succeeds.
 
-What changes while it runs is for the next run, all together.
+Changes that arrive during a run are batched for the next run.
 """
 
 import asyncio
@@ -23,19 +23,19 @@ if TYPE_CHECKING:
     from regatta_client import Update
 
 ENDING = (*control.TERMINATING, signal.SIGHUP)
-pause_s = 0.1  # between two runs, so that quick changes come together
-retry_s_min = 1.0  # after a failure; it doubles with each further one, unless new changes wait
+pause_s = 0.1  # between runs, so that rapid changes are batched
+retry_s_min = 1.0  # initial retry delay; doubles after each failure, unless new changes are pending
 retry_s_max = 30.0
-notice_s = 10.0  # until changes that wait for a command are mentioned; then after twice as long
+notice_s = 10.0  # delay before reporting that changes wait for the command; doubles each time
 
 
 class Runner:
-    """Runs a command for all that has changed since it last succeeded, on an event loop."""
+    """Runs a command, on an event loop, for all changes since its last success."""
 
     def __init__(
         self, command: Sequence[str], table: str, *, keys_only: bool, fails_fast: bool
     ) -> None:
-        """*table* is the name that the command finds. If it *fails_fast*, a failure is an error."""
+        """*table* is passed as REGATTA_TABLE. With *fails_fast*, a failure is not retried."""
         self._command = command
         variables = inherited_variables()
         inherited = {name: value for name, value in variables.items() if name not in VARIABLES}
@@ -43,31 +43,31 @@ class Runner:
         self._keys_only = keys_only
         self._fails_fast = fails_fast
         self._waiting = ChangeBatch(keys_only=keys_only)
-        self._is_due = asyncio.Event()  # the next run, or the end
-        self._is_taken = asyncio.Event()  # what was waiting
+        self._is_due = asyncio.Event()  # set when it is time to run again, or to finish
+        self._is_taken = asyncio.Event()  # set when a run has taken the pending changes
         self._is_finished = False
         self._tree: Supervised | None = None
 
     async def add(self, update: "Update") -> None:
-        """Have an update wait for the next run; return once there is room for more."""
+        """Queue an update for the next run; block while the queue is full."""
         if update.kind == "progress":
             return
         self._waiting.add(update)
         if update.kind in ("changes", "state-end") or self._waiting.is_full:
             self._is_taken.clear()
             self._is_due.set()
-        else:  # the command gets a state as a whole, if it fits
+        else:  # wait for the complete state, if it fits in one batch
             self._is_due.clear()
         if self._waiting.is_full:
             await self._is_taken.wait()
 
     def finish(self) -> None:
-        """Have run() return after one more run for all that was added, or has failed."""
+        """Make run() return after a final run for all pending or previously failed changes."""
         self._is_finished = True
         self._is_due.set()
 
     async def run(self) -> None:
-        """Run the command whenever something waits. Raises CommandError if it fails fast."""
+        """Run the command whenever changes are pending. Raises CommandError when failing fast."""
         while True:
             while not self._is_due.is_set():
                 await self._is_due.wait()
@@ -77,12 +77,12 @@ class Runner:
             await asyncio.sleep(pause_s)
 
     def stop(self, number: int, grace_s: float) -> None:
-        """Send a signal to the command's tree, if it runs, and SIGKILL after *grace_s*."""
+        """Send a signal to the command's tree if it is running, and SIGKILL after *grace_s*."""
         if self._tree is not None:
             self._tree.stop(number, grace_s)
 
     def _take(self) -> ChangeBatch:
-        """Return the changes that wait, and make room for more."""
+        """Take the pending changes, and start a new batch."""
         changes, self._waiting = self._waiting, ChangeBatch(keys_only=self._keys_only)
         self._is_taken.set()
         if not self._is_finished:
@@ -98,12 +98,12 @@ class Runner:
             if self._is_finished and not self._waiting:
                 print_notice(f"regatta: {problem}")
                 return
-            print_notice(f"regatta: {problem}; trying again within {retry_s:g} s")
+            print_notice(f"regatta: {problem}; retrying within {retry_s:g} s")
             if changes.is_full and (count := changes.compact()):
                 print_notice(
                     f"regatta: dropped {counted(count, 'superseded change')} to save memory"
                 )
-            # Newer changes stay behind a full batch, and the watch stops reading when they fill up.
+            # Newer changes wait in a second batch; the watch stops reading once that is full too.
             if changes.is_full and not self._is_finished:
                 await asyncio.sleep(retry_s)
             else:
@@ -113,35 +113,35 @@ class Runner:
             retry_s = min(2 * retry_s, retry_s_max)
 
     async def _back_off(self, retry_s: float) -> None:
-        """Wait before a retry. A new change may be the remedy, so it shortens the wait."""
+        """Wait before a retry. A new change may fix the failure, so it shortens the wait."""
         await asyncio.sleep(retry_s_min)
         with suppress(TimeoutError):
             async with asyncio.timeout(retry_s - retry_s_min):
                 await self._is_due.wait()
 
     async def _run(self, changes: ChangeBatch) -> str:
-        """Run the command once; return what has gone wrong, empty if nothing has."""
+        """Run the command once; return a description of its failure, or "" on success."""
         variables = {**self._variables, **changes.variables()}
         try:
             with changes.file() as file:
                 self._tree = Supervised(self._command, variables, stdin=file, has_own_group=True)
         except OSError as error:
-            return f"can't run {printable(self._command[0])}: {error.strerror}"
+            return f"cannot run {printable(self._command[0])}: {error.strerror}"
         running = asyncio.create_task(self._tree.wait())
         try:
             await self._wait_for(running)
         except asyncio.CancelledError:
-            self._tree.stop()  # which changes nothing if a signal has stopped it already
+            self._tree.stop()  # no effect if a signal has already stopped it
             await running
             raise
         finally:
             self._tree = None
         if (code := running.result().code) < 0:
-            return f"the command was ended by signal {-code} ({signal.strsignal(-code)})"
-        return f"the command has failed with exit code {code}" if code else ""
+            return f"the command was killed by signal {-code} ({signal.strsignal(-code)})"
+        return f"the command failed with exit code {code}" if code else ""
 
     async def _wait_for(self, running: "asyncio.Task[Result]") -> None:
-        """Wait until a command ends. If changes wait for that, say so from time to time."""
+        """Wait for the command to exit, periodically reporting any pending changes."""
         waited_s, next_s = 0.0, notice_s
         while True:
             await asyncio.wait([running], timeout=next_s)
@@ -151,17 +151,17 @@ class Runner:
             if count := self._waiting.key_count:
                 print_notice(
                     f"regatta: the command has been running for {waited_s:.0f} s, and "
-                    f"{counted(count, 'changed key')} must wait for its end"
+                    f"{counted(count, 'changed key')} must wait for it to finish"
                 )
 
 
 async def run_at(updates: "AsyncIterator[Update]", runner: Runner) -> int:
-    """Run a command at all updates of a watch. Returns the signal that has ended this.
+    """Run a command on all updates of a watch; return the signal that ended the watch, or 0.
 
     The signal goes to the command's tree first; a second one kills the tree.
 
-    Raises CommandError for a failure of the command, and RegattaError for one of the watch once
-    the command has run for all that came before.
+    Raises CommandError if the command fails. If the watch fails, raises its RegattaError after
+    the command has run for all earlier changes.
     """
     from regatta_client import RegattaError
 

@@ -1,7 +1,7 @@
-"""Keeps a connection busy with calls, to measure a server.
+"""Keeps a connection saturated with requests, to benchmark a server.
 
-It is a session of the Python client that begins the next call after each response without Python
-code, since a server takes only a few microseconds for a call.
+This is a session of the Python client that sends the next request after each response without
+running Python code, because a server needs only a few microseconds per request.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -17,12 +17,12 @@ from regatta_client.settings import answer_bytes_max
 cdef enum:
     DIGITS = 12                     # digits of the number in a key
     REASON_BYTES_MAX = 200
-    REASONS_MAX = 20                # error texts that are counted separately
+    REASONS_MAX = 20                # distinct error messages that are counted separately
 
 
 @cython.final
 cdef class Tally:
-    """The results of all calls. The stub describes its members."""
+    """The results of all requests. See the .pyi stub for its members."""
 
     cdef uint64_t[BUCKET_COUNT] buckets
     cdef readonly uint64_t answered
@@ -53,7 +53,7 @@ cdef class Tally:
 
 @cython.final
 cdef class Template:
-    """A kind of call. The stub describes it."""
+    """A request template. See the .pyi stub."""
 
     cdef double share_below
     cdef str path
@@ -63,7 +63,7 @@ cdef class Template:
     def __cinit__(self, double share_below, str path not None, bytes message not None,
                   size_t digits_at):
         if digits_at > <size_t>len(message) or len(message) - digits_at < DIGITS:
-            raise ValueError("a message needs room for its number")
+            raise ValueError("the message is too short to hold the key number")
         self.share_below, self.path = share_below, path
         self.message, self.digits_at = message, digits_at
 
@@ -79,7 +79,7 @@ cdef class Template:
 
 @cython.final
 cdef class BusyClient(Session):
-    """A connection with calls in flight. The stub describes its members."""
+    """A connection with requests in flight. See the .pyi stub for its members."""
 
     cdef list templates
     cdef Tally tally
@@ -93,7 +93,7 @@ cdef class BusyClient(Session):
         self.tally, self.clock_ns, self.templates = tally, clock_ns, list(templates)
         self.key_count, self.random_state = key_count, seed
         if key_count == 0 or not self.templates:
-            raise ValueError("there must be something to ask for")
+            raise ValueError("at least one key and one template are required")
 
     def start(self, uint32_t streams):
         self.now_ns = self.clock_ns()
@@ -111,7 +111,7 @@ cdef class BusyClient(Session):
             self.tally.add(self.now_ns - <int64_t>call.waiter)
         else:
             self.tally.fail(unquote(call.reason[:REASON_BYTES_MAX]) or f"status {call.code}")
-        # A server that cuts calls off accepts fewer at once.
+        # If the server resets a stream, it accepts fewer concurrent requests: do not replace it.
         return self.begin_next() if call.grpc_status >= 0 else 0
 
     cdef int begin_next(self) except -1:
