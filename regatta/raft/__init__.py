@@ -1,4 +1,8 @@
-"""The Raft core: the decisions of a replica, without clock, disk, socket or randomness."""
+"""The Raft core: a replica's protocol logic, without clock, disk, socket or randomness.
+
+The modules whose names start with an underscore are compiled. Their Cython source is in
+ext/regatta/raft; the .pyi stubs here document their interfaces.
+"""
 
 from regatta.raft._codec import (
     decode_conf_change,

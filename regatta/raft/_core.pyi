@@ -10,19 +10,19 @@ from regatta.raft.config import Config
 
 @disjoint_base
 class Core:
-    """One replica of one Raft group. ``ready`` returns its decisions.
+    """One replica of one Raft group. ``ready`` returns its output.
 
-    It has no clock, socket, file or source of randomness, and it never waits. Its driver calls
-    ``tick`` at a steady pace, ``step`` with each message that arrives, and ``ready`` after any
-    call, for as long as ``has_ready``; then it does what the Ready says, in the order described
-    there. Calls must not come from two threads at once.
+    It has no clock, socket, file or source of randomness, and it never blocks. Its driver calls
+    ``tick`` at a fixed interval and ``step`` for each incoming message. After any call, the driver
+    calls ``ready`` while ``has_ready`` is true, and processes each Ready in the order documented
+    there. The core is not thread-safe.
 
-    An invalid message of a peer raises StepError. But the driver must authenticate the peers:
-    before ``step``, it checks that *sender* is the peer that sent the message, or one whose
-    proposal, read or transfer that peer may forward, and never a storage thread.
+    An invalid message from a peer raises StepError, but the driver must authenticate peers. Before
+    ``step``, it checks that *sender* is the peer that sent the message, or a node whose proposal,
+    read or transfer that peer may forward, and never a storage thread.
 
-    *log* is called with a level of the logging module and a line of text; without it no line is
-    made. Raises ValueError if what *storage* has is contradictory.
+    *log* is called with a logging level and a line of text. Without it, no lines are formatted.
+    Raises ValueError if the contents of *storage* are inconsistent.
     """
 
     def __init__(
@@ -31,39 +31,39 @@ class Core:
     def tick(self, passed: int = 1, heard: int = 1) -> int:
         """Advance the clock by *passed* ticks; in *heard* of them the driver has read its input.
 
-        Only these count where silence means that another replica has failed. A leader sends one
-        heartbeat, however many ticks have passed.
+        Only *heard* counts towards timeouts that detect a failed peer. A leader sends at most one
+        heartbeat per call, however many ticks have passed.
         """
     def campaign(self) -> None:
-        """Start an election now, if this replica may win one and does not lead yet.
+        """Start an election now, if this replica is eligible and is not already the leader.
 
-        With lease reads it must not be called while a leader is known, whose lease relies on that.
+        With lease reads, do not call this while a leader is known: it would break the lease.
         """
     def propose(self, data: bytes) -> None:
         """Propose one entry, which may be lost until it is committed.
 
-        Raises ProposalDropped if there is no leader to take it, or no room.
+        Raises ProposalDropped if there is no leader or too many proposals are pending.
         """
     def propose_batch(self, datas: list[bytes]) -> int:
         """Propose one entry for each of *datas*, with one append and one broadcast for all.
 
-        Raises ProposalDropped as propose does, then for all of them.
+        Raises ProposalDropped like ``propose``, in which case the whole batch is dropped.
         """
     def propose_conf_change(self, change: ConfChange) -> None:
-        """Propose a change of the membership.
+        """Propose a membership change.
 
-        If the leader can't accept it now, it appends an empty entry instead. Raises ProposalDropped
-        as propose does.
+        If the leader cannot accept it now, it appends an empty entry instead. Raises
+        ProposalDropped like ``propose``.
         """
     def apply_conf_change(self, change: ConfChange) -> ConfState:
         """Apply *change* and return the new membership, to be stored with the applied state.
 
-        To be called for every committed entry with a change, while it is applied. Raises
-        MembershipError, with nothing changed, if the change is impossible. That happens on every
-        replica alike, so the entry counts as applied.
+        Call this when applying each committed membership change. Raises MembershipError, and
+        changes nothing, if the change is invalid. Every replica gets the same error, so the entry
+        counts as applied.
         """
     def step(self, message: Message) -> int:
-        """Handle a message of a peer, or a response of a storage thread.
+        """Handle a message from a peer, or a response from a storage thread.
 
         The core owns the message from now on. Raises StepError for an invalid message, and
         ProposalDropped for a forwarded proposal that is not accepted. After either, the driver
@@ -77,88 +77,88 @@ class Core:
         Raises RuntimeError if the last Ready was not followed by advance().
         """
     def advance(self) -> int:
-        """In synchronous mode, note that the last Ready was carried out.
+        """In synchronous mode, signal that the last Ready has been processed.
 
         Raises RuntimeError with asynchronous storage writes.
         """
     def read_index(self, context: bytes) -> None:
         """Request the index for a linearizable read; see Ready.read_states.
 
-        There may be no answer: when the leader changes, a message is lost, or no leader is known.
-        Then call it again, with another *context*.
+        No response arrives if the leader changes, a message is lost, or no leader is known. In that
+        case, retry with another *context*.
         """
     def transfer_leader(self, node: int) -> None:
         """Ask the leader to transfer its leadership to *node*.
 
-        It accepts no proposals until that is done, or for an election timeout.
+        The leader accepts no proposals until the transfer ends, for at most an election timeout.
         """
     def forget_leader(self) -> None:
         """As a follower, forget the leader, so that this replica can vote for another node.
 
-        For a driver that knows that the leader has failed. No effect with lease reads.
+        Use this when the driver knows that the leader has failed. No effect with lease reads.
         """
     def report_unreachable(self, node: int) -> None:
         """Tell a leader that messages to *node* are probably lost, so that it sends less."""
     def report_snapshot(self, node: int, ok: bool) -> None:
         """Tell a leader whether the snapshot for *node* was sent.
 
-        Unless *node* itself answers, nothing else is sent to it before that.
+        Until then, the leader sends *node* no more entries, unless *node* responds.
         """
     def status(self) -> Status:
         """Return the state of the replica."""
     @property
     def node(self) -> int:
-        """Return its own id."""
+        """This replica's node id."""
     @property
     def term(self) -> int:
-        """Return the newest term it knows of."""
+        """The current term."""
     @property
     def vote(self) -> int:
-        """Return whom it voted for in this term, 0 for nobody."""
+        """The node that this replica voted for in this term, or 0."""
     @property
     def role(self) -> Role:
-        """Return its role."""
+        """This replica's role."""
     @property
     def leads(self) -> bool:
-        """Say whether it is the leader of its term."""
+        """Whether this replica is the leader."""
     @property
     def leader(self) -> int:
-        """Return the leader's id, 0 if none is known."""
+        """The leader's id, or 0 if it is unknown."""
     @property
     def committed(self) -> int:
-        """Return the commit index."""
+        """The commit index."""
     @property
     def applied(self) -> int:
-        """Return the index up to which everything was applied."""
+        """The index up to which all entries are applied."""
     @property
     def applying(self) -> int:
-        """Return the index up to which committed entries were handed out."""
+        """The index up to which committed entries have been handed out."""
     @property
     def first_index(self) -> int:
-        """Return the first index that is not compacted."""
+        """The first index that is not compacted."""
     @property
     def last_index(self) -> int:
-        """Return the last index, stable or not."""
+        """The last index, stable or not."""
     @property
     def configuration(self) -> Configuration:
-        """Return the membership as of what was applied."""
+        """The membership as of the applied index."""
     @property
     def conf_state(self) -> ConfState:
-        """Return the membership in the form that is stored."""
+        """The membership in its stored form."""
     @property
     def campaigns(self) -> tuple[int, int]:
-        """Return how many elections it began, and how many it had to postpone."""
+        """The numbers of elections that this replica has started and has had to postpone."""
     @property
     def is_confirming(self) -> bool:
-        """Whether it leads, and waits for a quorum to confirm that for linearizable reads."""
+        """Whether this leader is waiting for a quorum to confirm linearizable reads."""
     @property
     def lead_transferee(self) -> int:
-        """Return the target of a leadership transfer, 0 for none."""
+        """The target of a leadership transfer, or 0."""
     @property
     def election_timeout(self) -> int:
-        """The ticks without a leader after which it campaigns; drawn anew at a change of role."""
+        """Ticks without a leader before campaigning; randomized at each change of role."""
     @election_timeout.setter
     def election_timeout(self, ticks: int) -> None: ...
     @property
     def election_elapsed(self) -> int:
-        """Return the ticks since the leader's last message, or its own last quorum check."""
+        """Ticks since the leader's last message or, on a leader, since the last quorum check."""

@@ -5,25 +5,25 @@ from regatta.raft._message import ChangeKind
 from regatta.raft._progress import Progress
 
 class MembershipError(ValueError):
-    """The change is not possible in the present configuration."""
+    """The change is invalid in the current configuration."""
 
 @final
 class Configuration:
     """The voters and learners of a group, as sorted ids. str() returns the form for log lines.
 
-    No id is both voter and learner. While two halves of voters exist, the configuration is joint
-    and every decision needs a majority of either.
+    No id is both voter and learner. A configuration with two halves of voters is joint, and every
+    decision then needs a majority of each half.
     """
 
     voters: tuple[int, ...]
-    """The incoming half, which is all there is unless the configuration is joint."""
+    """The incoming half, which is the only half unless the configuration is joint."""
     voters_outgoing: tuple[int, ...]
     """The other half, empty unless the configuration is joint."""
     learners: tuple[int, ...]
     learners_next: tuple[int, ...]
     """Outgoing voters that become learners when the joint configuration is left."""
     auto_leave: bool
-    """Whether the leader leaves the joint configuration by itself."""
+    """Whether the leader leaves the joint configuration automatically."""
 
     def __new__(
         cls,
@@ -44,18 +44,18 @@ class Membership:
     """A configuration and the progress of all its members.
 
     Each change returns a new membership, which shares the progress of unchanged members. Changes
-    are pairs of a kind and an id, carried out in order; id 0 and UPDATE_NODE change nothing. New
-    members are sent entries from *last_index* on, from 1 if that is 0. All methods raise
-    MembershipError for an impossible change.
+    are (kind, id) pairs, applied in order; id 0 and UPDATE_NODE have no effect. Replication to new
+    members starts at *last_index*, or at 1 if that is 0. All methods raise
+    MembershipError for an invalid change.
     """
 
     configuration: Configuration
 
     def __new__(cls, window_count_max: int = 0x7FFFFFFF, window_bytes_max: int = 0) -> Self:
-        """Begin without members; the bounds are those of each member's window."""
+        """Create an empty membership. The limits apply to each member's window."""
     @property
     def progress(self) -> Mapping[int, Progress]:
-        """The progress of each member by id, ids rising."""
+        """Each member's progress by id, in ascending order."""
     def simple(self, changes: Iterable[tuple[ChangeKind, int]], last_index: int) -> Membership:
         """Change at most one voter, without a joint configuration."""
     def enter_joint(
@@ -64,6 +64,6 @@ class Membership:
         last_index: int,
         auto_leave: bool = False,
     ) -> Membership:
-        """Make the voters the outgoing half and change the incoming one, by any number."""
+        """Make the current voters the outgoing half, and apply any changes to the incoming half."""
     def leave_joint(self) -> Membership:
         """Drop the outgoing half."""

@@ -50,17 +50,17 @@ class Role(IntEnum):
     PRE_CANDIDATE = 3
 
 class ProgressState(IntEnum):
-    """How a leader sends to a peer."""
+    """The mode in which a leader replicates to a peer."""
 
     PROBE = 0
     REPLICATE = 1
     SNAPSHOT = 2
 
 class Transition(IntEnum):
-    """How a change of the membership is carried out.
+    """How a membership change is carried out.
 
-    AUTO goes through a joint configuration if more than one operation asks for it. IMPLICIT and
-    EXPLICIT always do; after EXPLICIT it is left only when that is proposed.
+    AUTO uses a joint configuration if the change has more than one operation. IMPLICIT and EXPLICIT
+    always use one. After EXPLICIT, the joint configuration is left only by a separate proposal.
     """
 
     AUTO = 0
@@ -68,7 +68,7 @@ class Transition(IntEnum):
     JOINT_EXPLICIT = 2
 
 class ChangeKind(IntEnum):
-    """The change of one member."""
+    """The kind of change made to one member."""
 
     ADD_NODE = 0
     REMOVE_NODE = 1
@@ -76,11 +76,11 @@ class ChangeKind(IntEnum):
     ADD_LEARNER_NODE = 3
 
 class MalformedMessage(ValueError):
-    """Bytes that can't be decoded."""
+    """The bytes cannot be decoded."""
 
 @final
 class Entry:
-    """One entry of the log. Equal by value, and never changed."""
+    """An immutable log entry, compared by value."""
 
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
@@ -95,12 +95,12 @@ class Entry:
     def data(self) -> bytes: ...
     @property
     def size(self) -> int:
-        """Return the number of bytes of its encoding."""
+        """The encoded size in bytes."""
     def __eq__(self, value: object, /) -> bool: ...
 
 @final
 class HardState:
-    """The state that must survive a crash, besides the log. False if all of it is zero."""
+    """The state other than the log that must survive a crash. False if all fields are zero."""
 
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
@@ -109,7 +109,7 @@ class HardState:
     def term(self) -> int: ...
     @property
     def vote(self) -> int:
-        """Return whom it voted for in *term*, 0 for nobody."""
+        """The node that the replica voted for in *term*, or 0."""
     @property
     def commit(self) -> int: ...
     def __eq__(self, value: object, /) -> bool: ...
@@ -133,20 +133,20 @@ class ConfState:
     def voters(self) -> tuple[int, ...]: ...
     @property
     def voters_outgoing(self) -> tuple[int, ...]:
-        """Return the other half of a joint membership, empty for a simple one."""
+        """The outgoing half of a joint membership; empty for a simple one."""
     @property
     def learners(self) -> tuple[int, ...]: ...
     @property
     def learners_next(self) -> tuple[int, ...]:
-        """Return the voters of the outgoing half that become learners when it is left."""
+        """The outgoing voters that become learners when the joint membership is left."""
     @property
     def auto_leave(self) -> bool:
-        """Say whether the leader leaves the joint membership by itself."""
+        """Whether the leader leaves the joint membership automatically."""
     def __eq__(self, value: object, /) -> bool: ...
 
 @final
 class Snapshot:
-    """The applied state up to an index, and the membership there. *data* is the machine's own."""
+    """The applied state and membership as of an index. *data* is opaque to the core."""
 
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
@@ -169,10 +169,10 @@ class Snapshot:
 
 @final
 class ConfChange:
-    """A proposed change of the membership: operations in order, and how to carry them out.
+    """A proposed membership change: an ordered list of operations, and a transition.
 
-    Without operations (and with transition AUTO) it leaves a joint membership. *v1* is the older
-    form with exactly one operation; anything else raises ValueError then.
+    A change with no operations and transition AUTO leaves a joint membership. *v1* selects the
+    older form, which has exactly one operation and no transition; anything else raises ValueError.
     """
 
     __hash__: ClassVar[None]  # type: ignore[assignment]
@@ -198,8 +198,8 @@ class ConfChange:
 class Message:
     """A message between replicas, or between a replica and its storage threads.
 
-    The meaning of a field depends on the type; zero or empty stands for absent. Messages are
-    compared by value. One that was passed on must not be changed: its lists are shared.
+    The meaning of a field depends on the type; zero or empty means absent. Messages are compared by
+    value. Do not modify a message after handing it over, because its lists are shared.
     """
 
     __hash__: ClassVar[None]  # type: ignore[assignment]

@@ -8,16 +8,16 @@ class Window:
 
     count_max: int
     bytes_max: int
-    """0 means no bound."""
+    """0 means no limit."""
     count: int
     size_bytes: int
-    """Of the entries of all of them, encoded."""
+    """The encoded size of all entries in flight."""
 
     def __new__(cls, count_max: int, bytes_max: int = 0) -> Self:
-        """Open a window for *count_max* messages, and for *bytes_max* bytes if that is not 0."""
+        """Create a window of *count_max* messages and, unless it is 0, *bytes_max* bytes."""
     @property
     def full(self) -> bool:
-        """Whether the next message has to wait. One message may pass the bound in bytes."""
+        """Whether the next message has to wait. One message may exceed the byte limit."""
 
 @final
 class Progress:
@@ -32,19 +32,19 @@ class Progress:
     next: int
     """The index of the first entry that the next append carries."""
     flow_paused: bool
-    """Whether the next append waits for an answer or for room in the window."""
+    """Whether the next append waits for a response or for space in the window."""
     pending_snapshot: int
-    """The index of the snapshot that is on its way, 0 for none."""
+    """The index of the snapshot in flight, or 0."""
     sent_commit: int
     """The highest commit index that the member was sent."""
     recently_active: bool
-    """Whether it has answered since the leader's last quorum check."""
+    """Whether the member has responded since the leader's last quorum check."""
     is_learner: bool
     window: Window
 
     @property
     def state(self) -> ProgressState:
-        """How the leader sends to this member."""
+        """The mode in which the leader replicates to this member."""
     @property
     def paused(self) -> bool:
         """Whether no append may be sent now."""

@@ -11,7 +11,7 @@ class VoteResult(IntEnum):
 def committed_index(
     incoming: Collection[int], outgoing: Collection[int], acknowledged: Mapping[int, int]
 ) -> int:
-    """Return the highest index that a majority of either half has acknowledged.
+    """Return the highest index that a majority of each half has acknowledged.
 
     *incoming* and *outgoing* are voters' ids; a half without voters never blocks, and without any
     voter the result is 2**64 - 1. Voters that are not in *acknowledged* have acknowledged nothing.
@@ -20,7 +20,7 @@ def committed_index(
 def vote_result(
     incoming: Collection[int], outgoing: Collection[int], votes: Mapping[int, bool]
 ) -> VoteResult:
-    """Return the result of *votes*, True for a granted one; missing voters are yet to answer.
+    """Return the result of *votes* (True means granted). Missing voters have not responded yet.
 
-    Both halves must be won, and one that is lost loses; a half without voters is won.
+    The vote is won if both halves are won, and lost if either is lost. An empty half counts as won.
     """

@@ -6,14 +6,14 @@ from regatta.raft._message import Entry, HardState, Message, Role, Snapshot
 from regatta.raft._progress import Progress
 
 class SoftState(NamedTuple):
-    """What need not survive a crash: the leader's id, 0 if unknown, and the replica's role."""
+    """Volatile state: the leader's id (0 if unknown) and the replica's role."""
 
     leader: int
     role: Role
 
 @dataclass(frozen=True, slots=True)
 class ReadState:
-    """A read that may be served once *index* is applied. *context* is that of the request."""
+    """A read that may be served once *index* is applied. *context* comes from the request."""
 
     index: int
     context: bytes
@@ -22,46 +22,52 @@ class ReadState:
 class Ready:
     """The work that the driver must do now.
 
-    Synchronous mode, in this order: store *snapshot*, *entries* and *hard_state*, and sync them if
-    *must_sync*; send *messages*; apply *committed_entries*; call ``advance``. No message may be
-    sent before what is stored is durable: some of them are votes and acknowledgements.
+    In synchronous mode, the driver must, in this order:
 
-    Asynchronous mode: carry out *messages* alone, which contain all work. Those to peers may be
-    sent at once, but for MsgVote: it waits until the term and vote that this Ready asks to store
-    are synced. One to APPEND_THREAD asks to store its snapshot and entries, and its term, vote and
-    commit unless all are zero; only when that is synced may its *responses* be delivered, to peers
-    by the network and to this node by ``step``. One to APPLY_THREAD asks to apply its entries, and
-    then to step its responses. The work of each thread is done in the order in which it was asked
-    for, and what it asks for next need not wait for it.
+    1. Store *snapshot*, *entries* and *hard_state*, and sync them if *must_sync* is set.
+    2. Send *messages*. They include votes and acknowledgements, so step 1 must be durable first.
+    3. Apply *committed_entries*.
+    4. Call ``advance``.
+
+    In asynchronous mode, *messages* contains all the work:
+
+    - A message to a peer may be sent at once, except for MsgVote, which must wait until this
+      Ready's term and vote are synced.
+    - A message to APPEND_THREAD requests storing its snapshot and entries, and its term, vote and
+      commit unless all are zero. Once they are synced, deliver its *responses*: to peers over the
+      network, and to this node with ``step``.
+    - A message to APPLY_THREAD requests applying its entries. Step its responses afterwards.
+
+    Each thread must do its work in order. The next Ready need not wait for that work to finish.
     """
 
     @property
     def soft_state(self) -> SoftState | None:
-        """Return leader and role, None if they have not changed."""
+        """The leader and role; None if unchanged."""
     @property
     def hard_state(self) -> HardState | None:
-        """Return the state to store before *messages* are sent; None if unchanged."""
+        """The state to store before *messages* are sent; None if unchanged."""
     @property
     def entries(self) -> list[Entry]:
-        """Return the entries to store; they replace all from their first index on."""
+        """The entries to store. They replace all stored entries from their first index on."""
     @property
     def snapshot(self) -> Snapshot | None:
-        """Return the snapshot that replaces the whole log and the applied state."""
+        """The snapshot that replaces the whole log and the applied state."""
     @property
     def committed_entries(self) -> list[Entry]:
-        """Return the entries to apply, after *entries* are stored."""
+        """The entries to apply after *entries* are stored."""
     @property
     def read_states(self) -> list[ReadState]:
-        """Return the reads that were confirmed: each may be served once its index is applied."""
+        """The confirmed reads. Each may be served once its index is applied."""
     @property
     def messages(self) -> list[Message]: ...
     @property
     def must_sync(self) -> bool:
-        """Return whether entries, term or vote changed; a commit alone may be lost in a crash."""
+        """Whether entries, term or vote changed. A new commit index alone needs no sync."""
 
 @dataclass
 class Status:
-    """The state of a replica. *progress* is empty unless it leads, and changes with it."""
+    """A replica's state. *progress* is a live view, and is empty unless the replica leads."""
 
     node: int
     hard_state: HardState

@@ -7,7 +7,7 @@ from regatta.raft._message import ConfState, Entry, HardState, Message, Snapshot
 from regatta.raft._storage import Storage
 
 class DamagedLog(Exception):
-    """The stored log is inconsistent; the text begins with a verb."""
+    """The stored log is inconsistent. The message follows the words `the log of group N`."""
 
 class DamagedEntry(StartError):
     """A stored entry is damaged."""
@@ -16,52 +16,51 @@ class DamagedEntry(StartError):
 class Backing:
     """The storage of a StableLog: a disk, real or simulated. Subclasses implement it.
 
-    Writes return at once and become durable later, in the order in which they were asked for and
-    never in another: if one is durable, so are all before it. Each is there whole or not at all
-    after a crash, but of an append also the first few entries may be. The driver has to find out
-    from the backing what is durable.
+    Writes return at once and become durable later, strictly in order: if a write is durable, so are
+    all earlier ones. Each write is atomic across a crash, except that a prefix of an append may
+    survive. The driver must ask the backing which writes are durable.
     """
 
     def load(self) -> tuple[HardState, int, int, int]:
-        """Return the hard state, index and term of the compacted entry, and the last index.
+        """Return the hard state, the compacted entry's index and term, and the last index.
 
-        Called once, before anything is written. All are 0 for an empty log; the last index is the
-        compacted one if no entry follows it.
+        Called once, before any write. All are 0 for a new log. The last index is the compacted
+        index if no entry follows it.
         """
     def read(self, low: int, high: int, bytes_max: int) -> list[Entry]:
         """Return durable entries in [low, high), oldest first, as Storage.entries does.
 
-        Raises DamagedEntry for one that is damaged, and DamagedLog, or an error of its own, for one
-        that is missing.
+        Raises DamagedEntry for a damaged entry, and DamagedLog or a subclass-specific error for a
+        missing entry.
         """
     def readable(self) -> int:
-        """Return the last index that `read` can return; by default that of all durable entries.
+        """Return the last index that `read` can return. By default it can read all durable entries.
 
-        The StableLog keeps the others in memory.
+        The StableLog keeps later entries in memory.
         """
     def set_hard_state(self, state: HardState) -> None:
-        """Write a hard state in place of the one there."""
+        """Replace the stored hard state."""
     def truncate(self, first: int) -> None:
         """Remove every entry from index *first* on."""
     def append(self, entries: list[Entry]) -> None:
         """Append entries after the last one."""
     def compact(self, index: int, term: int) -> None:
-        """Remove the entries up to *index*, whose term is *term*; nothing if they are gone."""
+        """Remove the entries up to *index*, whose term is *term*, unless already removed."""
     def reset(self, index: int, term: int) -> None:
         """Remove every entry, and continue after a snapshot of this index and term."""
     def remove(self) -> None:
-        """Remove everything: the group is gone."""
+        """Remove everything, because the group was deleted."""
 
 def encoded_size(entries: list[Entry]) -> int:
     """Return the sum of the entries' encoded sizes, in bytes."""
 
 @disjoint_base
 class StableLog(Storage):
-    """The durable log of one replica: a core's storage over a backing.
+    """A replica's durable log: implements the core's Storage on top of a Backing.
 
-    It reads as what is durable: `write` asks the backing for what a MsgStorageAppend wants, and
-    `written` makes it visible once it is durable. Call both for every such message, in the order
-    in which the core made them, and `written` before its responses are stepped.
+    Reads see only durable entries. `write` queues a MsgStorageAppend in the backing, and `written`
+    makes it visible once it is durable. Call both for every such message, in the order that the
+    core produced them, and call `written` before stepping the message's responses.
     """
 
     def __init__(
@@ -74,18 +73,18 @@ class StableLog(Storage):
         recent_bytes_max: int = 262_144,
         take_snapshot: Callable[[], Snapshot] | None = None,
     ) -> None:
-        """Recover what *backing* holds.
+        """Recover the log from *backing*.
 
-        *applied* and *applied_term* name the last entry that the state machine has durably
-        applied, *conf_state* the membership after it. *recent_bytes_max* bounds the newest
-        entries that stay in memory, by their encoded size in bytes; the last write stays beside
-        them until the next one or `trim`. *take_snapshot* returns the state machine's newest
-        snapshot for peers that are far behind.
+        *applied* and *applied_term* identify the last entry that the state machine has durably
+        applied, and *conf_state* is the membership after it. *recent_bytes_max* limits the encoded
+        size of the newest entries cached in memory; the last write is cached in addition, until the
+        next write or `trim`. *take_snapshot* returns the state machine's newest snapshot for peers
+        that are far behind.
 
-        Every entry that is not applied yet is read and checked. Raises DamagedLog if one is
-        missing, out of place or of a falling term; if the log ends before what is applied or
-        committed or begins after it, or has another entry there; or if it has later terms than the
-        hard state.
+        Every unapplied entry is read and checked. Raises DamagedLog if an entry is missing, is out
+        of place or has a decreasing term; if the log ends before the applied or commit index,
+        starts after the applied index, or has a different entry there; or if it has later terms
+        than the hard state.
         """
     @property
     def backing(self) -> Backing: ...
@@ -97,12 +96,12 @@ class StableLog(Storage):
     def last_term(self) -> int: ...
     @property
     def hard_state(self) -> HardState:
-        """The core's newest, of which term and vote are durable when the message is."""
+        """The core's latest hard state. Its term and vote are durable once its message is."""
     @property
     def recent_bytes(self) -> int: ...
     @property
     def recent_index(self) -> int:
-        """The first index whose entry is in memory, with all after it."""
+        """The first index from which all entries are cached in memory."""
     recent_bytes_max: int
     def write(self, message: Message) -> bool:
         """Queue the writes of a MsgStorageAppend. Returns whether it needs a sync.
@@ -112,13 +111,13 @@ class StableLog(Storage):
         ValueError if entries leave a gap.
         """
     def written(self, message: Message) -> None:
-        """Note that the writes of a message are durable."""
+        """Record that a message's writes are durable."""
     def compact(self, index: int) -> int:
         """Remove old entries up to *index*, but at most the oldest 5,000.
 
-        Returns the index of the last entry that is gone now; call again for the rest. The state
-        machine must have durably applied all up to *index* before. Raises EntryUnavailable beyond
-        the last entry.
+        Return the index of the last removed entry; call again for the rest. The state machine must
+        already have durably applied all entries up to *index*. Raises EntryUnavailable if *index*
+        is beyond the last entry.
         """
     def trim(self) -> None:
-        """Drop old entries from memory until the others are within the bound."""
+        """Evict the oldest cached entries until the cache is within its limit."""

@@ -3,7 +3,7 @@ from typing_extensions import disjoint_base
 from regatta.raft._message import ConfState, Entry, HardState, Snapshot
 
 class Compacted(Exception):
-    """The requested index was compacted; only a snapshot has its effects."""
+    """The requested index was compacted, and is available only as part of a snapshot."""
 
     def __init__(self) -> None: ...
 
@@ -13,17 +13,17 @@ class EntryUnavailable(Exception):
     def __init__(self) -> None: ...
 
 class SnapshotTemporarilyUnavailable(Exception):
-    """There is no snapshot yet; ask again later."""
+    """No snapshot is available yet; retry later."""
 
     def __init__(self) -> None: ...
 
 @disjoint_base
 class Storage:
-    """The stable part of one replica's log, as its core reads it. Subclasses implement it.
+    """The stable part of a replica's log, as its core reads it. Subclasses implement it.
 
-    The log begins after a *compacted* entry, of which only index and term are known (0 and 0 at
-    first). The core never writes here: ``Core.ready`` returns its writes. It reads only what was
-    acknowledged as stable, within its own calls, so these methods must not wait.
+    The log starts after a *compacted* entry, of which only the index and term are known (initially
+    both 0). The core never writes here: ``Core.ready`` returns its writes. It reads only entries
+    that were acknowledged as stable. It reads them synchronously, so these methods must not block.
     """
 
     def initial_state(self) -> tuple[HardState, ConfState]:
@@ -32,23 +32,23 @@ class Storage:
         Called once, when the core is created.
         """
     def first_index(self) -> int:
-        """Return the index after the compacted entry, whether there is such an entry or not."""
+        """Return the index after the compacted entry, even if no entry has that index yet."""
     def last_index(self) -> int:
-        """Return the index of the last entry; of the compacted one if nothing follows it."""
+        """Return the index of the last entry, or of the compacted entry if the log is empty."""
     def term(self, index: int) -> int:
-        """Return the term of the entry at *index*; the compacted one's is known, too.
+        """Return the term of the entry at *index*, which may be the compacted entry.
 
-        Raises Compacted below that one, EntryUnavailable beyond the last.
+        Raises Compacted for an earlier index, and EntryUnavailable for one beyond the last entry.
         """
     def entries(self, low: int, high: int, bytes_max: int) -> list[Entry]:
         """Return the entries with indexes in [low, high), oldest first.
 
-        Stops before the encoded sizes sum up to more than *bytes_max*, yet returns at least one.
-        The list is the caller's.
-        Raises Compacted if *low* was compacted away, EntryUnavailable if nothing is stored.
+        The total encoded size is at most *bytes_max*, but at least one entry is returned. The
+        caller owns the list. Raises Compacted if *low* was compacted, and EntryUnavailable if
+        nothing is stored.
         """
     def snapshot(self) -> Snapshot:
-        """Return a snapshot of the applied state, its index not below the compacted entry's.
+        """Return a snapshot of the applied state, at or after the compacted entry.
 
         Raises SnapshotTemporarilyUnavailable if there is none at the moment.
         """

@@ -10,53 +10,53 @@ UNLIMITED = 2**64 - 1
 
 @dataclass
 class Config:
-    """The settings of a replica, which never change.
+    """The settings of a replica, fixed for its lifetime.
 
     Raises ValueError for settings that contradict each other.
     """
 
-    # The node's id, the same after each restart.
+    # The node's id, which must not change across restarts.
     node: int
-    # How long a follower waits for a leader at least, before it stands for election.
+    # The minimum time that a follower waits for a leader before it campaigns.
     election_ticks: int
-    # How long a leader waits between two heartbeats.
+    # The interval between a leader's heartbeats.
     heartbeat_ticks: int
-    # Returns an election timeout between two bounds, both inclusive: the one source of chance.
+    # Returns an election timeout between two inclusive bounds. The only source of randomness.
     draw_timeout: Callable[[int, int], int]
-    # The last entry that the state machine has durably applied; later ones are handed out again.
+    # The last entry that the state machine has durably applied. Later entries are delivered again.
     applied: int = 0
-    # Work for the log and the state machine leaves as messages, and the core doesn't wait for it.
+    # Log writes and applies are sent as messages, and the core does not wait for them.
     async_storage_writes: bool = False
-    # Bytes of the entries in one append message, at most. One entry always fits.
+    # Maximum bytes of entries per append message. A single entry always fits.
     message_bytes_max: int = UNLIMITED
-    # Bytes of the entries that are being applied, at most; None for message_bytes_max.
+    # Maximum bytes of entries being applied at once; None means message_bytes_max.
     committed_bytes_max: int | None = None
-    # Bytes of a leader's proposals that are not applied yet, at most; 0 for no bound.
+    # Maximum bytes of a leader's unapplied proposals; 0 for no limit.
     uncommitted_bytes_max: int = 0
-    # Append messages in flight to one peer, at most.
+    # Maximum number of append messages in flight to one peer.
     inflight_messages_max: int = 2**31 - 1
-    # Bytes of the entries in flight to one peer, at most; 0 for no bound.
+    # Maximum bytes of entries in flight to one peer; 0 for no limit.
     inflight_bytes_max: int = 0
-    # A leader without a quorum steps down, and a follower with a leader refuses votes.
+    # A leader without a quorum steps down, and a follower with a leader rejects vote requests.
     check_quorum: bool = False
-    # A candidate asks whether it could win before it raises the term, and so disturbs no leader.
+    # A candidate checks that it could win before it raises its term, to avoid disrupting a leader.
     pre_vote: bool = False
-    # A leader answers reads without asking the others, as long as no clock runs twice as fast as
-    # another. All members need check_quorum, and none forgets its leader.
+    # A leader serves reads without contacting a quorum. Safe if no clock runs twice as fast as
+    # another. Requires check_quorum on all members, and disables forget_leader.
     lease_reads: bool = False
-    # A follower sends proposals on to the leader; else it drops them.
+    # A follower forwards proposals to the leader instead of dropping them.
     forwards_proposals: bool = True
-    # A leader refuses changes of the members that don't fit to the present ones.
+    # A leader rejects membership changes that are invalid in the current configuration.
     validates_conf_changes: bool = True
-    # A leader that is no voter any more becomes a follower.
+    # A leader that is no longer a voter becomes a follower.
     steps_down_on_removal: bool = False
 
     def __post_init__(self) -> None:
         """Check the settings."""
         if not NO_NODE < self.node < APPLY_THREAD:
-            raise ValueError(f"{self.node} can't be a node's id")
+            raise ValueError(f"invalid node id {self.node}")
         if not 0 < self.heartbeat_ticks < self.election_ticks:
-            raise ValueError("election_ticks must be more than heartbeat_ticks, and these positive")
+            raise ValueError("heartbeat_ticks must be positive and less than election_ticks")
         if self.inflight_messages_max < 1:
             raise ValueError("inflight_messages_max must be positive")
         if self.lease_reads and not self.check_quorum:

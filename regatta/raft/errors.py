@@ -11,5 +11,5 @@ class ProposalDropped(Exception):
 class StepError(Exception):
     """The message is invalid: no correct member of this group sends it.
 
-    It was ignored, except for a higher term in it.
+    The message was ignored, except that a higher term in it is still adopted.
     """

@@ -110,7 +110,7 @@ def decode_conf_change(int kind, bytes data not None):
         return one_change_decode(slice_of(data))
     if kind == ENTRY_CONF_CHANGE_V2:
         return changes_decode(slice_of(data))
-    raise ValueError(f"entries of kind {kind} hold no change of the membership")
+    raise ValueError(f"an entry of kind {kind} is not a membership change")
 
 
 # Sizes and limits.
@@ -126,7 +126,7 @@ cdef size_t message_size(Message message) except? 0:
         size += message_field_size(snapshot_size(message.snapshot))
     check_count(len(message.responses), RESPONSES_MAX, "responses")
     for response in message.responses:
-        check_count(len(response.responses), 0, "responses of a response")
+        check_count(len(response.responses), 0, "nested responses")
         size += message_field_size(message_size(response))
     return size
 
@@ -157,7 +157,7 @@ cdef size_t members_size(tuple members) except? 0:
     check_count(len(members), MEMBERS_MAX, "members")
     for node in members:
         if node == 0:
-            raise ValueError("0 is nobody's id")
+            raise ValueError("0 is not a valid node id")
         size += varint_size(node)
     return size
 
@@ -265,7 +265,7 @@ cdef inline uint8_t *start(bytes made) noexcept:
     return <uint8_t *>PyBytes_AS_STRING(made)
 
 
-# Decoding. A field with another wire type than expected is skipped, as an unknown one is.
+# Decoding. A field with an unexpected wire type is skipped, like an unknown field.
 
 cdef Message message_decode(Slice encoded):
     return message_decode_at(encoded, nested=False)
@@ -292,7 +292,7 @@ cdef Message message_decode_at(Slice encoded, bint nested):
         elif field.number == MESSAGE_RESPONSES:
             check_room(len(message.responses), 0 if nested else RESPONSES_MAX, "responses")
             message.responses.append(message_decode_at(field.bytes, nested=True))
-    check_choice(message.type, MSG_FORGET_LEADER, "type of message")
+    check_choice(message.type, MSG_FORGET_LEADER, "message type")
     if snapshot is not None:
         message.snapshot = snapshot.snapshot()
     return message
@@ -337,7 +337,7 @@ cdef Entry entry_decode(Slice encoded):
                 kind = <int>field.value
         elif field.kind == KIND_BYTES and field.number == 4:
             data = field.bytes
-    check_choice(kind, ENTRY_CONF_CHANGE_V2, "kind of entry")
+    check_choice(kind, ENTRY_CONF_CHANGE_V2, "entry kind")
     return entry_new(term, index, kind, bytes_of(data))
 
 
@@ -402,7 +402,7 @@ cdef class Parts:
 
 
 cdef int members_add(list members, const Field *field) except -1:
-    """Add a single id, or packed ones: protobuf decoders must accept both."""
+    """Add a single id or a packed list of ids. Protobuf decoders must accept both."""
     cdef const uint8_t *at = field.bytes.data
     cdef const uint8_t *end = at + field.bytes.size
     cdef uint64_t node
@@ -412,7 +412,7 @@ cdef int members_add(list members, const Field *field) except -1:
         while at < end:
             at = varint_read(at, end, &node)
             if at == NULL:
-                raise MalformedMessage("a list of ids is cut short")
+                raise MalformedMessage("truncated list of ids")
             member_add(members, node)
     return 0
 
@@ -424,7 +424,7 @@ cdef int member_add(list members, uint64_t node) except -1:
 
 
 cdef tuple members_of(list members):
-    cdef uint64_t node, before = 0      # no valid id
+    cdef uint64_t node, before = 0      # 0 is not a valid id
     for node in members:
         if node <= before:
             raise MalformedMessage("the ids of a membership are not in ascending order")
@@ -480,20 +480,20 @@ cdef inline void operation_set(const Field *field, uint64_t *kind, uint64_t *nod
 
 
 cdef tuple checked_operation(uint64_t kind, uint64_t node):
-    check_choice(<int>kind, CHANGE_ADD_LEARNER_NODE, "kind of change")
+    check_choice(<int>kind, CHANGE_ADD_LEARNER_NODE, "change kind")
     return <int>kind, node
 
 
 cdef inline int take_field(Slice *rest, Field *field) except -1:
     cdef int code = field_next(rest, field)
     if code < 0:
-        raise MalformedMessage("a message is cut short, or is no message")
+        raise MalformedMessage("truncated or invalid message")
     return code
 
 
 cdef inline int check_choice(int value, int value_max, str what) except -1:
     if not 0 <= value <= value_max:
-        raise MalformedMessage(f"there is no {what} {value}")
+        raise MalformedMessage(f"invalid {what} {value}")
     return 0
 
 

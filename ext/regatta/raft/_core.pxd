@@ -10,12 +10,12 @@ cdef class Core:
     cdef RaftState state
     cdef bint async_storage_writes
 
-    # As the last Ready reported it.
+    # The state that the last Ready reported.
     cdef uint64_t reported_leader
     cdef int reported_role
     cdef HardState reported_hard_state
 
-    # Synchronous mode: messages to step once the driver has carried out the last Ready.
+    # Synchronous mode: messages to step once the driver has processed the last Ready.
     cdef list steps_on_advance
 
     cpdef int tick(self, uint64_t passed=*, uint64_t heard=*) except -1

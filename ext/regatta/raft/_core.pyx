@@ -140,7 +140,7 @@ cdef class Core:
             ready.snapshot = state.log.snapshot
         ready.committed_entries = state.log.entries_to_apply(self.async_storage_writes)
         ready.read_states = state.read_states[:]
-        # A commit index needs no sync: it is found again after a crash.
+        # A commit index needs no sync, because it is rediscovered after a crash.
         ready.must_sync = len(ready.entries) > 0 or (
             state.term != self.reported_hard_state.term or state.vote != self.reported_hard_state.vote)
         if self.async_storage_writes:
@@ -158,7 +158,7 @@ cdef class Core:
             self.reported_role = state.role
         if ready.hard_state is not None:
             self.reported_hard_state = ready.hard_state
-        # Not replaced: new lists, of very many groups, would keep the garbage collector busy.
+        # Reuse the lists: with many groups, new lists would keep the garbage collector busy.
         state.messages.clear()
         state.messages_after_append.clear()
         state.read_states.clear()
@@ -168,7 +168,7 @@ cdef class Core:
         cdef list steps = self.steps_on_advance
         cdef Message message
         if self.async_storage_writes:
-            raise RuntimeError("with asynchronous storage writes their answers are stepped")
+            raise RuntimeError("advance() cannot be used with asynchronous storage writes")
         self.steps_on_advance = []
         for message in steps:
             step_any(self.state, message)
@@ -279,15 +279,15 @@ cdef class Core:
 # --- Starting ------------------------------------------------------------------------------------
 
 cdef int restart(RaftState state, Storage storage, uint64_t applied) except -1:
-    # Continue from the stored state. The hard state may be older than the applied index, since a
-    # commit index alone is not synced.
+    # Resume from the stored state. The hard state may be older than the applied index, because a
+    # change of only the commit index is not synced.
     cdef HardState hard_state
     cdef ConfState conf_state
     cdef uint64_t last_index = state.log.last_index()
     hard_state, conf_state = storage.initial_state()
     if hard_state.commit > last_index or applied > last_index:
-        raise ValueError(f"the log ends at {last_index}, before its commit {hard_state.commit} "
-                         f"or what was applied, {applied}")
+        raise ValueError(f"the log ends at {last_index}, before the commit index "
+                         f"{hard_state.commit} or the applied index {applied}")
     if 0 < applied < state.log.applied:
         raise ValueError(f"the log begins after {state.log.applied}, but only {applied} was "
                          "applied")
@@ -312,10 +312,10 @@ cdef int restart(RaftState state, Storage storage, uint64_t applied) except -1:
 # --- Messages in ---------------------------------------------------------------------------------
 
 cdef int check_message(RaftState state, Message message) except -1:
-    # Refuse what no correct member or driver sends, so that other functions needn't handle it.
+    # Reject messages that no correct member or driver sends, so other functions can ignore them.
     cdef int type = message.type
     if not MSG_HUP <= type <= MSG_FORGET_LEADER:
-        raise StepError(f"raft: {type} is no type of message")
+        raise StepError(f"raft: invalid message type {type}")
     if (message.term | message.log_term | message.index | message.commit) >> 63:
         raise StepError("raft: a number is out of range")
     if is_storage_thread(message.sender):
@@ -328,9 +328,9 @@ cdef int check_message(RaftState state, Message message) except -1:
                 MSG_PRE_VOTE_RESP) and state.membership.find(message.sender) is None:
         raise StepError("raft: cannot step as peer not found")
     if message.term == 0 and type in (MSG_VOTE, MSG_VOTE_RESP, MSG_PRE_VOTE, MSG_PRE_VOTE_RESP):
-        raise StepError("raft: a vote is for no term")
+        raise StepError("raft: vote message without a term")
     if type == MSG_PROP and not message.entries:
-        raise StepError("raft: there is nothing in a proposal")
+        raise StepError("raft: proposal without entries")
     return 0
 
 
@@ -358,16 +358,16 @@ cdef int step_by_role(RaftState state, Message message) except -1:
     return candidate_step(state, message)
 
 
-# --- What storage and the state machine have done ------------------------------------------------
+# --- Responses from storage and the state machine ------------------------------------------------
 
 cdef int appended(RaftState state, Message message, bint is_timely) except -1:
     cdef Snapshot snapshot = message.snapshot
-    # A stored snapshot counts in any term; entries may have been replaced since.
+    # A stored snapshot counts in any term, but entries from an old term may have been replaced.
     if is_timely and message.index:
         state.log.stored_to(message.index, message.log_term)
     if snapshot is not None:
         if snapshot.index > state.log.committed:
-            raise StepError("raft: a snapshot was stored that nobody sent")
+            raise StepError("raft: storage acknowledged an unknown snapshot")
         state.log.stored_snapshot(snapshot.index)
         applied_to(state, max(snapshot.index, state.log.applied), 0)
     return 0
@@ -380,7 +380,7 @@ cdef int applied(RaftState state, list entries) except -1:
         return 0
     index = (<Entry>entries[len(entries) - 1]).index
     if index > state.log.applying:
-        raise StepError(f"raft: {index} was applied, which was not asked for")
+        raise StepError(f"raft: entry {index} was applied before it was handed out")
     for entry in entries:
         data_bytes += <uint64_t>len(entry.data)
     state.uncommitted_bytes -= min(state.uncommitted_bytes, data_bytes)
@@ -401,7 +401,7 @@ cdef int leave_joint(RaftState state) except -1:
     try:
         propose_entries(state, [entry_new(0, 0, ENTRY_CONF_CHANGE_V2, b"")])
     except ProposalDropped as error:
-        # It is tried again when the next entry is applied.
+        # Retried when the next entry is applied.
         if state.logger is not None:
             state.say(DEBUG, "not initiating automatic transition out of joint configuration "
                              f"{configuration}: {error}")
@@ -412,7 +412,7 @@ cdef int leave_joint(RaftState state) except -1:
     return 0
 
 
-# Continue as the leader of a new membership.
+# Update the leader's state after a membership change.
 cdef int lead_on(RaftState state) except -1:
     cdef Progress own = state.membership.find(state.node)
     cdef Progress peer
@@ -437,7 +437,7 @@ cdef int lead_on(RaftState state) except -1:
 # --- Messages out --------------------------------------------------------------------------------
 
 cdef list messages_to_others(RaftState state):
-    # Synchronous mode: the driver sends them all after it has stored what is in the Ready.
+    # Synchronous mode: the driver sends all of these after it has stored the Ready's state.
     cdef list messages = state.messages[:]
     cdef Message message
     for message in state.messages_after_append:
@@ -460,7 +460,7 @@ cdef list own_messages(RaftState state, Ready ready):
 
 
 cdef list messages_to_all(RaftState state, Ready ready):
-    # Asynchronous mode: storage and state machine get messages as peers do.
+    # Asynchronous mode: storage and the state machine receive messages, just like peers.
     cdef list messages = state.messages[:]
     cdef list promises = state.messages_after_append
     if (ready.entries or promises or ready.snapshot is not None
@@ -491,8 +491,8 @@ cdef bint needs_append_answer(RaftState state, Ready ready) except -1:
 
 
 cdef Message append_answer(RaftState state, Ready ready):
-    # Names the last entry even if an earlier Ready had it: appends are written in order, and an
-    # earlier response is ignored if its term is over.
+    # Name the last entry even if an earlier Ready contained it. Appends are written in order, and
+    # the earlier response is ignored if the term has changed since.
     cdef Message answer = message_new(MSG_STORAGE_APPEND_RESP, state.node)
     answer.sender = append_thread()
     answer.term = state.term

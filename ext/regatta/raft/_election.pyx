@@ -31,7 +31,7 @@ cdef int campaign(RaftState state, int kind) except -1:
         if state.logger is not None:
             state.say(WARN, f"{state.node:x} is unpromotable and can not campaign")
         return 0
-    # Votes would be counted by an outdated membership.
+    # Votes would be counted against an outdated membership.
     if state.log.has_conf_change_to_apply():
         if state.logger is not None:
             state.say(WARN, f"{state.node:x} cannot campaign at term {state.term} since "
@@ -56,7 +56,7 @@ cdef int ask_for_votes(RaftState state, int type, uint64_t term, bytes context) 
     cdef Message message
     for node in state.membership.configuration.all_voters():
         if node == state.node:
-            # The own vote counts once it is durable, so it is sent as a message, too.
+            # The candidate's own vote counts only once it is durable, so send it as a message.
             message = message_new(answer_to(type), node)
             message.term = term
         else:
@@ -92,7 +92,7 @@ cdef int handle_vote_response(RaftState state, Message message) except -1:
     elif result == VOTE_WON:
         become_leader(state)
     elif result == VOTE_LOST:
-        # The response to a pre-vote may have the next term, which has not begun.
+        # Keep the current term: a pre-vote response may carry the next term, which has not begun.
         state.become_follower(state.term, 0)
     return 0
 
@@ -143,7 +143,7 @@ cdef bint accept_higher_term(RaftState state, Message message) except -1:
 
 
 cdef uint64_t promised_ticks(RaftState state) noexcept:
-    # How long this replica must not vote for another node, since its leader relies on that.
+    # Return how long this replica must not vote for another node, because of the leader's lease.
     cdef uint64_t ticks = state.grace_ticks
     if (state.check_quorum and state.leader
             and state.election_elapsed < state.election_ticks):
@@ -155,8 +155,8 @@ cdef int answer_lower_term(RaftState state, Message message) except -1:
     cdef int type = message.type
     cdef Message answer
     if (state.check_quorum or state.pre_vote) and type in (MSG_HEARTBEAT, MSG_APP):
-        # Tells a former leader of the higher term: with check_quorum or pre_vote, no vote request
-        # does.
+        # Notify the former leader of the higher term. With check_quorum or pre_vote, it would not
+        # learn the term from vote requests.
         state.send(message_new(MSG_APP_RESP, message.sender))
     elif type == MSG_PRE_VOTE:
         # The response tells an outdated candidate the current term.
@@ -192,7 +192,7 @@ cdef int handle_vote_request(RaftState state, Message message) except -1:
         if state.logger is not None:
             state.say(INFO,
                       f"{vote_head(state)} cast {vote_tail(state, message, 'for')}")
-        # For a pre-vote, the term that it asks about: the candidate would ignore the own one.
+        # Use the request's term: a pre-candidate would ignore a response with the local term.
         answer.term = message.term
         if not is_pre:
             state.election_elapsed = 0

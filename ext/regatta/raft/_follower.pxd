@@ -3,5 +3,5 @@ from regatta.raft._message cimport Message
 from regatta.raft._raft_state cimport RaftState
 
 cdef int follower_step(RaftState state, Message message) except -1
-# Handle a message as a candidate, which follows a leader of its term at once.
+# Handle a message as a candidate. A message from its term's leader makes it a follower.
 cdef int candidate_step(RaftState state, Message message) except -1

@@ -55,7 +55,7 @@ cdef int candidate_step(RaftState state, Message message) except -1:
     elif type == MSG_VOTE_RESP or type == MSG_PRE_VOTE_RESP:
         handle_vote_response(state, message)
     elif type == MSG_PROP:
-        has_leader(state, "proposal")     # logs that there is none
+        has_leader(state, "proposal")     # logs that there is no leader
         raise ProposalDropped
     elif type == MSG_TIMEOUT_NOW and state.logger is not None:
         state.say(DEBUG, f"{state.node:x} [term {state.term} state "
@@ -66,20 +66,20 @@ cdef int candidate_step(RaftState state, Message message) except -1:
 
 # --- The leader's messages -----------------------------------------------------------------------
 
-# Refuse what no correct leader sends, before anything is changed.
+# Reject messages that no correct leader sends, before any state changes.
 cdef int check_leaders_message(RaftState state, Message message) except -1:
     if message.type == MSG_APP:
         check_entries(state, message)
     elif message.type == MSG_HEARTBEAT:
         # A heartbeat commits only entries that the leader knows to be in this log.
         if message.commit > state.log.last_index():
-            raise StepError(f"raft: heartbeat commits index {message.commit}, beyond the last one, "
+            raise StepError(f"raft: heartbeat commits index {message.commit}, beyond last index "
                             f"{state.log.last_index()}")
     elif message.snapshot is None:
-        raise StepError("raft: there is no snapshot in a snapshot message")
+        raise StepError("raft: snapshot message without a snapshot")
     elif message.snapshot.index >> 63 or (
             message.term and message.snapshot.term > state.term):
-        raise StepError("raft: the snapshot is from the future")
+        raise StepError("raft: snapshot has an invalid index or a future term")
     return 0
 
 
@@ -91,12 +91,12 @@ cdef int check_entries(RaftState state, Message message) except -1:
         entry = <Entry>message.entries[i]
         index += 1
         if entry.index != index:
-            raise StepError(f"raft: entry {entry.index} stands where {index} should")
+            raise StepError(f"raft: expected entry {index}, got entry {entry.index}")
         if entry.term < term:
-            raise StepError(f"raft: the term of entry {entry.index} is below the one before")
+            raise StepError(f"raft: entry {entry.index} has a lower term than the previous entry")
         term = entry.term
     if term > state.term:
-        raise StepError(f"raft: the entry at index {index} is from the future")
+        raise StepError(f"raft: the entry at index {index} has a future term")
     return 0
 
 
@@ -104,10 +104,10 @@ cdef int append(RaftState state, Message message) except -1:
     cdef Message answer = message_new(MSG_APP_RESP, message.sender)
     cdef uint64_t last_sent = message.index + <uint64_t>len(message.entries)
     if message.index < state.log.committed:
-        # An old message: the leader has all entries that are committed here.
+        # A stale message. The leader has all entries that are committed here.
         answer.index = state.log.committed
     elif state.log.append_after(message.index, message.log_term, message.entries):
-        # Later entries may be an older leader's, and must not be committed with these.
+        # Entries after last_sent may come from an older leader, and must not be committed.
         state.log.commit_to(min(message.commit, last_sent))
         answer.index = last_sent
     else:
@@ -124,7 +124,7 @@ cdef int refuse_append(RaftState state, Message message, Message answer) except 
                          f"{message.index}] from {message.sender:x}")
     answer.index = message.index
     answer.reject = True
-    # So the leader skips indexes at which this log has higher terms than its own.
+    # The hint lets the leader skip indexes where this log has higher terms than the leader's.
     answer.reject_hint = state.log.last_within_term(
         min(message.index, state.log.last_index()), message.log_term, &hint_term)
     answer.log_term = hint_term
@@ -162,7 +162,7 @@ cdef bint restore(RaftState state, Snapshot snapshot) except -1:
     try:
         membership = state.membership.rebuilt(snapshot.conf_state, snapshot.index)
     except MembershipError as error:
-        raise StepError(f"raft: the snapshot's membership: {error}") from None
+        raise StepError(f"raft: invalid membership in snapshot: {error}") from None
     state.log.restore(snapshot)
     state.set_membership(membership)
     if state.logger is not None:
@@ -198,7 +198,7 @@ cdef int forward_proposal(RaftState state, Message message) except -1:
 
 
 cdef int forward(RaftState state, Message message) except -1:
-    # The sender is kept: the target of a transfer, or the requester of a read.
+    # Keep the sender, which identifies the target of a transfer or the requester of a read.
     cdef Message forwarded = message_new(message.type, state.leader)
     forwarded.sender = message.sender
     forwarded.entries = message.entries
@@ -208,7 +208,7 @@ cdef int forward(RaftState state, Message message) except -1:
 
 cdef int forget_leader(RaftState state) except -1:
     if state.lease_reads:
-        # The leader's lease relies on no votes for another node.
+        # The leader's lease relies on this replica not voting for another node.
         if state.logger is not None:
             state.say(ERROR, "ignoring MsgForgetLeader due to ReadOnlyLeaseBased")
         return 0

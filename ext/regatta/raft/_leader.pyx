@@ -28,15 +28,15 @@ cdef tuple TRANSITION_NAMES = ("ConfChangeTransitionAuto", "ConfChangeTransition
 cdef int become_leader(RaftState state) except -1:
     cdef Progress own = state.membership.find(state.node)
     if own is None:
-        # It was removed while it campaigned.
+        # This node was removed during its campaign.
         return state.become_follower(state.term, 0)
     state.reset(state.term)
     state.leader = state.node
     state.role = ROLE_LEADER
     own.become_replicate()
     own.recently_active = True
-    # The log may have a membership change that is not applied. Assuming one is cheaper than a
-    # search.
+    # The log may contain an unapplied membership change. Assuming that it does is cheaper than
+    # searching for one.
     state.pending_conf_index = state.log.last_index()
     state.first_own_index = state.log.last_index() + 1
     # Only an entry of this term can commit those of earlier leaders.
@@ -115,8 +115,8 @@ cdef int append_answered(RaftState state, Progress peer, Message message) except
     if message.reject:
         return append_refused(state, peer, message)
     if message.index > last_index:
-        raise StepError(f"raft: {peer.node:x} acknowledged index {message.index}, beyond the last "
-                        f"one of the leader, {last_index}")
+        raise StepError(f"raft: {peer.node:x} acknowledged index {message.index}, beyond the "
+                        f"leader's last index {last_index}")
     if not append_accepted(state, peer, message):
         return 0
     if state.log.committed > committed:
@@ -174,7 +174,7 @@ cdef int propose_entries(RaftState state, list entries) except -1:
 
 
 cdef int check_open(RaftState state) except -1:
-    # A leader accepts nothing when it was removed, or transfers its leadership.
+    # A leader accepts no proposals after its removal or during a leadership transfer.
     if state.membership.find(state.node) is None:
         raise ProposalDropped
     if state.transferee:
@@ -186,7 +186,7 @@ cdef int check_open(RaftState state) except -1:
 
 
 cdef int reserve(RaftState state, uint64_t size_bytes) except -1:
-    # A single proposal always fits, however large, and so do those without data: a leader must be
+    # A single proposal always fits, however large. So do empty proposals, because a leader must be
     # able to append its own entries.
     if (state.uncommitted_bytes_max and state.uncommitted_bytes and size_bytes
             and state.uncommitted_bytes + size_bytes > state.uncommitted_bytes_max):
@@ -202,7 +202,7 @@ cdef int append_own(RaftState state, list entries) except -1:
     cdef Message message
     if entries:
         state.log.append(entries)
-        # The leader's own log counts once it is durable, so it sends itself a response, too.
+        # The leader's own entries count only once durable, so it sends itself a response too.
         message = message_new(MSG_APP_RESP, state.node)
         message.index = state.log.last_index()
         state.send(message)
@@ -210,14 +210,14 @@ cdef int append_own(RaftState state, list entries) except -1:
 
 
 cdef bint is_acceptable(RaftState state, Entry entry, uint64_t pending_conf_index) except -1:
-    # Only one change at a time, and only one that is possible in the current configuration.
+    # Allow one change at a time, and only if it is valid in the current configuration.
     cdef uint64_t applied = state.log.applied
     cdef bint joint = state.membership.configuration.is_joint()
     cdef ConfChange change
     try:
         change = decode_conf_change(entry.kind, entry.data)
     except MalformedMessage as error:
-        raise StepError(f"raft: no membership change: {error}") from None
+        raise StepError(f"raft: invalid membership change: {error}") from None
     if not state.validates_conf_changes:
         return True
     if pending_conf_index > applied:
@@ -245,7 +245,7 @@ cdef str change_text(ConfChange change):
 
 
 cdef str quoted(bytes data):
-    # As text where it is printable, with backslashes for the rest.
+    # Keep printable characters, and escape the rest with backslashes.
     cdef dict named = {'"': '\\"', "\\": "\\\\", "\n": "\\n", "\t": "\\t", "\r": "\\r",
                        "\a": "\\a", "\b": "\\b", "\f": "\\f", "\v": "\\v"}
     cdef list parts = []
@@ -270,14 +270,14 @@ cdef int serve_reads(RaftState state) except -1:
     cdef uint64_t committed = state.log.committed
     if not state.reads.waiting:
         return 0
-    # Until it has committed in its term, a leader may not know how much its predecessor committed.
+    # Until it has committed in its term, a leader may not know its predecessor's commit index.
     if not state.log.has(committed, state.term):
         return 0
     if is_alone(state) or holds_lease(state):
         for requester, context in state.reads.take_waiting():
             answer_read(state, committed, requester, context)
     elif not state.reads.rounds:
-        beat(state)           # else they wait for the next round
+        beat(state)           # if a round is in progress, they wait for the next one
     return 0
 
 
@@ -298,8 +298,8 @@ cdef int release_reads(RaftState state) except -1:
 
 
 cdef int read_confirmed(RaftState state, Progress peer, bytes token) except -1:
-    # A lease relies on a peer that won't vote for another node, even after a crash. So the peer
-    # must have stored this term: it has if it acknowledged an entry of it.
+    # A lease requires that the peer does not vote for another node, even after a crash. So the peer
+    # must have stored this term, which is certain once it has acknowledged an entry of the term.
     if state.lease_reads and peer.match < state.first_own_index:
         return 0
     state.reads.answer(peer.node, token)
@@ -325,8 +325,8 @@ cdef bint is_alone(RaftState state) except -1:
 
 
 cdef bint holds_lease(RaftState state) except -1:
-    # A peer that answered a heartbeat votes for nobody during election_ticks of its own clock, of
-    # which the first may have been nearly over. Half of that is the margin for clocks that differ.
+    # A peer that responded to a heartbeat grants no votes for election_ticks on its own clock, the
+    # first of which may be nearly over. The lease is half of that, to allow for clock drift.
     if not state.lease_reads or state.lease_forfeited or not state.reads.has_lease:
         return False
     return (state.ticks_as_leader - state.reads.lease_start_tick
@@ -359,7 +359,7 @@ cdef int transfer(RaftState state, Progress target) except -1:
     if state.logger is not None:
         state.say(INFO, f"{state.node:x} [term {state.term}] starts to transfer leadership "
                         f"to {target.node:x}")
-    # It must be done within an election timeout.
+    # The transfer must finish within an election timeout.
     state.election_elapsed = 0
     state.transferee = target.node
     if target.match < state.log.last_index():
@@ -373,6 +373,6 @@ cdef int transfer(RaftState state, Progress target) except -1:
 
 
 cdef int send_timeout_now(RaftState state, uint64_t target) except -1:
-    # The message may be late, and the election that it starts ignores leases.
+    # The message may arrive late, and the election that it starts ignores leases.
     state.lease_forfeited = True
     return state.send(message_new(MSG_TIMEOUT_NOW, target))

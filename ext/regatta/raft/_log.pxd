@@ -1,4 +1,4 @@
-"""A replica's log: stored entries, those that are yet to be stored, and the commit index."""
+"""A replica's log: stable entries, unstable entries, and the commit index."""
 cimport cython
 from libc.stdint cimport uint64_t
 
@@ -19,17 +19,17 @@ cdef class Log:
     cdef uint64_t applying      # the last entry handed out to be applied
     cdef uint64_t applied
 
-    # Entries that storage has not acknowledged, at indexes from *offset* on. They may replace what
-    # storage still has there. Invariant: offset <= offset_in_progress <= offset + len(unstable).
+    # Entries that storage has not acknowledged, starting at index *offset*. They may supersede
+    # stored entries. Invariant: offset <= offset_in_progress <= offset + len(unstable).
     cdef list unstable
     cdef uint64_t offset
-    cdef uint64_t offset_in_progress    # entries below were handed out to be stored
+    cdef uint64_t offset_in_progress    # entries below this index were handed to storage
     # A snapshot that replaces everything before *offset*, until storage has it; or None.
     cdef Snapshot snapshot
     cdef bint snapshot_in_progress
 
-    # Of entries that are being applied: how many bytes at most, how many now, and whether no more
-    # may be handed out before some are done.
+    # Flow control for entries being applied: the byte limit, the current bytes, and whether handing
+    # out is paused until some entries finish.
     cdef uint64_t applying_bytes_max
     cdef uint64_t applying_bytes
     cdef bint applying_paused
@@ -39,36 +39,36 @@ cdef class Log:
     cdef uint64_t first_index(self) except? 0
     cdef uint64_t last_term(self) except? 0
 
-    # Whether the entry's term is known: it is neither compacted nor beyond the end. If so it is
-    # written to *term*, else 0 is.
+    # Return whether the entry's term is known, that is, the entry is neither compacted nor beyond
+    # the end. Write the term to *term*, or 0 if it is unknown.
     cdef bint find_term(self, uint64_t index, uint64_t *term) except -1
-    # The same as a number, 0 for unknown.
+    # Return the entry's term, or 0 if it is unknown.
     cdef uint64_t term_or_zero(self, uint64_t index) except? 0
     cdef bint has(self, uint64_t index, uint64_t term) except -1
     # Whether a log that ends with this entry is at least as up-to-date as this one.
     cdef bint is_up_to_date(self, uint64_t last_index, uint64_t last_term) except -1
-    # The largest index up to *index* whose term is at most *term*, or is not known. Returns the
-    # index and writes its term, 0 if not known.
+    # Return the largest index up to *index* whose term is unknown or at most *term*. Write that
+    # entry's term to *found*, or 0 if it is unknown.
     cdef uint64_t last_within_term(self, uint64_t index, uint64_t term,
                                    uint64_t *found) except? 0
 
-    # Entries in [low, high), as many as fit into *bytes_max* yet at least one; their size goes to
-    # *size_bytes*. Raises Compacted, EntryUnavailable.
+    # Return as many entries in [low, high) as fit into *bytes_max*, but at least one. Write their
+    # size to *size_bytes*. Raises Compacted or EntryUnavailable.
     cdef list entries(self, uint64_t low, uint64_t high, uint64_t bytes_max, uint64_t *size_bytes)
     # Raises SnapshotTemporarilyUnavailable.
     cdef Snapshot newest_snapshot(self)
     cdef bint has_conf_change_to_apply(self) except -1
 
-    # Write *entries* at their indexes, and remove older ones from the first index on.
+    # Write *entries* at their indexes, replacing all existing entries from the first index on.
     cdef int append(self, list entries) except -1
-    # Append a leader's *entries*, which follow (index, term), and remove what conflicts with them.
-    # Returns False if this log has no such entry.
+    # Append a leader's *entries*, which follow (index, term), and remove conflicting entries.
+    # Return False if this log has no entry (index, term).
     cdef bint append_after(self, uint64_t index, uint64_t term, list entries) except -1
     cdef int commit_to(self, uint64_t index) except -1
     # Replace the whole log with *snapshot*, whose index is above committed.
     cdef int restore(self, Snapshot snapshot) except -1
 
-    # The entries for ready(); `accept` notes that they were handed out.
+    # The entries for ready(). `accept` marks them as handed out.
     cdef list entries_to_store(self)
     cdef bint has_entries_to_apply(self, bint only_stable) noexcept
     cdef list entries_to_apply(self, bint only_stable)

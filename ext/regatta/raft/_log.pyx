@@ -9,7 +9,7 @@ from logging import INFO
 from regatta.raft._storage import Compacted, EntryUnavailable
 
 cdef enum:
-    SCAN_BYTES_MAX = 1 << 20    # read at once when looking for changes of the membership
+    SCAN_BYTES_MAX = 1 << 20    # batch size when scanning for membership changes
 
 
 @cython.final
@@ -122,7 +122,7 @@ cdef class Log:
             return 0
         first = (<Entry>entries[0]).index
         if first <= self.committed:
-            raise AssertionError(f"entry {first} would replace one that is committed")
+            raise AssertionError(f"entry {first} would replace a committed entry")
         if first > self.last_index() + 1:
             raise AssertionError(f"entry {first} leaves a gap after {self.last_index()}")
         if first == self.last_index() + 1:
@@ -136,7 +136,7 @@ cdef class Log:
             if self.logger is not None:
                 self.logger(INFO, f"truncate the unstable entries before index {first}")
             self.unstable = self.unstable[:<Py_ssize_t>(first - self.offset)] + entries
-            # Entries that replace handed out ones must be handed out, too.
+            # Replacements for entries that were already handed out must be handed out too.
             self.offset_in_progress = min(self.offset_in_progress, first)
         return 0
 
@@ -253,7 +253,7 @@ cdef inline uint64_t appliable(Log log, bint only_stable) noexcept:
 
 
 cdef Py_ssize_t count_of_known(Log log, list entries) except -1:
-    # How many of the first of *entries* are in the log already.
+    # Return how many leading *entries* are already in the log.
     cdef Py_ssize_t i
     cdef uint64_t own = 0
     cdef Entry entry
@@ -277,8 +277,8 @@ cdef int explain_unknown(Log log, uint64_t index) except -1:
     return 0
 
 
-# Return where to end entries[start:stop] so that *size_bytes* with their sizes stays within
-# *bytes_max*. The first entry always fits if *even_if_large*.
+# Return the end of the longest prefix of entries[start:stop] that keeps *size_bytes*, which is
+# updated, within *bytes_max*. With *even_if_large*, the first entry always fits.
 cdef Py_ssize_t fitting_stop(list entries, Py_ssize_t start, Py_ssize_t stop, uint64_t bytes_max,
                              bint even_if_large, uint64_t *size_bytes) noexcept:
     cdef Py_ssize_t i

@@ -11,7 +11,7 @@ from regatta.raft._quorum cimport VOTE_WON, joint_vote, majority_index, majority
 
 
 class MembershipError(ValueError):
-    """The change is not possible in the present configuration."""
+    """The change is invalid in the current configuration."""
 
 
 @cython.final
@@ -70,7 +70,7 @@ cdef class Draft:
     cdef set outgoing
     cdef set learners
     cdef set learners_next
-    cdef set newcomers          # added members, also those removed and added again
+    cdef set newcomers          # added members, including those removed and added again
     cdef bint auto_leave
 
     def __cinit__(self, Configuration configuration):
@@ -86,7 +86,7 @@ cdef class Draft:
         cdef uint64_t node
         for kind, node in changes:
             if node == 0:
-                continue        # no node has this id: an operation that was voided
+                continue        # id 0 marks a cancelled operation
             if kind == CHANGE_ADD_NODE:
                 self.add_voter(node)
             elif kind == CHANGE_ADD_LEARNER_NODE:
@@ -228,9 +228,9 @@ cdef class Membership:
         else:
             for change in voters + learners:
                 made = made.simple((change,), last_index)
-        # No sequence of changes leads to a state that, say, has a node as voter and learner.
+        # No sequence of changes yields an invalid state, such as a node that is voter and learner.
         if made.configuration.conf_state() != conf_state:
-            raise MembershipError(f"no configuration is described by {conf_state}")
+            raise MembershipError(f"invalid configuration {conf_state}")
         return made
 
 

@@ -1,4 +1,4 @@
-"""The messages and records of Raft. They never change once they are passed on."""
+"""Raft messages and records. They must not be modified once they are handed over."""
 cimport cython
 from libc.stdint cimport uint64_t
 
@@ -87,12 +87,12 @@ cdef Entry entry_new(uint64_t term, uint64_t index, int kind, bytes data)
 
 
 cdef inline uint64_t _tagged_size(uint64_t value) noexcept nogil:
-    # A zero is left out; any other number has a tag of one byte before it.
+    # Zero is omitted. Any other number is preceded by a one-byte tag.
     return 1 + varint_size(value) if value else 0
 
 
 cdef inline uint64_t entry_size(Entry entry) noexcept:
-    """Return the bytes that encode_entry(entry) would make: what all limits count."""
+    """Return the size of encode_entry(entry). All byte limits count this size."""
     cdef uint64_t data_bytes = <uint64_t>len(entry.data)
     return (_tagged_size(entry.term) + _tagged_size(entry.index)
             + _tagged_size(<uint64_t>entry.kind) + _tagged_size(data_bytes) + data_bytes)
@@ -113,7 +113,7 @@ cdef inline bint hard_state_is_empty(HardState state) noexcept:
 
 
 @cython.final
-cdef class ConfState:           # all tuples are sorted and hold no id twice
+cdef class ConfState:           # all tuples are sorted and have no duplicates
     cdef readonly tuple voters
     cdef readonly tuple voters_outgoing
     cdef readonly tuple learners
@@ -154,5 +154,5 @@ cdef class Message:
     cdef public bytes context
     cdef public Snapshot snapshot       # or None
 
-# Return a message with nothing but these set.
+# Return a message with only its type and recipient set.
 cdef Message message_new(int type, uint64_t to)

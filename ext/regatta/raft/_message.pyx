@@ -50,7 +50,7 @@ class Role(IntEnum):
 
 
 class ProgressState(IntEnum):
-    """How a leader sends to a peer."""
+    """The mode in which a leader replicates to a peer."""
 
     PROBE = 0
     REPLICATE = 1
@@ -58,7 +58,7 @@ class ProgressState(IntEnum):
 
 
 class Transition(IntEnum):
-    """How a change of the membership is carried out."""
+    """How a membership change is carried out."""
 
     AUTO = 0
     JOINT_IMPLICIT = 1
@@ -66,7 +66,7 @@ class Transition(IntEnum):
 
 
 class ChangeKind(IntEnum):
-    """The change of one member."""
+    """The kind of change made to one member."""
 
     ADD_NODE = 0
     REMOVE_NODE = 1
@@ -80,7 +80,7 @@ APPLY_THREAD = apply_thread()
 
 
 class MalformedMessage(ValueError):
-    """Bytes that can't be decoded."""
+    """The bytes cannot be decoded."""
 
 
 @cython.final
@@ -98,7 +98,7 @@ cdef class Entry:
 
     @property
     def size(self):
-        """Return the number of bytes of its encoding."""
+        """The encoded size in bytes."""
         return entry_size(self)
 
     def __eq__(self, other):
@@ -180,7 +180,7 @@ cdef class ConfState:
 cdef tuple _sorted_ids(ids):
     cdef uint64_t node
     cdef list checked = []
-    for node in set(ids):       # the assignment refuses what is no id
+    for node in set(ids):       # the typed assignment rejects invalid ids
         checked.append(node)
     return tuple(sorted(checked))
 
@@ -300,5 +300,5 @@ cdef Message message_new(int type, uint64_t to):
 
 cdef int _check_range(str name, int value, int value_max) except -1:
     if not 0 <= value <= value_max:
-        raise ValueError(f"{name} is {value}, not one of 0 to {value_max}")
+        raise ValueError(f"{name} must be between 0 and {value_max}, got {value}")
     return 0

@@ -56,7 +56,7 @@ cdef int window_grow(Window window) except -1:
     if ring == NULL:
         raise MemoryError
     if window.room:
-        # The ring is full: what is before its end is older than what is at its start.
+        # The ring is full, so the slots from *oldest* to the end precede those at the start.
         before_end = window.room - window.oldest
         memcpy(ring, window.ring + window.oldest, before_end * sizeof(Flight))
         memcpy(ring + before_end, window.ring, window.oldest * sizeof(Flight))
@@ -142,7 +142,7 @@ cdef class Progress:
 
     cdef bint refused(self, uint64_t index, uint64_t hint) noexcept:
         if self.sending == PROGRESS_REPLICATE:
-            # Messages may be reordered: a later acknowledgement outdates the rejection.
+            # Messages may be reordered: a later acknowledgement makes the rejection stale.
             if index <= self.match:
                 return False
             self.next = self.match + 1

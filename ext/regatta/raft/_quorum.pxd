@@ -7,19 +7,19 @@ cdef enum:
     VOTE_WON
 
 cdef enum:
-    # The index of a half without voters: it never blocks a commit.
+    # The committed index of a half without voters, which never blocks a commit.
     EVERYTHING = 0xFFFFFFFFFFFFFFFF
 
 # How many of *count* voters make a majority.
 cdef inline Py_ssize_t majority(Py_ssize_t count) noexcept nogil:
     return count // 2 + 1
 
-# The highest index that a majority of *count* voters has acknowledged, 0 standing for a voter that
-# has acknowledged nothing; EVERYTHING if there are no voters. The array is only read.
+# The highest index that a majority of *count* voters has acknowledged, or EVERYTHING if there are
+# no voters. A voter that has acknowledged nothing has index 0. The array is not modified.
 cdef uint64_t majority_index(const uint64_t *acknowledged, Py_ssize_t count) noexcept nogil
 
-# The result of *granted* and *rejected* votes of *count* voters; without voters it is won.
+# The result of *granted* and *rejected* votes among *count* voters; won if there are no voters.
 cdef int majority_vote(Py_ssize_t granted, Py_ssize_t rejected, Py_ssize_t count) noexcept nogil
 
-# The result of both halves: both must be won, and one that is lost loses.
+# The joint result: won if both halves are won, lost if either half is lost.
 cdef int joint_vote(int incoming, int outgoing) noexcept nogil

@@ -5,15 +5,15 @@ from libc.stdlib cimport free, malloc
 
 
 class VoteResult(IntEnum):
-    """The result of an election. See the stub."""
+    """The result of an election. See the .pyi stub."""
 
     PENDING = VOTE_PENDING
     LOST = VOTE_LOST
     WON = VOTE_WON
 
 
-# For each voter's index, count who has at least as much. With the handful of voters that a group
-# has this beats a sort, and it needs no copy of the array.
+# For each voter's index, count the voters that have reached it. For a handful of voters this is
+# faster than sorting, and it needs no copy of the array.
 cdef uint64_t majority_index(const uint64_t *acknowledged, Py_ssize_t count) noexcept nogil:
     cdef Py_ssize_t i, j, holders
     cdef uint64_t best = 0, index

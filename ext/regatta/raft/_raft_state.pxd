@@ -1,7 +1,7 @@
-"""The state of a replica, which all parts of the core work on.
+"""A replica's state, shared by all parts of the core.
 
-These parts import only from those before them: _replication, _leader, _election, _follower, and
-_core, which has the public interface.
+Each part imports only from those listed before it: _replication, _leader, _election, _follower,
+and _core, which has the public interface.
 """
 cimport cython
 from libc.stdint cimport uint64_t
@@ -26,26 +26,26 @@ cdef class RaftState:
 
     # Time, in ticks.
     cdef uint64_t election_ticks, heartbeat_ticks
-    cdef uint64_t timeout_ticks     # drawn anew at each change of role
+    cdef uint64_t timeout_ticks     # randomized again at each change of role
     cdef uint64_t election_elapsed  # since the leader's last message, or a leader's last check
     cdef uint64_t heartbeat_elapsed
     # After a restart with lease reads: how long a leader may still rely on this replica.
     cdef uint64_t grace_ticks
     cdef object draw_timeout
 
-    # Of a candidate.
-    cdef dict votes             # node to whether it was granted
+    # Candidate state.
+    cdef dict votes             # maps each node to whether it granted its vote
     cdef uint64_t campaign_count, skipped_campaign_count    # since the start
 
-    # Of a leader.
+    # Leader state.
     cdef uint64_t transferee    # the target of a leadership transfer, 0 for none
-    # No membership change may be proposed before this index is applied. It may be beyond the
-    # change that is in the log, never before it.
+    # No membership change may be proposed until this index is applied. The index may be later than
+    # the pending change in the log, but never earlier.
     cdef uint64_t pending_conf_index
-    cdef uint64_t uncommitted_bytes     # of proposals' data, until they are applied
+    cdef uint64_t uncommitted_bytes     # data bytes of proposals not yet applied
     cdef ReadIndexQueue reads
     cdef uint64_t ticks_as_leader     # since it was elected
-    cdef uint64_t first_own_index   # of the entries of its term
+    cdef uint64_t first_own_index   # first index of its own term
     cdef bint lease_forfeited   # a transfer was started, whose election ignores leases
 
     # Settings: see Config.
@@ -53,14 +53,14 @@ cdef class RaftState:
     cdef bint validates_conf_changes, steps_down_on_removal
     cdef uint64_t message_bytes_max, uncommitted_bytes_max
 
-    # Output for the next ready(). Those after the append are votes and acknowledgements: they must
-    # not be sent before entries and hard state are durable.
+    # Output for the next ready(). messages_after_append holds votes and acknowledgements, which
+    # must not be sent until the entries and hard state are durable.
     cdef list messages, messages_after_append
     cdef list read_states
 
     cdef int say(self, int level, str text) except -1
     cdef int send(self, Message message) except -1
-    # Whether it could win an election.
+    # Whether this replica is eligible to become leader.
     cdef bint is_promotable(self)
     cdef int set_membership(self, Membership membership) except -1
 
@@ -74,7 +74,7 @@ cdef class RaftState:
 cdef str message_name(int type)
 cdef str role_name(int role)
 
-cdef enum:                      # the levels of logging
+cdef enum:                      # levels of the logging module
     DEBUG = 10
     INFO = 20
     WARN = 30

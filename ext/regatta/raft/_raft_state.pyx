@@ -56,7 +56,7 @@ cdef class RaftState:
         self.messages, self.messages_after_append, self.read_states = [], [], []
 
     cdef int say(self, int level, str text) except -1:
-        # Callers check for a logger first, so that no text is made in vain.
+        # Callers check for a logger first, to avoid formatting text that is not logged.
         self.logger(level, text)
         return 0
 

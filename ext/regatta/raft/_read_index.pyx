@@ -12,7 +12,7 @@ cdef enum:
 @cython.final
 cdef class Round:
     cdef uint64_t number
-    cdef uint64_t index         # the answer to its reads
+    cdef uint64_t index         # the read index of its reads
     cdef uint64_t tick          # when it began
     cdef list reads             # (requester, context)
 

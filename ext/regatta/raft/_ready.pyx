@@ -7,7 +7,7 @@ from regatta.raft._message import Role
 
 
 class SoftState(NamedTuple):
-    """What need not survive a crash: the leader's id, 0 if unknown, and the replica's role."""
+    """Volatile state: the leader's id (0 if unknown) and the replica's role."""
 
     leader: int
     role: Role
@@ -15,7 +15,7 @@ class SoftState(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ReadState:
-    """A read that may be served once *index* is applied. *context* is that of the request."""
+    """A read that may be served once *index* is applied. *context* comes from the request."""
 
     index: int
     context: bytes
@@ -31,7 +31,7 @@ cdef class Ready:
 
 @dataclass
 class Status:
-    """The state of a replica. *progress* is empty unless it leads, and changes with it."""
+    """A replica's state. *progress* is a live view, and is empty unless the replica leads."""
 
     node: int
     hard_state: object

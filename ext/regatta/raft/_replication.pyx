@@ -86,7 +86,7 @@ cdef int broadcast_heartbeat(RaftState state, bytes token) except -1:
         if peer.node == state.node:
             continue
         message = message_new(MSG_HEARTBEAT, peer.node)
-        # The peer must not commit what it may not have.
+        # The peer must not commit entries that it may not have.
         message.commit = min(peer.match, state.log.committed)
         message.context = token
         state.send(message)
@@ -98,20 +98,20 @@ cdef int broadcast_heartbeat(RaftState state, bytes token) except -1:
 
 cdef bint advance_commit(RaftState state) except -1:
     cdef uint64_t index = state.membership.committed_index()
-    # An older term's entry that a quorum has may still be replaced by another leader; only one of
-    # this term, committed, makes all before it safe (Raft paper, figure 8).
+    # Another leader may still replace an older term's entry, even if a quorum has it. Only
+    # committing an entry of this term makes the earlier entries safe (Raft paper, figure 8).
     if index <= state.log.committed or not state.log.has(index, state.term):
         return False
     state.log.commit_to(index)
     return True
 
 
-# --- Answers -------------------------------------------------------------------------------------
+# --- Responses -----------------------------------------------------------------------------------
 
 cdef bint append_accepted(RaftState state, Progress peer, Message message) except -1:
     cdef bint is_own = peer.node == state.node
     peer.recently_active = True
-    # While probing even an old answer shows where the logs agree.
+    # While probing, even a stale response shows where the logs match.
     if not peer.acknowledged(message.index) and not (
             peer.match == message.index and peer.sending == PROGRESS_PROBE):
         return False
@@ -126,7 +126,7 @@ cdef bint append_accepted(RaftState state, Progress peer, Message message) excep
     elif not is_own and peer.lacks_commit(state.log.committed):
         send_append(state, peer, True)
     if not is_own:
-        # There may be room for more than one message now.
+        # The window may now have space for several messages.
         while send_append(state, peer, False):
             pass
     return True
@@ -149,7 +149,7 @@ cdef int append_refused(RaftState state, Progress peer, Message message) except 
                          f"{message.reject_hint}, term {message.log_term})) from "
                          f"{peer.node:x} for index {message.index}")
     if message.log_term > 0:
-        # The logs can't match where this one has higher terms than the peer's at its hint.
+        # Skip entries with higher terms than the peer's entry at the hint: they cannot match.
         hint = state.log.last_within_term(hint, message.log_term, &term)
     if not peer.refused(message.index, hint):
         return 0
@@ -163,7 +163,7 @@ cdef int append_refused(RaftState state, Progress peer, Message message) except 
 
 cdef int heartbeat_answered(RaftState state, Progress peer) except -1:
     peer.recently_active = True
-    # The peer is reachable: send again what may be lost.
+    # The peer is reachable, so resend anything that may have been lost.
     peer.resume()
     if peer.match < state.log.last_index() or peer.sending == PROGRESS_PROBE:
         send_append(state, peer, True)

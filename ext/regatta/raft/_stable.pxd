@@ -1,14 +1,14 @@
 """The durable log of one replica, with its newest entries in memory.
 
-A write has two steps. `write` queues it in the backing, in the order of the core. `written` notes
-that it is durable, and only then can the core read it here; until then it reads those entries from
-its own unstable part. So the core reads here exactly what was acknowledged to it, and a crash
-leaves that much or more:
+A write has two steps. `write` queues it in the backing, in the core's order. `written` records that
+it is durable, and only then can the core read it here. Until then, the core reads those entries
+from its own unstable log. So the core reads exactly what was acknowledged to it, and at least that
+much survives a crash:
 
-- The core asks only for entries below its unstable part. A queued write that removes entries was
-  made by the core putting its unstable part in their place first, so no such entry is asked for.
-- `written` runs before the message's responses are stepped. When the core's unstable part is
-  empty, every write has been acknowledged, and the last entry here is the core's last one.
+- The core requests only entries below its unstable log. Before it queues a write that removes
+  entries, it covers their indexes with its unstable log, so it never requests a removed entry.
+- `written` runs before the message's responses are stepped. When the core's unstable log is
+  empty, every write has been acknowledged, and the last entry here is the core's last entry.
 """
 from libc.stdint cimport uint64_t
 
@@ -18,7 +18,7 @@ from regatta.raft._storage cimport Storage
 cdef class Backing:
     cpdef tuple load(self)                  # (HardState, compacted index, compacted term, last index)
     cpdef list read(self, uint64_t low, uint64_t high, uint64_t bytes_max)
-    cpdef uint64_t readable(self) except? 0         # `read` has entries up to this one
+    cpdef uint64_t readable(self) except? 0         # the last index that `read` can return
     cpdef void set_hard_state(self, HardState state) except *
     cpdef void truncate(self, uint64_t first) except *
     cpdef void append(self, list entries) except *
@@ -29,7 +29,7 @@ cdef class Backing:
 cdef class StableLog(Storage):
     cdef readonly Backing backing
     # Invariant: compacted_index <= last_index.
-    cdef readonly uint64_t compacted_index  # entries up to here are gone; 0 for none
+    cdef readonly uint64_t compacted_index  # entries up to here are removed; 0 for none
     cdef readonly uint64_t compacted_term
     cdef uint64_t last
     cdef readonly uint64_t last_term
@@ -39,7 +39,7 @@ cdef class StableLog(Storage):
     cdef ConfState conf_state               # as of the applied index at the start
     # The newest entries. Invariant: recent[i].index == last - len(recent) + 1 + i.
     cdef list recent
-    cdef readonly uint64_t recent_bytes     # of their encodings
+    cdef readonly uint64_t recent_bytes     # their encoded size
     cdef public uint64_t recent_bytes_max
     cdef object take_snapshot               # () -> Snapshot, or None
 

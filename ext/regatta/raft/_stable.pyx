@@ -4,13 +4,13 @@ from regatta.raft._storage import Compacted, SnapshotTemporarilyUnavailable, Ent
 from regatta.base.errors import StartError
 
 cdef enum:
-    COMPACTION_ENTRIES_MAX = 5_000      # removed by one call: some 2 ms of the log thread
-    RECOVERY_READ_BYTES = 8 << 20       # read at once
+    COMPACTION_ENTRIES_MAX = 5_000      # removed per call: about 2 ms on the log thread
+    RECOVERY_READ_BYTES = 8 << 20       # bytes per read
     RECENT_BYTES_MAX = 256 << 10
 
 
 class DamagedLog(Exception):
-    """The stored log is inconsistent; the text begins with a verb."""
+    """The stored log is inconsistent. The message follows the words `the log of group N`."""
 
 
 class DamagedEntry(StartError):
@@ -59,7 +59,7 @@ cdef class StableLog(Storage):
         self.recent = []
         self._recover(applied, applied_term)
 
-    # Reads of the core.
+    # Reads by the core.
 
     cpdef tuple initial_state(self):
         return self.hard_state, self.conf_state
@@ -115,7 +115,7 @@ cdef class StableLog(Storage):
             raise SnapshotTemporarilyUnavailable()
         return self.take_snapshot()
 
-    # Writes of the core.
+    # Writes by the core.
 
     cpdef bint write(self, Message message) except -1:
         cdef HardState kept
@@ -129,7 +129,7 @@ cdef class StableLog(Storage):
                 and kept.term == self.stored.term and kept.vote == self.stored.vote):
             return False
         # Term and vote are written before the entries. The commit index must not cover entries of
-        # the same write: after a crash they may be missing.
+        # the same write, because they may be missing after a crash.
         staying = self.queued_last
         if entries:
             staying = min(staying, (<Entry>entries[0]).index - 1)
@@ -148,7 +148,7 @@ cdef class StableLog(Storage):
     def _queue(self, list entries):
         cdef uint64_t first = (<Entry>entries[0]).index
         if first > self.queued_last + 1:
-            raise ValueError(f"a gap before entry {first}: the log ends at {self.queued_last}")
+            raise ValueError(f"gap before entry {first}: the log ends at {self.queued_last}")
         if first <= self.queued_last:
             self.backing.truncate(first)
         self.backing.append(entries)
@@ -161,7 +161,7 @@ cdef class StableLog(Storage):
             self.compacted_index = self.last = snapshot.index
             self.compacted_term = self.last_term = snapshot.term
         if message.entries:
-            # Before the new entries are added, since those are needed at once.
+            # Trim before adding, because the new entries are needed immediately.
             self.trim()
             self._add(message.entries)
 
@@ -211,12 +211,13 @@ cdef class StableLog(Storage):
         return 0
 
     cdef int _add(self, list entries) except -1:
-        """Add entries to those in memory, and drop older ones from their first index on."""
+        """Add entries to the cache, replacing cached entries from their first index on."""
         cdef uint64_t first = (<Entry>entries[0]).index
         cdef uint64_t recent_first = self._recent_first()
         cdef Entry newest = newest_of(entries)
         if not self.compacted_index < first <= self.last + 1:
-            raise ValueError(f"entry {first} doesn't follow on {self.compacted_index} to {self.last}")
+            raise ValueError(
+                f"entry {first} does not continue the log ({self.compacted_index} to {self.last})")
         if first <= recent_first:
             self.recent[:] = entries
             self.recent_bytes = encoded_size(entries)
@@ -263,14 +264,15 @@ cdef class StableLog(Storage):
             next_index += <uint64_t>len(found)
         self.last_term = term
         if term > self.stored.term:
-            raise DamagedLog(f"ends in term {term}, but only term {self.stored.term} was promised")
+            raise DamagedLog(f"ends in term {term}, but the stored term is only {self.stored.term}")
         return 0
 
     cdef int _check_ends(self, uint64_t applied, uint64_t applied_term) except -1:
         """Check that the log covers the compacted, the applied and the committed index."""
         cdef uint64_t term
         if self.last < self.compacted_index:
-            raise DamagedLog(f"ends at entry {self.last}, before the compacted {self.compacted_index}")
+            raise DamagedLog(f"ends at entry {self.last}, before the compacted "
+                             f"index {self.compacted_index}")
         if self.last < applied:
             raise DamagedLog(f"ends at entry {self.last}, but {applied} entries are applied")
         if applied < self.compacted_index:
@@ -288,13 +290,13 @@ cdef class StableLog(Storage):
             term = self._term_at(applied)
         if term != 0 and term != applied_term:
             raise DamagedLog(f"has entry {applied} of term {term}, "
-                             f"but one of term {applied_term} was applied")
+                             f"but the applied entry has term {applied_term}")
         return 0
 
     cdef uint64_t _term_at(self, uint64_t index) except? 0:
-        """Return the term of an entry that must exist; 0 for one that is damaged.
+        """Return the term of an entry that must exist, or 0 if the entry is damaged.
 
-        Damage does no harm if the entry was applied; all others are read in any case.
+        Damage to an applied entry is harmless, and recovery reads all other entries anyway.
         """
         try:
             return (<Entry>self._read(index, index + 1, 0)[0]).term

@@ -1,5 +1,5 @@
 class Compacted(Exception):
-    """The requested index was compacted; only a snapshot has its effects."""
+    """The requested index was compacted, and is available only as part of a snapshot."""
 
     def __init__(self):
         super().__init__("requested index is unavailable due to compaction")
@@ -13,7 +13,7 @@ class EntryUnavailable(Exception):
 
 
 class SnapshotTemporarilyUnavailable(Exception):
-    """There is no snapshot yet; ask again later."""
+    """No snapshot is available yet; retry later."""
 
     def __init__(self):
         super().__init__("snapshot is temporarily unavailable")
