@@ -1,8 +1,10 @@
-"""Disk: LMDB environments, the Raft log, the state machine, and snapshots to read from.
+"""On-disk storage: LMDB environments, the Raft log, the state machine, and read snapshots.
 
 `opening` opens a node's two environments. `RaftLog` and `StateMachine` each have a thread that
 commits in batches, and a `Checkpointer` that makes the commits durable. `BatchReader` and
 `ReadSnapshot` read what the state machine has committed.
+
+The source of the compiled modules is in the same directory under ext/: ext/regatta/storage.
 """
 
 from regatta.storage._batch_reader import BatchReader

@@ -1,5 +1,5 @@
 def records_of(table: bytes, piece: bytes, last: bytes) -> tuple[bytes, bytes]:
-    """Return a backup's records for a piece of *table*, and the last key of the piece.
+    """Return the backup records for a snapshot chunk of *table*, and the chunk's last key.
 
-    *last* is the last key before the piece. Raises DataLoss if the piece is malformed.
+    *last* is the last key before the chunk. Raises DataLoss if the chunk is malformed.
     """

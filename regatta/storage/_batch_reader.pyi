@@ -4,7 +4,7 @@ from regatta.storage._env import Environment
 
 @final
 class BatchReader:
-    """The snapshot that one thread reads from; see the .pxd for its methods."""
+    """One thread's read snapshot; the .pxd documents its methods."""
 
     def __new__(cls, environment: Environment) -> Self: ...
     @property

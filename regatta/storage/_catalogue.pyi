@@ -7,6 +7,6 @@ def replace_members(
 ) -> None:
     """Set the members of all groups and change all tables' incarnations, in one transaction.
 
-    *membership* is an encoded ConfState, *members* the record of the cluster's members, and *salt*
-    16 random bytes. Nothing else may use the environment. Raises StartError.
+    *membership* is an encoded ConfState, *members* the cluster members record, and *salt* 16 random
+    bytes. Nothing else may be using the environment. Raises StartError.
     """

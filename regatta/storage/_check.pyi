@@ -4,23 +4,23 @@ from typing import NamedTuple, Self, final
 from regatta.base.errors import StartError
 
 class FreeListDamage(StartError):
-    """Only the list of free pages is damaged."""
+    """Only the free list is damaged."""
 
 class DamagedPage(NamedTuple):
     """A fault of a page, and the data that it affects."""
 
     page: int
-    what: str  # words that follow on "page 17 "
-    tree: str  # of the page: "roots", "records" (``meta``), "pairs" or "free list"
-    first: int  # id of the first table, or group of the log, that may lack pairs
+    what: str  # the fault, as text that completes "page 17 ..."
+    tree: str  # the page's tree: "roots", "records" (``meta``), "pairs" or "free list"
+    first: int  # id of the first table, or log group, that may have lost records
     last: int
 
 class StoredRange(NamedTuple):
-    """The pairs of a table, or consecutive log entries of one term."""
+    """The records of a table, or consecutive log entries of one term."""
 
-    id: int  # of the table, or of the log's group
+    id: int  # table id, or group id in the log
     pair_count: int
-    byte_count: int  # of keys and stored values
+    byte_count: int  # total size of keys and stored values
     first_index: int  # 0 for a table
     term: int
 
@@ -28,7 +28,7 @@ def check_pages(directory: str | os.PathLike[str]) -> int:
     """Check all trees and the free list of an environment that no process has open.
 
     Returns the number of pages that are in use or free. Raises StartError, which names the first
-    bad page: FreeListDamage if only the list of free pages is damaged.
+    bad page: FreeListDamage if only the free list is damaged.
     """
 
 @final
@@ -36,8 +36,8 @@ class PageCheck:
     """Checks all pages of an environment that no process has open.
 
     *meta* is the meta page of the state to check, by default the newest one in the file. With
-    *with_values*, the checksums of all pairs are verified, too, and only then are there `records`
-    and `runs`. Raises StartError if the file can't be read.
+    *with_values*, the checksums of all records are verified too, and `records` and `runs` are
+    filled. Raises StartError if the file cannot be read.
     """
 
     def __new__(
@@ -51,19 +51,19 @@ class PageCheck:
         """Check all pages, without the GIL."""
     @property
     def page_count(self) -> int:
-        """The number of pages, once it is known; for any thread."""
+        """The number of pages, once it is known. Thread-safe."""
     @property
     def seen_count(self) -> int:
-        """The number of pages found in use or free so far; for any thread."""
+        """The number of used or free pages found so far. Thread-safe."""
     @property
     def is_log(self) -> bool:
-        """Whether it is the environment of a log, and not of data."""
+        """Whether this is a log environment rather than a data environment."""
     @property
     def faults(self) -> list[DamagedPage]:
         """The first 1,000 faults, in the order in which they were found."""
     @property
     def runs(self) -> list[StoredRange]:
-        """The runs of pairs in ``data``, in key order."""
+        """The record ranges in ``data``, in key order."""
     @property
     def records(self) -> dict[bytes, bytes]:
-        """The records in ``meta``, except outcomes, positions and the list of data to delete."""
+        """The records in ``meta``, except outcomes, Kafka positions and the garbage list."""

@@ -16,7 +16,7 @@ class Comparisons:
     def close(self) -> None:
         """Stop collecting entries."""
     def take(self) -> list[tuple[int, int, bytes, ReadSnapshot | None]]:
-        """Take the entries: group, index, encoded Comparison and snapshot of each, oldest first.
+        """Return (group, index, encoded Comparison, snapshot) per queued entry, oldest first.
 
         A request has a snapshot as of its entry, unless too many snapshots are waiting.
         """

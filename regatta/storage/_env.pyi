@@ -13,8 +13,8 @@ class Environment:
 
     With *checkpointed*, commits are not synced: after a power cut or a crash, the environment is
     restored to the newest checkpoint. With *read_only*, it must be open in another process, which
-    has checked it; *damage* is that process's Damage. Raises StartError if the environment can't be
-    opened or is damaged.
+    has checked it; *damage* is that process's Damage. Raises StartError if the environment cannot
+    be opened or is damaged.
     """
 
     def __init__(
@@ -31,27 +31,27 @@ class Environment:
     @property
     def path(self) -> str: ...
     def close(self) -> None:
-        """Close the environment, now or when its last reader ends. No thread may write any more."""
+        """Close the environment, now or when its last reader ends. Writers must have stopped."""
     def checkpoint(self) -> None:
         """Make everything committed so far survive a power cut or a crash.
 
-        For one thread at a time; others may commit meanwhile. Raises OSError on failure. It may be
-        retried unless a sync has failed.
+        Call from one thread at a time; others may commit meanwhile. Raises OSError on failure, and
+        may be retried unless a sync has failed.
         """
     def read_checkpoint(self, key: bytes) -> bytes | None:
         """Return the bytes stored under *key* in ``meta`` as of the newest checkpoint, or None.
 
-        For the thread that makes checkpoints.
+        Only call this from the checkpoint thread.
         """
     def free_dead_readers(self) -> int:
         """Free the slots of readers whose processes have died, and return their number."""
     def read_meta(self, key: bytes) -> bytes | None:
         """Return the bytes stored under *key* in ``meta``, or None."""
     def write_meta(self, pairs: dict[bytes, bytes]) -> None:
-        """Store every pair of *pairs* in ``meta`` in one transaction, synced or checkpointed."""
+        """Store all items of *pairs* in ``meta`` in one transaction, synced or checkpointed."""
     @property
     def entry_count(self) -> int:
-        """Return the number of pairs in ``data``."""
+        """Return the number of records in ``data``."""
     def free_page_count(self) -> int:
         """Return the number of pages in the file that are free, now or soon.
 
@@ -78,7 +78,7 @@ class EnvironmentState(NamedTuple):
     reader_slots: int
 
 def sync_counts() -> tuple[int, int]:
-    """Return (syncs done, nanoseconds spent in them) of this process's environments."""
+    """Return (number of syncs, nanoseconds spent in them) for this process's environments."""
 
 def make_directory(path: str | os.PathLike[str]) -> None:
     """Create *path* and its parents if they are missing, durably."""

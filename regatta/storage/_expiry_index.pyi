@@ -1,2 +1,2 @@
 def count_added() -> int:
-    """Return how many deadlines were stored since the start of the process."""
+    """Return how many expiry times were stored since the process started."""

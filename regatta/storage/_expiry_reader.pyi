@@ -1,7 +1,7 @@
 from regatta.storage._read_snapshot import ReadSnapshot
 
 def first_deadlines(snapshot: ReadSnapshot) -> dict[int, tuple[int, int]]:
-    """Return the table id and the earliest deadline of each group whose table has deadlines."""
+    """Return the table id and earliest expiry time of each group that has keys with a TTL."""
 
 def has_expiry_times(snapshot: ReadSnapshot) -> bool:
     """Return whether any key has a TTL, including keys of staged and dropped tables."""
@@ -14,9 +14,9 @@ def due_keys(
     bytes_max: int,
     after: tuple[int, bytes] = (0, b""),
 ) -> list[tuple[int, bytes]]:
-    """Return deadlines up to *until_ms* with their keys, in order, from behind *after* on.
+    """Return (expiry time, key) for keys due by *until_ms*, in order, starting after *after*.
 
-    It stops at *count_max* keys, or when they have *bytes_max* bytes.
+    Stops at *count_max* keys, or when their total size reaches *bytes_max*.
     """
 
 def shifted_batch(

@@ -17,18 +17,18 @@ class GroupState(NamedTuple):
 class JournalPosition(NamedTuple):
     """The position from which to replay a journal."""
 
-    identity: bytes  # of the journal
+    identity: bytes  # id of the journal
     epoch: int
     page: int
-    done: int  # items of the batch on that page that the environment has
+    done: int  # items of the batch on that page that are already in the environment
 
 class LogItem(NamedTuple):
     """A change of a group's log in the journal, such as a new entry."""
 
-    kind: int  # ENTRY, STATE, or TRUNCATE, COMPACT, RESET or REMOVE, which remove entries
+    kind: int  # ENTRY, STATE, or one that removes entries: TRUNCATE, COMPACT, RESET, REMOVE
     group: int
-    entry_index: int  # of the new entry, or where a removal begins or ends
-    term: int  # of an entry
+    entry_index: int  # index of the new entry, or where a removal begins or ends
+    term: int  # term of the new entry
     state: GroupState | None  # the group's new state, if it changes
 
 ENTRY: int
@@ -49,7 +49,7 @@ def items_of(batch: bytes) -> list[LogItem]:
 
 @final
 class RaftLog(BatchWriter):
-    """The log of every group: a journal, synced batch by batch, and an environment behind it.
+    """The log of all groups: a journal, synced batch by batch, in front of an LMDB environment.
 
     The journal is created if there is none yet. `replay` writes its items to the environment.
     """
@@ -63,7 +63,7 @@ class RaftLog(BatchWriter):
     def replay(self) -> None:
         """Write the journal's items to the environment, and begin an empty journal.
 
-        To be called on a separate RaftLog, before the one for the log thread is created. Raises
+        Call this on a separate RaftLog, before the one for the log thread is created. Raises
         StartError if synced data is missing or the disk is full.
         """
     def group(self, group: int, state: GroupState | None = None) -> GroupLog:
@@ -75,16 +75,16 @@ class RaftLog(BatchWriter):
     def read(self, group: int, low: int, high: int, bytes_max: int) -> list[Entry]:
         """Return a group's durable entries in [low, high) or up to the last, oldest first.
 
-        Stops before their encoded sizes sum up to more than *bytes_max*, yet returns at least one
-        entry if there is any. Raises StartError if an entry is damaged or missing.
+        Stops before their total encoded size exceeds *bytes_max*, but returns at least one entry if
+        any exists. Raises StartError if an entry is damaged or missing.
         """
 
 @final
 class GroupLog(Backing):
     """One group's part of the node's log: the storage of its StableLog.
 
-    Writes are queued for the log thread, which begins with them at the next `RaftLog.flush`. They
-    are durable once `RaftLog.committed` has reached the value that `RaftLog.queued` had after them.
+    Writes are queued for the log thread, which starts on them at the next `RaftLog.flush`. They are
+    durable once `RaftLog.committed` reaches the value that `RaftLog.queued` had after them.
     """
 
     def __init__(self, log: RaftLog, group: int, state: GroupState) -> None: ...

@@ -12,10 +12,10 @@ class TableState(NamedTuple):
     applied_term: int
     table_id: int
     key_count: int
-    byte_count: int  # of keys and stored values
+    byte_count: int  # total size of keys and stored values
     membership: bytes = b""  # as of the applied entry, an encoded ConfState; empty if unknown
-    first_index: int = 1  # of its log
-    closed_index: int = 0  # of the entry that closed the table for deletion, else 0
+    first_index: int = 1  # first index of its log
+    closed_index: int = 0  # index of the entry that closed the table for deletion, or 0
     # 16 random bytes, which change with a reset: indexes are only comparable if these are equal.
     incarnation: bytes = b""
     meta: TableMeta = ...
@@ -31,30 +31,30 @@ class Position(NamedTuple):
     partition: int
     next: int  # offset of the first record that is not applied
     applied: int  # records put or deleted
-    skipped: int  # records that can't be stored
+    skipped: int  # records that cannot be stored
     topic_id: bytes  # the last one known; empty if unknown
-    leader_epoch: int = -1  # of the last record that is applied; -1 if unknown
-    complete_ms: int = 0  # when the table had all records, in Unix time; 0 if unknown
-    ttl_ms: int = 0  # of the applied records; -1 for none, -2 for several, 0 if unknown
+    leader_epoch: int = -1  # epoch of the last applied record; -1 if unknown
+    complete_ms: int = 0  # Unix time at which the table last had all records; 0 if unknown
+    ttl_ms: int = 0  # TTL of the applied records; -1 for none, -2 for mixed, 0 if unknown
 
 class HistoryState(NamedTuple):
-    """Which entries of a table's log tell what they did: those after these indexes."""
+    """The indexes after which a table's log entries have known effects."""
 
-    outcomes_after: int  # what copies and backups need
-    changes_after: int  # what watches need; never less
+    outcomes_after: int  # for snapshot transfers and backups
+    changes_after: int  # for watches; never less than outcomes_after
 
 class RestoreState(NamedTuple):
     """The progress of a table's restore."""
 
-    id: bytes  # of the restore
-    position: int  # in bytes of the backup's records
+    id: bytes  # identifies the restore
+    position: int  # bytes of backup records applied so far
     key_count: int
 
 def stored_table(key: bytes, record: bytes) -> TableState:
     """Return the TableState in a group's record. Raises DataLoss if there is none."""
 
 class _Query(Protocol):
-    """The fields of a RangeRequest that select pairs."""
+    """The fields of a RangeRequest that select keys."""
 
     @property
     def key(self) -> bytes: ...
@@ -89,7 +89,7 @@ class ReadSnapshot:
     def close(self) -> None:
         """End the transaction now, which frees its reader slot and its pages."""
     def cancel(self) -> None:
-        """Make a long read on another thread end soon, without a usable result."""
+        """Cancel a long read on another thread; its result will be unusable."""
     def find(self, name: bytes) -> TableState | None:
         """Return the TableState of a table, or None if there is none of that name.
 
@@ -103,7 +103,7 @@ class ReadSnapshot:
     def groups(self, count_max: int | None = None) -> list[TableState]:
         """Return the TableState of every group that has a record, the catalogue's included.
 
-        With *count_max*, return at most so many, those with the lowest ids.
+        With *count_max*, return at most that many, starting with the lowest ids.
         """
     def positions(self, group_id: int) -> list[Position]:
         """Return the Positions of a table's group, sorted by topic and partition.
@@ -117,23 +117,23 @@ class ReadSnapshot:
     def restoring(self, group_id: int) -> RestoreState | None:
         """Return the progress of the restore of a group's table, None if there is none."""
     def last_restored_key(self, group_id: int) -> bytes:
-        """Return the greatest key of the restore that is under way, empty if it has no pair."""
+        """Return the greatest key of the restore in progress; empty if it has no keys."""
     def deleted_keys(self, group_id: int, first: int, last: int) -> dict[int, bytes]:
-        """Return {index: notes} for entries whose commands don't tell which keys they deleted.
+        """Return {index: notes} for entries whose deleted keys cannot be derived from them.
 
         Raises DataLoss if a record is damaged.
         """
     def history(self, group_id: int) -> HistoryState:
-        """Return which entries of a group's log tell what they did. Raises DataLoss."""
+        """Return which entries of a group's log have known effects. Raises DataLoss."""
     def scan(self, table_id: int, query: _Query, number: int = 3) -> RangeScan:
-        """Return a RangeScan; *query* has the fields of a RangeRequest, checked before.
+        """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
         *number* is the field number of each KeyValue in the pages.
         """
     def transact(self, table_id: int, message: bytes) -> tuple[int, bool, bytes]:
-        """Run a ReadTxn in one go and return its result."""
+        """Run a ReadTxn to completion and return its result."""
     def hash(self) -> int:
-        """Run a HashScan in one go and return its result."""
+        """Run a HashScan to completion and return its result."""
 
 @final
 class RangeScan:
@@ -152,7 +152,7 @@ class RangeScan:
         It also returns True when the snapshot is cancelled.
         """
     def take_page(self) -> tuple[bytes, int, bool]:
-        """Return (encoded pairs, number of them, further pairs exist) and begin the next page."""
+        """Return (encoded KeyValues, their count, whether more exist) and start the next page."""
     @property
     def exhausted(self) -> bool:
         """Whether the page taken last was the last one of the range."""

@@ -7,22 +7,22 @@ class ScrubFinding(NamedTuple):
 
     page: int
     what: str
-    tables: tuple[int, int]  # first and last id of those that may lack pairs or have wrong ones
-    in_free_list: bool  # no pair is lost yet, and the check at the next start repairs it
+    tables: tuple[int, int]  # first and last id of tables that may have missing or wrong keys
+    in_free_list: bool  # no key is lost yet, and the check at the next startup repairs it
 
 class Slice(NamedTuple):
     """The result of a slice."""
 
     pages: int
     finding: ScrubFinding | None
-    is_last: bool  # of its round
+    is_last: bool  # this slice ended the round
 
 @final
 class Scrub:
-    """Checks the pages of an environment in endless rounds, for one thread.
+    """Checks the pages of an environment in repeated rounds. Not thread-safe.
 
-    It verifies the checksum of each page, the bounds of its keys, the checksum of each pair, and
-    the counts of each table that has not changed meanwhile.
+    It verifies each page's checksum and key bounds, each record's checksum, and the counts of each
+    table that has not changed during the check.
     """
 
     def __new__(cls, environment: Environment) -> Self: ...

@@ -35,21 +35,21 @@ class BatchWriter:
         """The number of items that are done: applied, or durable in the log."""
     @property
     def failure(self) -> str | None:
-        """Why the thread has stopped for good, or None."""
+        """The error that stopped the thread permanently, or None."""
     @property
     def stalled(self) -> str | None:
         """Why the current batch is being retried, or None."""
     @property
     def wants_checkpoint(self) -> bool:
-        """Whether so much was written since the last checkpoint that the next one is due."""
+        """Whether enough was written since the last checkpoint that the next one is due."""
     def checkpoint(self) -> int:
         """Make all committed items durable, and return their number.
 
-        For one thread at a time. Raises what `Environment.checkpoint` raises.
+        Call from one thread at a time. Raises what `Environment.checkpoint` raises.
         """
     def flush(self) -> None:
         """Let the thread write the items enqueued so far. Without a flush they wait."""
     def close(self) -> None:
-        """Let the thread write all enqueued items, and end."""
+        """Make the thread write all enqueued items and then exit."""
     def run(self) -> None:
         """Run the storage thread until close() or a failure, without the GIL."""

@@ -1,9 +1,9 @@
-"""The file of checkpoints: states of the data that survive a power cut.
+"""The checkpoint file, which records the states of an environment that survive a power cut.
 
-The data is committed without a sync, so a power cut may leave its file in any state. A checkpoint
-is a state whose pages are all synced, and not reused before the next checkpoint is on the disk.
-This file has the checkpoint's meta page, which refers to all other pages. Every start writes it
-back to the data file, and the log is applied from there on.
+Commits are not synced, so a power cut may leave the data file in any state. A checkpoint is a state
+whose pages are all synced, and are not reused until the next checkpoint is on disk. This file holds
+the checkpoint's meta page, from which all other pages are reachable. Every startup writes it back
+to the data file, and the log is applied from there.
 """
 
 import errno
@@ -25,7 +25,7 @@ meta_bytes = 152
 page_bytes_offset = 40
 page_bytes_min, page_bytes_max = 4096, 65536
 transaction_offset = 144
-# The record of the tree of free pages: depth, pages and entries, then its root.
+# The free list's tree record: depth, page and entry counts, then its root.
 free_list = slice(46, 88)
 no_free_list = bytes(34) + b"\xff" * 8
 
@@ -43,18 +43,18 @@ earlier_file_bytes = 2 * block_bytes
 note_offset = meta_bytes
 note = struct.Struct("<QI")
 remedy = (
-    "restore both directories of the node from a copy of one moment; without one, start an empty "
-    "node on new directories"
+    "restore both directories of the node from the same backup; without a backup, start an empty "
+    "node with new directories"
 )
 
 log = logging.getLogger("regatta.store")
 
 
 class CheckpointFile:
-    """Two slots: the next checkpoint is written over the older one.
+    """A file with two slots; each new checkpoint overwrites the older one.
 
-    Pages of the older one are reused once the newer one is on the disk. So if one slot can't be
-    read, the other one is not used, since it may be the older one.
+    The older checkpoint's pages are reused once the newer one is on disk. So if one slot is
+    unreadable, the other is not used either, since it may be the older one.
     """
 
     def __init__(self, directory: str | Path) -> None:
@@ -98,7 +98,7 @@ class CheckpointFile:
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def switch_slot(self) -> None:
-        """Write the next checkpoint to the other slot, since this one is synced."""
+        """Direct the next checkpoint to the other slot, now that this one is synced."""
         self._next_slot = 1 - self._next_slot
 
     def restore(self) -> None:
@@ -113,19 +113,19 @@ class CheckpointFile:
         except OSError as error:
             raise self._refusal(error) from None
         try:
-            # Writes of a killed process may not be on the disk yet: sync them before others depend
+            # A killed process's writes may not be on disk yet: sync them before new writes depend
             # on them.
             os.fdatasync(self._descriptor)
             newest, before = self._newest()
             with open(self._directory / "data.mdb", "r+b", buffering=0, opener=open_own) as file:
                 check_note(newest, before, file.fileno())
                 restore_meta(newest, file.fileno())
-            # It refers to newer transactions.
+            # The lock file refers to newer transactions.
             (self._directory / "lock.mdb").unlink(missing_ok=True)
         except OSError as error:
             raise self._refusal(error) from None
         except ValueError as error:
-            raise StartError(f"can't start from {self._path}: {error}", remedy) from None
+            raise StartError(f"cannot start from {self._path}: {error}", remedy) from None
 
     def read_newest(self) -> bytes | None:
         """Return the checkpoint that `restore` would use, None if there is none.
@@ -146,12 +146,12 @@ class CheckpointFile:
 
     def _refusal(self, error: OSError) -> StartError:
         return StartError(
-            f"can't restore {self._directory} to its checkpoint: {error.strerror}",
-            "check that the directory is there, writable and not full",
+            f"cannot restore {self._directory} to its checkpoint: {error.strerror}",
+            "check that the directory exists and is writable, and that its disk is not full",
         )
 
     def _newest(self) -> tuple[bytes, bytes]:
-        """Return the newest checkpoint, after repairing its two records, and the one before.
+        """Return the newest checkpoint and the previous one, repairing the newest one's records.
 
         Raises ValueError if damage makes that impossible.
         """
@@ -160,22 +160,22 @@ class CheckpointFile:
         slots = [self._read_slot(number) for number in range(len(slot_offsets))]
         for number, records in enumerate(slots):
             if not any(records):
-                raise ValueError(f"it is damaged: both copies of slot {number}")
+                raise ValueError(f"both copies of slot {number} are damaged")
         metas = [newest_of(records) for records in slots]
         newest = max(metas, key=transaction_of)
         newer_slot = metas.index(newest)
         self.has_bad_copy = not all(all(records) for records in slots)
         if not self._is_read_only and any(record != newest for record in slots[newer_slot]):
-            # A power cut between the two writes leaves one old record, which is no damage.
+            # A power cut between the two writes leaves one old record; that is not damage.
             if None in slots[newer_slot]:
-                log.warning("%s: a copy of the newest checkpoint was damaged: mended", self._path)
+                log.warning("%s: repaired a damaged copy of the newest checkpoint", self._path)
             self._write_slot(newer_slot, newest)
             os.fdatasync(self._descriptor)
         self._next_slot = 1 - newer_slot
         return newest, metas[self._next_slot]
 
     def _read_slot(self, number: int) -> list[bytes | None]:
-        """Return a slot's records, None for each that can't be read."""
+        """Return a slot's records, None for each that cannot be read."""
         return [self._read_record(offset) for offset in slot_offsets[number]]
 
     def _read_record(self, offset: int) -> bytes | None:
@@ -187,7 +187,7 @@ class CheckpointFile:
     def _newest_of_earlier_file(self) -> tuple[bytes, bytes]:
         """Return both checkpoints of a file with one record per slot, and convert the file."""
         if os.fstat(self._descriptor).st_size < earlier_file_bytes:
-            raise ValueError("it is damaged: a part is missing")
+            raise ValueError("the file is damaged: it is truncated")
         blocks = [
             os.pread(self._descriptor, block_bytes, number * block_bytes)
             for number in range(earlier_file_bytes // block_bytes)
@@ -195,7 +195,7 @@ class CheckpointFile:
         metas = [decode(block) for block in blocks]
         # The second slot was empty until there was a second checkpoint.
         if metas[0] is None or (metas[1] is None and any(blocks[1])):
-            raise ValueError("it is damaged, and which state the data is in can't be told")
+            raise ValueError("the file is damaged: cannot determine the state of the data")
         newest = newest_of(metas)
         self._next_slot = 1 - metas.index(newest)
         if not self._is_read_only:
@@ -238,7 +238,7 @@ def missing_checkpoint(directory: str) -> StartError:
 def encode(meta: bytes) -> bytes:
     """Return the record of *meta*."""
     if len(meta) != meta_bytes:
-        raise ValueError(f"a meta page of {len(meta)} bytes")
+        raise ValueError(f"invalid meta page size: {len(meta)} bytes")
     return head.pack(zlib.crc32(meta), len(meta)) + meta
 
 
@@ -265,7 +265,7 @@ def transaction_of(meta: bytes) -> int:
 def note_newest(meta: bytes, descriptor: int) -> None:
     """Record in the data file which checkpoint is the newest, once that is on the disk.
 
-    After that, pages of the one before are reused. An error is final, as for a meta page.
+    After that, the previous checkpoint's pages are reused. An error is fatal, as for a meta page.
     """
     with suppress(OSError):
         if os.pwrite(descriptor, note_of(meta), note_offset) == note.size:
@@ -282,7 +282,7 @@ def note_of(meta: bytes) -> bytes:
 def check_note(newest: bytes, before: bytes, descriptor: int) -> None:
     """Check that the data file records one of the last two checkpoints, or none (old versions).
 
-    Raises ValueError otherwise: one of the files was copied at another time.
+    Raises ValueError otherwise: one of the files was copied at a different time.
     """
     content = os.pread(descriptor, note.size, note_offset)
     if len(content) < note.size or content in (note_of(newest), note_of(before)):
@@ -291,14 +291,14 @@ def check_note(newest: bytes, before: bytes, descriptor: int) -> None:
     if transaction == 0 or checksum != zlib.crc32(content[:8]):
         return
     if transaction > transaction_of(newest):
-        raise ValueError("it is older than data.mdb beside it, which has gone on since")
-    raise ValueError("data.mdb beside it is older")
+        raise ValueError("the checkpoint is older than data.mdb")
+    raise ValueError("data.mdb is older than the checkpoint")
 
 
 def clear_free_list(directory: Path) -> None:
-    """Clear the list of free pages of an environment that no process has open.
+    """Clear the free list of an environment that no process has open.
 
-    These pages stay unused. A damaged list may include pages that are in use.
+    Its pages stay unused. A damaged list may include pages that are in use.
     """
     with open(directory / "data.mdb", "r+b", buffering=0, opener=open_own) as file:
         metas = [os.pread(file.fileno(), meta_bytes, 0)]
@@ -307,7 +307,7 @@ def clear_free_list(directory: Path) -> None:
         for meta, offset in zip(metas, (0, page_bytes_of(metas[0])), strict=True):
             os.pwrite(file.fileno(), meta, offset)
         os.fdatasync(file.fileno())
-    if (directory / file_name).exists():  # which the next start restores
+    if (directory / file_name).exists():  # the next startup restores it
         checkpoints = CheckpointFile(directory)
         checkpoints.make(newest_of(metas))
         checkpoints.close()
@@ -319,16 +319,16 @@ def page_bytes_of(meta: bytes) -> int:
 
 
 def is_possible(page_bytes: int) -> bool:
-    """Return whether pages can have that size."""
+    """Return whether *page_bytes* is a valid page size."""
     return page_bytes_min <= page_bytes <= page_bytes_max and page_bytes.bit_count() == 1
 
 
 def check_age(meta: bytes, descriptor: int) -> None:
-    """Raise ValueError if a data file is older than its checkpoint, before which it was synced."""
+    """Raise ValueError if a data file is older than its checkpoint, although synced before it."""
     offsets = (0, page_bytes_of(meta))
     found = max(transaction_of(os.pread(descriptor, meta_bytes, offset)) for offset in offsets)
     if found < transaction_of(meta):
-        raise ValueError("data.mdb beside it is older, or not the file that it was made of")
+        raise ValueError("data.mdb is older than the checkpoint, or does not belong to it")
 
 
 def restore_meta(meta: bytes, descriptor: int) -> None:

@@ -1,4 +1,4 @@
-"""Makes checkpoints of an environment in a separate thread, while batches are committed."""
+"""Writes checkpoints of an environment in a separate thread, while batches are committed."""
 
 import errno
 import os
@@ -22,7 +22,7 @@ class Checkpointer:
 
     def __init__(self, writer: BatchWriter, wake_descriptor: int) -> None:
         self.durable = 0  # the number of the writer's items that survive a power cut
-        self.failure = ""  # why no more checkpoints are made
+        self.failure = ""  # the error that stopped checkpointing
         self._writer = writer
         self._wake_descriptor = wake_descriptor
         self._changed = threading.Condition()
@@ -40,7 +40,7 @@ class Checkpointer:
             self._changed.notify()
 
     def close(self) -> None:
-        """Make a last checkpoint, and end the thread. The writer must have ended before."""
+        """Write a final checkpoint and stop the thread. The writer must have stopped already."""
         with self._changed:
             self._is_asked = self._is_closed = True
             self._changed.notify()

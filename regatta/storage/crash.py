@@ -1,4 +1,4 @@
-"""Records crashes of a node, after which the next start checks its files.
+"""Records node crashes, so that the next startup checks the files.
 
 A damaged page can make LMDB read out of bounds, which crashes the process, and after a failed sync
 the state of the disk is unknown. Both leave a report, and a start that finds one checks every page
@@ -56,8 +56,8 @@ class CrashReport:
             )
         except OSError as error:
             raise StartError(
-                f"can't write to {self.path}: {error.strerror}",
-                "Give a directory that this user may write to.",
+                f"cannot write to {self.path}: {error.strerror}",
+                "Choose a directory that this user can write to.",
             ) from None
         self._of_signals = of_signals
         if of_signals:
@@ -84,7 +84,7 @@ def check_after_crash(report: CrashReport, log_dir: Path, data_dir: Path) -> Non
     The report is kept until a check succeeds.
     """
     log.warning(
-        "the last run died of a fault (%s): checking every page of %s and %s",
+        "the previous run crashed (%s): checking every page of %s and %s",
         report.path,
         log_dir,
         data_dir,
@@ -95,15 +95,15 @@ def check_after_crash(report: CrashReport, log_dir: Path, data_dir: Path) -> Non
         if (directory / "data.mdb").exists():
             page_count += check_or_repair(directory)
     log.warning(
-        "%d pages checked in %.1f s: all are sound", page_count, clock.monotonic() - start_s
+        "%d pages checked in %.1f s: no damage found", page_count, clock.monotonic() - start_s
     )
 
 
 def check_or_repair(directory: Path) -> int:
-    """Check every page, and clear the list of free pages if only that is damaged."""
+    """Check every page, and clear the free list if nothing else is damaged."""
     try:
         return check_pages(directory)
     except FreeListDamage as error:
-        log.warning("%s: nothing is lost, but what is free in the file now stays unused", error)
+        log.warning("%s: no data is lost, but the file's free pages will stay unused", error)
         clear_free_list(directory)
         return check_pages(directory)

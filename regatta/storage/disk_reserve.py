@@ -14,8 +14,8 @@ measure_interval_s = 0.25  # while there is enough space
 tight_interval_s = 0.01
 # With less space than this, the free pages inside the file are counted, too.
 plenty_bytes = limits.disk_reserve_bytes_max + limits.queue_bytes_max
-page_bytes = mmap.PAGESIZE  # also of LMDB
-# Pages that a proposal takes besides its bytes, since the pages above its pair are rewritten.
+page_bytes = mmap.PAGESIZE  # LMDB uses the same page size
+# Pages that a proposal needs in addition to its size, since its parent pages are rewritten.
 command_pages = 2
 # A larger proposal needs contiguous pages, which the free ones inside the file may not be.
 one_page_bytes_max = page_bytes // 2
@@ -37,11 +37,11 @@ class FreeSpace:
     def __init__(self, environment: Environment, lent_share: float) -> None:
         self._environment = environment
         self._lent_share = lent_share
-        self.free_bytes = 0  # on the file system
-        self.room_bytes = 0  # above the reserve
+        self.free_bytes = 0  # free on the file system
+        self.room_bytes = 0  # available above the reserve
         self.lent_bytes = 0  # part of the reserve for proposals that add no data
         self.is_tight = False  # so little space is left that free pages are counted
-        self.short = False  # it has caused the last refusal
+        self.short = False  # this environment caused the last rejection
 
     @property
     def path(self) -> str:
@@ -76,8 +76,8 @@ class DiskReserve:
     """Decides for each proposal whether both environments have space for it."""
 
     def __init__(self, log: Environment, data: Environment) -> None:
-        # The entries of deletes take space in the log until it is compacted. The log may only use
-        # half of its reserve, which leaves the data the pages that it needs to apply them.
+        # Delete entries take space in the log until it is compacted. The log may use only half of
+        # its reserve, so that the data environment still has the pages it needs to apply them.
         self.log = FreeSpace(log, lent_share=0.5)
         self.data = FreeSpace(data, lent_share=1.0)
         self._measured_s = float("-inf")
@@ -96,11 +96,11 @@ class DiskReserve:
         *,
         adds_data: bool = True,
     ) -> bool:
-        """Take space for proposals, or return False; then `short` of one or both spaces is True.
+        """Reserve space for proposals, or return False and set `short` on the full environments.
 
-        *command_bytes* is the size of all *command_count* together. *waiting_bytes* and
-        *waiting_count* are those of earlier proposals that are not yet written. Proposals that add
-        no data may use a part of the reserve.
+        *command_bytes* is the total size of the *command_count* proposals. *waiting_bytes* and
+        *waiting_count* describe earlier proposals that are not yet written. Proposals that add no
+        data may use part of the reserve.
         """
         cost_bytes = cost_of(command_bytes, command_count)
         in_one_piece = command_bytes > command_count * one_page_bytes_max
@@ -115,7 +115,7 @@ class DiskReserve:
     def measure(self, waiting_bytes: int, waiting_count: int, *, is_urgent: bool = False) -> bool:
         """Measure the space, unless that was done recently; return whether it was measured.
 
-        To be called regularly; the arguments are those of `reserve`.
+        Call this regularly; the arguments are those of `reserve`.
         """
         now_s = clock.monotonic()
         is_urgent = is_urgent or self.is_tight

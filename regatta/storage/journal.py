@@ -18,8 +18,8 @@ format_version = 1
 page_bytes = 4096
 # The first page: its CRC-32, the format, the journal's id, and the number of pages that follow.
 head = struct.Struct("<II16sQ")
-bytes_min = 8 * limits.MIB  # room for the largest entry
-pages_min, pages_max = 4, 1024 * limits.MIB // page_bytes  # valid in a head
+bytes_min = 8 * limits.MIB  # enough for the largest entry
+pages_min, pages_max = 4, 1024 * limits.MIB // page_bytes  # valid page counts in a header
 disk_share = 1 / 32
 readers_flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK
 
@@ -44,7 +44,7 @@ def make(path: Path, identity: bytes) -> None:
     except OSError as error:
         unfinished.unlink(missing_ok=True)
         raise StartError(
-            f"can't make {path}: {error.strerror}", "Make room on the disk and start again."
+            f"cannot create {path}: {error.strerror}", "Free up disk space and restart."
         ) from None
 
 
@@ -58,13 +58,13 @@ def open_file(path: Path, identity: bytes, *, read_only: bool = False) -> tuple[
     """Open the journal of a log; return its descriptor and the number of pages in its ring.
 
     With *read_only*, it may belong to any user. Raises StartError if it is missing, truncated,
-    damaged, or another log's.
+    damaged, or belongs to another log.
     """
     try:
         descriptor = os.open(path, readers_flags) if read_only else open_own(path, os.O_RDWR)
     except OSError as error:
-        what = "is missing" if error.errno == errno.ENOENT else f"can't be read: {error.strerror}"
-        raise StartError(f"{path} {what}", f"bring it back, or {remedy}") from None
+        what = "is missing" if error.errno == errno.ENOENT else f"cannot be read: {error.strerror}"
+        raise StartError(f"{path} {what}", f"put the file back, or {remedy}") from None
     try:
         page_count = _page_count(path, descriptor, identity)
     except BaseException:
@@ -78,14 +78,14 @@ def open_file(path: Path, identity: bytes, *, read_only: bool = False) -> tuple[
 def _page_count(path: Path, descriptor: int, identity: bytes) -> int:
     first = os.pread(descriptor, page_bytes, 0)
     if len(first) < head.size or zlib.crc32(first[4 : head.size]) != head.unpack_from(first)[0]:
-        raise StartError(f"{path} is damaged: its first page", remedy)
+        raise StartError(f"{path} is damaged: invalid first page", remedy)
     _, version, found, page_count = head.unpack_from(first)
     if version > format_version:
         raise StartError(f"{path} was written by a newer version of Regatta", "Start that version.")
     if found != identity:
-        raise StartError(f"{path} is that of another log", f"bring this one's back, or {remedy}")
+        raise StartError(f"{path} belongs to another log", f"put the right file back, or {remedy}")
     if not pages_min <= page_count <= pages_max:
-        raise StartError(f"{path} is damaged: it tells of {page_count} pages", remedy)
+        raise StartError(f"{path} is damaged: invalid page count {page_count}", remedy)
     if os.fstat(descriptor).st_size < (page_count + 1) * page_bytes:
-        raise StartError(f"{path} is shorter than it was made", remedy)
+        raise StartError(f"{path} is truncated", remedy)
     return int(page_count)

@@ -1,6 +1,6 @@
 """Reads and checks the directories of a stopped node, without changing them.
 
-It checks what a start would use: the newest checkpoint, and the journal from there on.
+It checks the state that a startup would use: the newest checkpoint, and the journal after it.
 """
 
 import fcntl
@@ -40,9 +40,9 @@ group_key_bytes = 9  # a letter and an id
 
 @contextmanager
 def kept_stopped(directory: Path) -> Iterator[None]:
-    """Keep a node from starting on *directory*. Raises StartError if one runs there, or OSError."""
+    """Prevent a node from starting on *directory*. Raises StartError if one runs, or OSError."""
     path = directory / lock_name
-    if not path.exists():  # a copy without the lock file
+    if not path.exists():  # a backup without the lock file
         yield
         return
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
@@ -58,7 +58,7 @@ def share(descriptor: int, directory: Path) -> None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        problem = f"a regatta is running on {directory}"
+        problem = f"a Regatta node is running on {directory}"
         raise StartError(problem, "Stop it first.", usage=True) from None
 
 
@@ -67,11 +67,11 @@ class Contents:
     """The contents of an environment as of its newest checkpoint."""
 
     directory: Path
-    faults: list[str]  # of its files as a whole
+    faults: list[str]  # faults that affect whole files
     page_faults: list[DamagedPage] = field(default_factory=list)
     records: dict[bytes, bytes] = field(default_factory=dict)
     runs: list[StoredRange] = field(default_factory=list)
-    is_log: bool = False  # else of data
+    is_log: bool = False  # False for a data environment
     is_known: bool = False  # its pages could be checked
 
     @property
@@ -84,7 +84,7 @@ class Contents:
         return [text_of(fault) for fault in self.page_faults if fault.tree in trees]
 
     def faults_of(self, part: int) -> list[str]:
-        """Return the faults of pages with pairs of a table, or entries of a group."""
+        """Return the faults of pages that hold a table's keys or a group's log entries."""
         return [
             text_of(fault)
             for fault in self.page_faults
@@ -107,7 +107,7 @@ def read(directory: Path, run: Callable[[PageCheck], None]) -> Contents:
     except FileNotFoundError:
         return Contents(directory, ["data.mdb is missing"], is_log=is_log)
     except OSError as error:
-        return Contents(directory, [f"it can't be read: {error.strerror}"], is_log=is_log)
+        return Contents(directory, [f"cannot read the files: {error.strerror}"], is_log=is_log)
     except ValueError as error:
         return Contents(directory, [f"{checkpoint_name}: {error}"], is_log=is_log)
     except StartError as error:
@@ -117,7 +117,7 @@ def read(directory: Path, run: Callable[[PageCheck], None]) -> Contents:
     run(check)
     faults = []
     if checkpoints.has_bad_copy:
-        faults.append(f"{checkpoint_name}: a copy in it is damaged, and the other one is whole")
+        faults.append(f"{checkpoint_name}: one copy of a slot is damaged, the other is intact")
     if meta is None and b"checkpointed" in check.records:
         faults.append(f"{checkpoint_name} is missing")
     return Contents(
@@ -142,7 +142,7 @@ def tables_of(data: Contents) -> list[TableState]:
                 tables.append(stored_table(key, record))
             except DataLoss:
                 group = int.from_bytes(key[1:], "big")
-                data.faults.append(f"the record of group {group} makes no sense")
+                data.faults.append(f"the record of group {group} is malformed")
     return tables
 
 
@@ -157,13 +157,13 @@ def name_faults(data: Contents, tables: list[TableState]) -> list[str]:
         if data.records[key] != expected[key].group.to_bytes(8, "big")
     }
     return [
-        f"the name {key[1:].decode(errors='backslashreplace')} leads to another table or none"
+        f"the name {key[1:].decode(errors='backslashreplace')} maps to a wrong or missing table"
         for key in sorted(wrong)
     ]
 
 
 def table_faults(data: Contents, tables: list[TableState]) -> dict[int, list[str]]:
-    """Return the faults in the pairs of each table, by its group."""
+    """Return the faults in the records of each table, by its group."""
     counts = {run.id: (run.pair_count, run.byte_count) for run in data.runs}
     faults = {table.group: data.faults_of(table.table_id) for table in tables if table.name}
     for table in tables:
@@ -171,14 +171,14 @@ def table_faults(data: Contents, tables: list[TableState]) -> dict[int, list[str
         expected = table.key_count, table.byte_count
         if table.name and not faults[table.group] and (count, byte_count) != expected:
             faults[table.group].append(
-                f"it has {count} pairs of {byte_count} bytes, and should have {expected[0]} of "
-                f"{expected[1]}"
+                f"found {count} keys of {byte_count} bytes, expected {expected[0]} keys of "
+                f"{expected[1]} bytes"
             )
     return faults
 
 
 def other_faults(data: Contents, tables: list[TableState]) -> list[str]:
-    """Return the faults in pairs of none of the *tables*: to be deleted, or being copied."""
+    """Return the faults in records outside *tables*: garbage, or incoming snapshots."""
     ids = [table.table_id for table in tables]
     return [
         text_of(fault)
@@ -195,7 +195,7 @@ class StoredLog(Backing):
 
     def __init__(self, state: GroupState) -> None:
         self.state = state
-        self.runs: list[tuple[int, int, int]] = []  # of one term each: first index, end, term
+        self.runs: list[tuple[int, int, int]] = []  # one run per term: first index, end, term
 
     def load(self) -> tuple[HardState, int, int, int]:
         """Return the hard state, the compacted index and term, and the last index."""
@@ -258,7 +258,7 @@ def logs_of(log: Contents) -> dict[int, StoredLog]:
 
 
 def apply_journal(log: Contents, logs: dict[int, StoredLog]) -> int:
-    """Apply the items to *logs* that are only in the journal; return their number.
+    """Apply the items that are only in the journal to *logs*, and return their number.
 
     Raises StartError if a start would find damage.
     """

@@ -28,16 +28,16 @@ from regatta.storage.crash import CrashReport, check_after_crash
 # Format 2 added the membership to the applied state, 3 the positions of topics, 4 the checkpoints
 # of the data, 5 those of the log and its journal, 6 the history of tables, 7 their metadata, and 8
 # commands that add a TTL and the revision floors of restores.
-# Raise it with any change of stored or logged bytes; tests/unit/storage/test_format.py checks that.
+# Raise it whenever stored or logged bytes change; tests/unit/storage/test_format.py checks that.
 format_version = 8
 lock_name = "regatta.lock"
 # Parts of error messages: how to choose other directories, and what to do if one is lost.
 example = "--raft.node-host-dir=$HOME/regatta/raft --raft.state-machine-dir=$HOME/regatta/data"
 if_lost = (
-    "If it is lost, restore both directories from a copy of one moment, or start an empty node on "
-    "new ones."
+    "If it is lost, restore both directories from the same backup, or start an empty node with new "
+    "directories."
 )
-file_prefixes = ("data.mdb", "lock.mdb", "checkpoint", "journal", "regatta.")  # of a node's files
+file_prefixes = ("data.mdb", "lock.mdb", "checkpoint", "journal", "regatta.")  # a node's files
 key_format, key_node = b"format", b"node"
 
 
@@ -52,11 +52,11 @@ class Stores:
 
     @property
     def node_id(self) -> bytes:
-        """Return the random id that both directories have."""
+        """Return the random node id that both directories share."""
         return self.log.read_meta(key_node) or b""
 
     def close(self) -> None:
-        """Close both and release the locks. Nothing may read or write any more."""
+        """Close both environments and release the locks. Readers and writers must have stopped."""
         self.log.close()
         self.data.close()
         self.crash_report.close()
@@ -67,7 +67,7 @@ class Stores:
 def open_stores(log_dir: Path, data_dir: Path, *, report_signals: bool = False) -> Stores:
     """Open a node's environments, and create them at the first start.
 
-    Raises StartError if a directory can't be used, is in use by another daemon, is damaged or of a
+    Raises StartError if a directory cannot be used, is in use by another daemon, is damaged or of a
     newer format, or if the two belong to different nodes. With *report_signals*, a crash of the
     process makes the next start check every page.
     """
@@ -106,9 +106,9 @@ def open_stores(log_dir: Path, data_dir: Path, *, report_signals: bool = False) 
 
 
 def reset_log_to_copy(log: Environment, copy: CopyState) -> None:
-    """Reset a group's log to the index of the copy that has replaced its table.
+    """Reset a group's log to the index of the snapshot that has replaced its table.
 
-    This is for a crash between the replacement and the reset that normally follows.
+    This recovers from a crash between the replacement and the reset that normally follows.
     """
     writer = RaftLog(log, -1)
     state = writer.states().get(copy.group, GroupState(0))
@@ -117,7 +117,7 @@ def reset_log_to_copy(log: Environment, copy: CopyState) -> None:
     if writer.last_index(copy.group) >= copy.applied_index:
         (entry,) = writer.read(copy.group, copy.applied_index, copy.applied_index + 1, 0)
         if entry.term == copy.applied_term:
-            return  # the log includes the copy's last entry
+            return  # the log includes the snapshot's last entry
     group = writer.group(copy.group, state)
     vote = (
         state.vote if state.term >= copy.applied_term else 0
@@ -142,35 +142,35 @@ def prepare(directory: Path) -> Path:
             return directory
     except OSError as error:
         raise StartError(
-            f"can't write to {directory}: {error.strerror}", remedy_for(directory)
+            f"cannot write to {directory}: {error.strerror}", remedy_for(directory)
         ) from None
     except StartError as error:
         if os.path.exists(directory / "data.mdb"):
-            raise  # another directory would begin an empty node
+            raise  # a different directory would start an empty node
         remedy = f"{error.remedy} To choose other directories: {example}"
         raise StartError(str(error), remedy) from None
 
 
 def remedy_for(directory: Path) -> str:
-    """Return the remedy for a directory that this user can't write to."""
+    """Return the remedy for a directory that this user cannot write to."""
     if os.path.islink(directory) and not os.path.exists(directory):
-        return f"It is a link to {os.readlink(directory)}, which is missing: bring that back."
+        return f"It is a link to {os.readlink(directory)}, which is missing: restore the target."
     with suppress(OSError):
         owner, user = directory.stat().st_uid, os.geteuid()
         if owner != user:  # the result of an earlier start as root
             return (
-                f"It belongs to user {owner}, and this is user {user}. If it has this node's data, "
-                f"start as its owner, or run: chown -R {user} {directory}"
+                f"It belongs to user {owner}, but this process runs as user {user}. If it holds "
+                f"this node's data, start as its owner, or run: chown -R {user} {directory}"
             )
-    return f"Choose directories that this user may write to, such as {example}"
+    return f"Choose directories that this user can write to, such as {example}"
 
 
 def check_not_missing(data_dir: Path) -> None:
-    """Refuse a checkpoint without its data, before a new environment replaces the missing one."""
+    """Reject a checkpoint without its data file, before a new environment replaces that file."""
     if (data_dir / checkpoint_name).exists() and not (data_dir / "data.mdb").exists():
         raise StartError(
-            f"{data_dir}/data.mdb is missing, and the {checkpoint_name} of it is there",
-            f"Bring it back. {if_lost}",
+            f"{data_dir}/data.mdb is missing, but its {checkpoint_name} file exists",
+            f"Put the file back. {if_lost}",
         )
 
 
@@ -182,14 +182,14 @@ def lock(directory: Path) -> int:
     except OSError:
         os.close(descriptor)
         raise StartError(
-            f"another regatta is running on {directory}",
-            f"Stop it first, or give this one directories of its own: {example}",
+            f"another Regatta node is running on {directory}",
+            f"Stop it first, or give this node its own directories: {example}",
         ) from None
     return descriptor
 
 
 def raise_format(log: Environment, data: Environment) -> None:
-    """Mark both environments durably so that older versions refuse them, before anything else."""
+    """Store the current format in both environments, so that older versions reject them."""
     stored = {one: one.read_meta(key_format) for one in (log, data)}
     for environment, version in stored.items():
         check_format(environment.path, version)
@@ -204,17 +204,17 @@ def check_format(path: str | Path, stored: bytes | None) -> None:
     if version > format_version:
         raise StartError(
             f"{path} was written by a newer version of Regatta "
-            f"(format {version}, this one knows {format_version})",
-            "Start that version, or one still newer.",
+            f"(format {version}, this version supports up to {format_version})",
+            "Start that version, or a newer one.",
         )
 
 
 def join(log: Environment, data: Environment) -> None:
     """Check that both environments belong to one node. A new node gets its id here.
 
-    One may only be new if the other one is still empty: then the first start was interrupted.
-    Otherwise a directory was lost, and with it votes or applied entries, which must not go
-    unnoticed.
+    An environment may only be new if the other one is still empty, which means that the first
+    startup was interrupted. Otherwise a directory was lost, and with it votes or applied entries,
+    which must not go unnoticed.
     """
     log_node, data_node = log.read_meta(key_node), data.read_meta(key_node)
     if log_node is not None and log_node == data_node:
@@ -250,23 +250,23 @@ def mismatch(
     if log_node is not None and data_node is not None:
         return StartError(
             f"{log.path} and {data.path} belong to different nodes",
-            "Name the two of one node with --raft.node-host-dir and --raft.state-machine-dir.",
+            "Pass one node's directories to --raft.node-host-dir and --raft.state-machine-dir.",
         )
     if log_node is None:
         return StartError(
-            f"{log.path} is new, but {data.path} has the data of a node",
-            f"Name the directory of its log with --raft.node-host-dir. {if_lost}",
+            f"{log.path} is new, but {data.path} contains a node's data",
+            f"Pass that node's log directory to --raft.node-host-dir. {if_lost}",
         )
     return StartError(
-        f"{data.path} is new, but {log.path} has the log of a node{other_nodes(Path(data.path))}",
-        "Start it with the --raft.state-machine-dir, --raft.cluster-id and --raft.node-id that it "
-        f"had. {if_lost}",
+        f"{data.path} is new, but {log.path} contains a node's log{other_nodes(Path(data.path))}",
+        "Start the node with its original --raft.state-machine-dir, --raft.cluster-id and "
+        f"--raft.node-id. {if_lost}",
     )
 
 
 def other_nodes(data_dir: Path) -> str:
-    """Return a hint at directories that differ from *data_dir* only in the ids at the end."""
+    """Return a hint that lists directories differing from *data_dir* only in the trailing ids."""
     stem = escape(data_dir.name.rsplit("-", 2)[0])
     files = sorted(data_dir.parent.glob(f"{stem}-*-*/data.mdb"))
     others = [str(file.parent) for file in files if file.parent != data_dir]
-    return f", and {', '.join(others)} is there" if others else ""
+    return f" (found {', '.join(others)})" if others else ""

@@ -1,6 +1,6 @@
 """Marks a log while a recovery is unfinished, so that no node starts with it.
 
-The mark is in the log's directory, since the data moves to another one meanwhile.
+The mark is in the log directory, since the recovery moves the data to another directory.
 """
 
 import os
@@ -10,7 +10,7 @@ from regatta.base.errors import StartError
 from regatta.base.files import open_own, sync_directory
 
 file_name = "regatta.recovery"
-file_bytes_max = 20  # of the highest id
+file_bytes_max = 20  # digits of the highest cluster id
 
 
 def mark(log_dir: Path, cluster_id: int) -> None:
@@ -34,7 +34,7 @@ def unmark(log_dir: Path) -> None:
 def marked(log_dir: Path) -> int | None:
     """Return the id of the cluster that an unfinished recovery creates, None if there is none.
 
-    Raises StartError if the mark can't be read.
+    Raises StartError if the mark cannot be read.
     """
     path = log_dir / file_name
     if not os.path.lexists(path):
@@ -43,7 +43,7 @@ def marked(log_dir: Path) -> int | None:
         with open(path, "rb", opener=open_own) as file:
             text = file.read(file_bytes_max)
     except OSError as error:
-        raise StartError(f"can't read {path}: {error.strerror}") from None
+        raise StartError(f"cannot read {path}: {error.strerror}") from None
     return int(text) if text.isdigit() else 0
 
 
@@ -51,6 +51,6 @@ def check_ended(log_dir: Path) -> None:
     """Raise StartError if a recovery was begun and has not ended."""
     if (cluster_id := marked(log_dir)) is not None:
         raise StartError(
-            f"`regatta recover` was interrupted on the way to cluster {cluster_id}",
+            f"`regatta recover` was interrupted while creating cluster {cluster_id}",
             "Run it again with the same flags.",
         )

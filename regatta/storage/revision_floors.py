@@ -1,9 +1,9 @@
 """Chooses the revision at which a table continues after its cluster was lost.
 
-That cluster may have issued revisions, and so fencing tokens, that neither a backup nor a surviving
-node has. But no table takes a million writes a second. So a revision that is below the Unix time
-in microseconds stays below it, and that time is a safe floor, however often the same backup is
-restored. Only a promotion or RaiseRevision moves a table ahead of this clock.
+That cluster may have issued revisions, and thus fencing tokens, that neither a backup nor a
+surviving node has seen. But no table sustains a million writes per second, so a revision that is
+below the Unix time in microseconds stays below it. That time is therefore a safe floor, however
+often the same backup is restored. Only a promotion or RaiseRevision moves a table ahead of it.
 """
 
 from regatta.base import clock, limits

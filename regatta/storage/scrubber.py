@@ -18,14 +18,14 @@ class ScrubStats(NamedTuple):
 
     pages: int  # checked so far
     rounds: int  # complete rounds through all pages
-    findings: int  # kinds of damage found so far, each counted once
+    findings: int  # distinct faults found so far
 
 
 class Scrubber:
-    """Checks the pages of the data in endless rounds, and reports damage.
+    """Checks the data pages in repeated rounds, and reports damage.
 
     Tables with damaged pages are added to the environment's Damage, so that reads of them are
-    refused, in all processes. Then *on_damage* is called, in this thread.
+    rejected, in all processes. Then *on_damage* is called, in this thread.
     """
 
     def __init__(
@@ -34,7 +34,7 @@ class Scrubber:
         bytes_per_second: int,
         on_damage: Callable[[ScrubFinding], None] = lambda _: None,
     ) -> None:
-        """*bytes_per_second* limits the speed; with 0 nothing is checked."""
+        """Create a scrubber that reads at most *bytes_per_second*; 0 disables it."""
         self.figures = ScrubStats(0, 0, 0)
         self._environment = environment
         self._bytes_per_second = bytes_per_second
@@ -58,7 +58,7 @@ class Scrubber:
         try:
             scrub = Scrub(self._environment)
         except RegattaError as error:
-            log.error("nobody looks for damage in %s: %s", self._environment.path, error)
+            log.error("cannot start the scrub of %s: %s", self._environment.path, error)
             return
         while not self._closing.is_set():
             begun_s = clock.monotonic()
@@ -74,7 +74,7 @@ class Scrubber:
             try:
                 pages, finding, is_last = scrub.run_slice(limits.scrub_slice_bytes)
             except (RegattaError, MemoryError) as error:
-                log.warning("the scrub of %s waits: %s", self._environment.path, error)
+                log.warning("the scrub of %s is paused: %s", self._environment.path, error)
                 self._closing.wait(limits.scrub_round_s_min)
                 continue
             self.figures = self.figures._replace(pages=self.figures.pages + pages)
@@ -86,8 +86,8 @@ class Scrubber:
             self.figures = self.figures._replace(rounds=self.figures.rounds + 1)
 
     def _report(self, finding: ScrubFinding) -> None:
-        """Report damage once, and refuse reads of the affected tables."""
-        # Not the page alone: it may belong to another table by now, and be damaged again.
+        """Report damage once, and reject reads of the affected tables."""
+        # The page alone is not enough: it may belong to another table now, and be damaged again.
         known = (finding.page, finding.what, finding.tables[0])
         if known in self._known:
             return
@@ -96,10 +96,10 @@ class Scrubber:
         self.figures = self.figures._replace(findings=self.figures.findings + 1)
         self._environment.damage.add(*finding.tables)
         log.error(
-            "page %d of %s/data.mdb %s: its tables answer DATA_LOSS until %s",
+            "page %d of %s/data.mdb %s: its tables return DATA_LOSS until %s",
             *(finding.page, self._environment.path, finding.what),
-            "the next start, which mends it"
+            "the next restart, which repairs it"
             if finding.in_free_list
-            else "they are emptied, or the node is restored from a copy",
+            else "they are emptied, or the node is restored from a backup",
         )
         self._on_damage(finding)

@@ -13,21 +13,21 @@ class TableRole(IntEnum):
 
 
 class Upstream(NamedTuple):
-    """The position of a followed table in the cluster that takes its writes."""
+    """The position of a followed table in the upstream cluster, which accepts its writes."""
 
-    cluster: bytes  # the id of that cluster; empty until the first copy is complete
-    revision: int  # 0 until then
-    checksum: int = 0  # of the log entry of that revision; 0 if unknown
+    cluster: bytes  # id of the upstream cluster; empty until the initial copy is complete
+    revision: int  # 0 until the initial copy is complete
+    checksum: int = 0  # checksum of that revision's log entry; 0 if unknown
     has_diverged: bool = False  # the table has changes that the upstream cluster has lost
-    was_own: bool = False  # this cluster took the writes until the upstream cluster was promoted
-    is_held: bool = False  # the table takes no changes until an operator releases it
+    was_own: bool = False  # this cluster accepted the writes until the upstream was promoted
+    is_held: bool = False  # the table accepts no changes until an operator releases it
 
 
 class Promotion(NamedTuple):
     """Where a promoted table stopped following, or a recovered one lost its cluster."""
 
     revision: int  # the last upstream revision
-    last_index: int  # of the log entries that belong to the upstream cluster
+    last_index: int  # index of the last log entry from the upstream cluster
     floor: int = 0  # the table's own revisions are above it; 0 stands for `last_index`
 
     @property
@@ -44,7 +44,7 @@ class TableOptions(NamedTuple):
 
 
 class TableMeta(NamedTuple):
-    """The state of a table besides its pairs. Only entries of its own log change it."""
+    """The state of a table other than its keys. Only entries of its own log change it."""
 
     role: int = TableRole.ORDINARY
     upstream: Upstream | None = None  # if the table is followed
@@ -54,7 +54,7 @@ class TableMeta(NamedTuple):
 
     @property
     def is_awaited(self) -> bool:
-        """Whether the table is followed and lacks its first copy, so that it can't be read."""
+        """Whether the table is followed and lacks its initial copy, and so cannot be read."""
         return self.upstream is not None and not self.upstream.revision
 
 

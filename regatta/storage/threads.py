@@ -1,4 +1,4 @@
-"""The threads that write a node's logs and data, and that make checkpoints of both."""
+"""The threads that write a node's log and data, and checkpoint both."""
 
 import asyncio
 import os
@@ -24,7 +24,7 @@ class StorageThreads:
         self.machine.follow(self.log.durable)
         self.log_checkpointer = Checkpointer(self.log, self.wake)
         self.checkpointer = Checkpointer(self.machine, self.wake)
-        # In the order in which they end.
+        # In shutdown order.
         self._parts: tuple[BatchWriter | Checkpointer, ...] = (
             self.log,
             self.machine,
@@ -51,13 +51,13 @@ class StorageThreads:
         return True
 
     def hurry_checkpoints(self) -> None:
-        """Request the checkpoints that are due at once."""
+        """Request all due checkpoints immediately."""
         if self.log.wants_checkpoint:
             self.log_checkpointer.ask(at_once=True)
         if self.machine.wants_checkpoint:
             self.checkpointer.ask(at_once=True)
 
-    # For metrics and status; for any thread.
+    # For metrics and status. Thread-safe.
 
     @property
     def writers(self) -> dict[str, BatchWriter]:
@@ -66,7 +66,7 @@ class StorageThreads:
 
     @property
     def failure(self) -> str:
-        """Why storage has failed for good; empty while it has not."""
+        """The error that stopped storage permanently, or an empty string."""
         return (
             self.log.failure
             or self.machine.failure
@@ -76,5 +76,5 @@ class StorageThreads:
 
     @property
     def stall(self) -> str:
-        """Why a write is being tried again; empty if none is."""
+        """The error for which a write is being retried, or an empty string."""
         return self.log.stalled or self.machine.stalled or ""

@@ -1,4 +1,4 @@
-"""Converts a piece of a copied table to the records of a backup."""
+"""Converts a snapshot transfer chunk to backup records."""
 from libc.errno cimport ENOMEM
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memcpy, memset
@@ -16,7 +16,7 @@ from regatta.storage._snapshot_transfer cimport PAIR_FIELD, PIECE_MALFORMED, Pie
 
 from regatta.base.errors import DataLoss
 
-cdef struct Records:            # gets changes as the records of a backup
+cdef struct Records:            # a sink that encodes changes as backup records
     Sink sink
     Buffer *buffer
     Slice table
@@ -56,7 +56,7 @@ def records_of(bytes table not None, bytes piece not None, bytes last not None):
         if code == ENOMEM:
             raise MemoryError
         if code != 0:
-            raise DataLoss("a piece of the table is malformed")
+            raise DataLoss("a chunk of the table is malformed")
         return (PyBytes_FromStringAndSize(<char *>buffer.data, <Py_ssize_t>buffer.size),
                 PyBytes_FromStringAndSize(<char *>last_key.data, <Py_ssize_t>last_key.size))
     finally:

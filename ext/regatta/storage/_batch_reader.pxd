@@ -8,29 +8,29 @@ from regatta.storage._lookup cimport Pages
 from regatta.storage._names cimport Named, Names
 
 cdef class BatchReader:
-    """The snapshot that one thread reads from. Renewing it is cheap without new commits."""
+    """One thread's read snapshot. Renewing it is cheap if nothing was committed."""
     cdef readonly Environment environment
     cdef MDB_txn *txn           # reset when not live
     cdef bint live
-    cdef MDB_cursor *cursor     # over the pairs; NULL until it is first needed
+    cdef MDB_cursor *cursor     # cursor on ``data``; NULL until first needed
     cdef bint cursor_live       # the cursor belongs to the current snapshot
     cdef size_t transaction     # id of the transaction that the fields below were loaded from
-    cdef Pages pages            # of the pairs
+    cdef Pages pages            # the pages of ``data``
     cdef bint loaded
     cdef Names names            # the tables loaded so far, by name
     cdef uint64_t next_table    # the first table id that may not be loaded yet
-    cdef uint64_t deleted_index  # when last loaded; if it has changed, tables were deleted
-    cdef uint16_t installed     # when last loaded; if it has changed, tables were replaced
+    cdef uint64_t deleted_index  # value at the last load; changes when tables are deleted
+    cdef uint16_t installed     # value at the last load; changes when tables are replaced
     cdef bint is_incomplete     # some tables are not loaded
 
     # Begin a new snapshot, unless one is live. Returns 0, an LMDB code or CATALOGUE_DAMAGED.
     cdef int renew(self) noexcept nogil
     cdef void release(self) noexcept nogil
-    # Set *cursor* to a cursor over the pairs of the current snapshot. It is shared, so its position
-    # is arbitrary. Borrowed until release. Returns 0 or an LMDB code.
+    # Set *cursor* to a cursor on ``data`` in the current snapshot. It is shared, so its position is
+    # arbitrary. Borrowed until release. Returns 0 or an LMDB code.
     cdef int pairs(self, MDB_cursor **cursor) noexcept nogil
     # Set *table* to the table of that name in the current snapshot, borrowed until the next renew.
-    # Returns MDB_NOTFOUND if there is none, TABLE_DAMAGED, or as renew.
+    # Returns MDB_NOTFOUND if there is none, TABLE_DAMAGED, or an error of renew.
     cdef int find(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil
 
     cdef int _load(self) noexcept nogil

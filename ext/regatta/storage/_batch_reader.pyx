@@ -25,14 +25,14 @@ cdef size_t view_tables_max = limits.view_tables_max
 @cython.no_gc
 @cython.final
 cdef class BatchReader:
-    """The snapshot that one thread reads from; see the .pxd for its methods."""
+    """One thread's read snapshot; the .pxd documents its methods."""
 
     def __cinit__(self, Environment environment not None):
         self.environment = environment
         cdef uint64_t before = 0
         cdef int code = environment.begin_reading(&self.txn)
         if code != 0:
-            raise StartError(f"can't read {environment.path}: {error_text(code).decode()}")
+            raise StartError(f"cannot read {environment.path}: {error_text(code).decode()}")
         names_key(&self.names)
         self.next_table = 1
         self.live = True
@@ -79,7 +79,7 @@ cdef class BatchReader:
         return code
 
     cdef int find(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil:
-        cdef uint64_t id = <uint64_t>-1     # of no table yet; covered if the catalogue is damaged
+        cdef uint64_t id = <uint64_t>-1     # matches no table, unless the catalogue is damaged
         cdef int code = 0
         if self.is_incomplete:
             code = self._find_stored(name, size, table)
@@ -100,7 +100,7 @@ cdef class BatchReader:
         cdef Counters counters
         cdef int code = counters_load(self.txn, self.environment.meta, &counters)
         if code == 0 and counters.level < LEVEL_HISTORY:
-            self.is_incomplete = True  # for good: an old catalogue doesn't record changes
+            self.is_incomplete = True  # permanently: an old catalogue does not record changes
         elif code == 0:
             if (counters.deleted_index != self.deleted_index
                     or counters.installed != self.installed):
@@ -150,7 +150,7 @@ cdef class BatchReader:
         return code
 
     cdef int _find_stored(self, const uint8_t *name, size_t size, const Named **table) noexcept nogil:
-        """Find a table in the catalogue itself, while the cache is incomplete."""
+        """Look a table up in the stored catalogue, for use while the cache is incomplete."""
         cdef Slice wanted
         cdef Group group
         cdef int code

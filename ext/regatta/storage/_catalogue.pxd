@@ -1,11 +1,14 @@
-"""The catalogue: records in ``meta`` of the tables, and of how far each group is applied.
+"""The catalogue: the records in ``meta`` that describe tables and each group's applied state.
 
-``g`` + group id: a group with its metadata, ``t`` + name: the id of the table's group, ``v`` + table id: the same,
-``x`` + id: data still to be deleted, a replaced table's pairs or a deleted group's outcomes, ``i``:
-the counters, ``members``: the members of the cluster. Table ids only grow, and a table that is
-emptied gets a new one. So a reader that has cached the tables below some id finds the newer ones in
-the ``v`` records from that id on. Functions return 0, or an LMDB code; CATALOGUE_DAMAGED for a
-record that fails its checksum.
+- ``g`` + group id: a group and its metadata.
+- ``t`` + name, ``v`` + table id: the id of the table's group.
+- ``x`` + id: data awaiting deletion (a replaced table's keys or a deleted group's outcomes).
+- ``i``: the counters.
+- ``members``: the cluster members.
+
+Table ids only increase, and an emptied table gets a new one. A reader that has cached the tables
+below some id therefore finds all newer tables in the ``v`` records from that id on. Functions
+return 0, an LMDB code, or CATALOGUE_DAMAGED for a record that fails its checksum.
 """
 from libc.stdint cimport uint8_t, uint16_t, uint32_t, uint64_t
 
@@ -24,27 +27,27 @@ cdef enum:
     INCARNATION_SIZE = 16
     CATALOGUE_DAMAGED = -10     # distinct from LMDB's codes, which are errno values or below -30000
     TABLE_DAMAGED = -11         # likewise; damage was found in the table's pages
-    TABLE_AWAITED = -18         # likewise; it is yet to be copied from another cluster
+    TABLE_AWAITED = -18         # likewise; the table lacks its initial copy from another cluster
 
-    # How far the catalogue is migrated.
-    LEVEL_HISTORY = 3           # tables have ``v`` records and incarnations, and deleted keys are noted
+    # Migration levels of the catalogue.
+    LEVEL_HISTORY = 3           # adds ``v`` records, incarnations and notes of deleted keys
     LEVEL_TABLE_META = 4        # tables have metadata
 
-cdef uint64_t REVISION_FLOOR_MAX    # leaves room for any number of writes
+cdef uint64_t REVISION_FLOOR_MAX    # leaves headroom for any realistic number of writes
 
 cdef struct Group:
     uint64_t id
-    uint64_t applied_index      # of the last entry whose effects are in this transaction's data
+    uint64_t applied_index      # last entry whose effects are in this transaction's data
     uint64_t applied_term
     Table table                 # all zeroes for the catalogue's own group
-    uint32_t name_size          # of the table; 0 for the catalogue's own group
+    uint32_t name_size          # size of the table name; 0 for the catalogue's own group
     uint8_t[NAME_SIZE_MAX] name
     uint32_t membership_size    # 0 while the members are unknown
     uint8_t[MEMBERSHIP_SIZE_MAX] membership     # as of applied_index, an encoded ConfState
-    uint64_t first_index        # of its log, which begins after the logs of all deleted tables
-    uint64_t closed_index       # of the entry that closed the table for deletion, else 0
-    # Random bytes that distinguish a table from earlier ones of its name, and from itself before a
-    # reset. The catalogue's are the id of the cluster, or zeroes until that is needed.
+    uint64_t first_index        # first log index, after the logs of all deleted tables
+    uint64_t closed_index       # index of the entry that closed the table for deletion, or 0
+    # Random bytes that distinguish a table from earlier tables of the same name, and from itself
+    # before a reset. For the catalogue's group: the cluster id, or zeroes until one is needed.
     uint8_t[INCARNATION_SIZE] incarnation
     TableMeta meta
 
@@ -52,11 +55,11 @@ cdef struct Counters:
     uint64_t next_group
     uint64_t next_table
     uint64_t version            # grows when a table is created, emptied, replaced or deleted
-    uint64_t deleted_index      # highest log index of all deleted tables; grows with each
-    uint16_t installed          # tables replaced by a copy or a restore, modulo 65,536
+    uint64_t deleted_index      # highest log index of all deleted tables; grows with each deletion
+    uint16_t installed          # tables replaced by a snapshot or a restore, modulo 65,536
     uint16_t level              # LEVEL_*
 
-# The key of the record of the cluster's members.
+# Set *key* to the key of the cluster members record.
 cdef inline void members_key(MDB_val *key) noexcept nogil:
     key.mv_data, key.mv_size = <char *>b"members", 7
 
@@ -66,7 +69,7 @@ cdef int group_store(MDB_txn *txn, MDB_dbi meta, const Group *group) noexcept no
 cdef int group_remove(MDB_txn *txn, MDB_dbi meta, uint64_t id) noexcept nogil
 # Derive the incarnation of a group that an earlier version created.
 cdef int incarnation_derive(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil
-# Parse a pair; MDB_NOTFOUND if it isn't a group's record.
+# Parse a group record; MDB_NOTFOUND if the key belongs to another kind of record.
 cdef int group_parse(const MDB_val *key, const MDB_val *value, Group *group) noexcept nogil
 cdef int counters_load(MDB_txn *txn, MDB_dbi meta, Counters *counters) noexcept nogil
 cdef int counters_store(MDB_txn *txn, MDB_dbi meta, const Counters *counters) noexcept nogil

@@ -12,17 +12,17 @@ from regatta.base.errors import StartError
 
 cdef enum:
     ID_KEY_SIZE = 9             # a letter and a number
-    GROUP_RECORD_MAX = 1024     # more than a record with the longest name and membership takes
+    GROUP_RECORD_MAX = 1024     # enough for the longest name and membership
 
-# Little-endian. A TableMeta follows unless it is all zeroes, then the table's name and the membership.
+# Little-endian. Followed by a TableMeta (omitted if all zeroes), the table name and the membership.
 cdef struct GroupRecord:
-    uint32_t checksum           # of the key and of everything after this field
+    uint32_t checksum           # covers the key and everything after this field
     uint16_t name_size
     uint16_t membership_size    # 0 in format 1, where name_size had 32 bits
     uint64_t applied_index
     uint64_t applied_term
     Table table
-    uint64_t first_index        # this and the following: since format 6
+    uint64_t first_index        # this field and the following ones exist since format 6
     uint64_t closed_index
     uint8_t[INCARNATION_SIZE] incarnation
 
@@ -298,7 +298,7 @@ def replace_members(Environment environment not None, bytes membership not None,
     cdef MDB_val key, value
     cdef int code
     if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX or len(salt) != INCARNATION_SIZE:
-        raise ValueError(f"a membership of {len(membership)} bytes, and a salt of {len(salt)}")
+        raise ValueError(f"invalid sizes: membership {len(membership)}, salt {len(salt)} bytes")
     members_key(&key)
     value.mv_data, value.mv_size = <char *>members, len(members)
     code = txn_begin(environment.env, NULL, 0, &txn)
@@ -312,7 +312,7 @@ def replace_members(Environment environment not None, bytes membership not None,
             txn_abort(txn)
     if code != 0:
         what = "a stored record is damaged" if code == CATALOGUE_DAMAGED else error_text(code).decode()
-        raise StartError(f"can't change the members in {environment.path}: {what}")
+        raise StartError(f"cannot change the members in {environment.path}: {what}")
 
 
 cdef int _replace_members(MDB_txn *txn, MDB_dbi meta, bytes membership, bytes salt):
@@ -343,7 +343,7 @@ cdef int garbage_add(MDB_txn *txn, MDB_dbi meta, uint64_t table) noexcept nogil:
     cdef uint8_t[ID_KEY_SIZE] room
     cdef MDB_val key, value
     id_key(room, c'x', table, &key)
-    value.mv_data, value.mv_size = room, 0    # an empty value, but no null pointer
+    value.mv_data, value.mv_size = room, 0    # an empty value with a non-null pointer
     return put(txn, meta, &key, &value, 0)
 
 

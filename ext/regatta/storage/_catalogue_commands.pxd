@@ -13,24 +13,24 @@ from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 from regatta.storage._pairs cimport CommandStatus
 from regatta.storage._restoring cimport Restoring
 
-cdef uint64_t OUTCOMES_OF       # | a group's id: its outcomes, in the list of data to delete
+cdef uint64_t OUTCOMES_OF       # OR with a group id: the id of its outcomes in the garbage list
 
-cdef struct Tables:             # start with all zeroes but for *meta*
+cdef struct Tables:             # initialize with zeroes, then set *meta*
     MDB_dbi meta
     GroupCache groups
     Counters counters
     bint counters_loaded
     bint counters_dirty
-    bint has_garbage            # replaced tables still hold pairs
+    bint has_garbage            # replaced tables still have records to delete
 
-# Replace the record of the cluster's members, unless it has changed since the caller read it.
+# Replace the cluster members record, unless it has changed since the caller read it.
 cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
                          CommandStatus *status) noexcept nogil
 cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, const Command *command,
                       CommandStatus *status) noexcept nogil
 cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil
-# Remove a table's id from the catalogue, and delete the pairs under it later.
+# Remove a table id from the catalogue, and schedule its records for deletion.
 cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil
 # Load the restore that *part* continues. The first part begins a new restore, and cancels any
 # other.
@@ -41,6 +41,6 @@ cdef int restore_end(Tables *tables, MDB_txn *txn, Group *group, const Restoring
                      Slice incarnation) noexcept nogil
 # Load the counters, unless they are loaded.
 cdef int counters_need(Tables *tables, MDB_txn *txn) noexcept nogil
-# Replace the tables by those of another node's catalogue. Tables new to this node are empty.
+# Replace the tables with those of another node's catalogue. Tables new to this node are empty.
 cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
                            CommandStatus *status) noexcept nogil

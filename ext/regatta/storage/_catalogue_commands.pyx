@@ -36,9 +36,9 @@ OUTCOMES_OF = <uint64_t>1 << 63
 
 cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t index,
                          CommandStatus *status) noexcept nogil:
-    """Replace the record of members. *wanted* is the index of the old record, then the new one.
+    """Replace the members record. *wanted* is the old record's index, then the new record.
 
-    It is refused if the stored record has another index.
+    The command is rejected if the stored record has another index.
     """
     cdef uint8_t[8] number
     cdef MDB_val key, value
@@ -54,7 +54,7 @@ cdef int members_replace(Tables *tables, MDB_txn *txn, Slice wanted, uint64_t in
         status.code, status.text = INTERNAL, b"malformed members in the log"
         return 0
     if number_read(wanted.data) != before:
-        status.code, status.text = ABORTED, b"the members have changed meanwhile: nothing was changed"
+        status.code, status.text = ABORTED, b"concurrent change of the members: nothing was changed"
         return 0
     number_write(number, index)
     memset(&record, 0, sizeof(record))
@@ -124,7 +124,7 @@ cdef int table_create(Tables *tables, MDB_txn *txn, const Group *catalogue, cons
 
 
 cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus *status) noexcept nogil:
-    """Delete a table. *deleted* is its name, and its group's id and last index.
+    """Delete a table. *deleted* holds its name (key), and its group id and last index (value).
 
     If it was deleted already, a new table of the same name is kept.
     """
@@ -147,7 +147,7 @@ cdef int table_delete(Tables *tables, MDB_txn *txn, Pair deleted, CommandStatus 
 
 
 cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot) noexcept nogil:
-    """Delete a group with its records. Its pairs are deleted later."""
+    """Delete a group and its catalogue records. Its keys are deleted later."""
     cdef uint64_t group = slot.group.id
     cdef Slice name
     cdef int code = pairs_detach(tables, txn, &slot.group)
@@ -166,7 +166,7 @@ cdef int table_drop(Tables *tables, MDB_txn *txn, CachedGroup *slot) noexcept no
 
 
 cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
-    """Empty a table: give it a new id now, and delete the pairs under the old one later."""
+    """Empty a table: give it a new id now, and delete the records under the old id later."""
     cdef int code = pairs_detach(tables, txn, group)
     if code == 0:
         code = table_id_assign(tables, txn, group)
@@ -176,7 +176,7 @@ cdef int table_empty(Tables *tables, MDB_txn *txn, Group *group) noexcept nogil:
 
 
 cdef int pairs_detach(Tables *tables, MDB_txn *txn, const Group *group) noexcept nogil:
-    """Remove a table's id from the catalogue, and delete the pairs under it later."""
+    """Remove a table id from the catalogue, and schedule its records for deletion."""
     cdef int code = counters_need(tables, txn)
     if code == 0:
         code = garbage_add(txn, tables.meta, group.table.id)
@@ -195,7 +195,7 @@ cdef int restore_claim(Tables *tables, MDB_txn *txn, uint64_t group, const Resto
     if code != 0 and code != MDB_NOTFOUND:
         return code
     if part.previous != (found.position if is_there else 0):
-        status.code, status.text = ABORTED, b"another part of a restore came first"
+        status.code, status.text = ABORTED, b"another part of a restore was applied first"
         return 0
     if is_there:
         return 0
@@ -245,7 +245,7 @@ cdef int table_id_assign(Tables *tables, MDB_txn *txn, Group *group) noexcept no
 
 cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
                            CommandStatus *status) noexcept nogil:
-    """Replace the tables by those of another node's catalogue. New tables are empty."""
+    """Replace the tables with those of another node's catalogue. New tables are empty."""
     cdef const uint8_t *at = item_data(item) + item.entry_kind
     cdef size_t size = <size_t>item.size - item.entry_kind
     cdef CatalogueHead head
@@ -255,7 +255,7 @@ cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
     if code != 0:
         return code
     if size < sizeof(head):
-        status.code, status.text = INTERNAL, b"malformed copy of the catalogue"
+        status.code, status.text = INTERNAL, b"malformed catalogue snapshot"
         return 0
     memcpy(&head, at, sizeof(head))
     code = drop_others(tables, txn, at + sizeof(head), size - sizeof(head))
@@ -278,7 +278,7 @@ cdef int catalogue_replace(Tables *tables, MDB_txn *txn, const Item *item,
 
 
 cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size) noexcept nogil:
-    """Delete the tables that another catalogue does not have; its groups are sorted."""
+    """Delete the tables that are missing from a received catalogue, which is sorted by group."""
     cdef MDB_cursor *cursor = NULL
     cdef CachedGroup *slot = NULL
     cdef Buffer gone
@@ -309,9 +309,9 @@ cdef int drop_others(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t siz
 
 cdef int add_tables(Tables *tables, MDB_txn *txn, const uint8_t *at, size_t size,
                     const Item *item) noexcept nogil:
-    """Add the tables that are new to this node, without members until their copies are installed.
+    """Add the tables that are new to this node, without members until a snapshot is installed.
 
-    The members at the begin of their logs are unknown, so the logs can't be applied from there.
+    The membership at the start of their logs is unknown, so the logs cannot be applied from there.
     """
     cdef TableHead head
     cdef CachedGroup *slot = NULL

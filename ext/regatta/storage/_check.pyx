@@ -1,8 +1,8 @@
-"""Checks every page of an LMDB file without LMDB, which doesn't validate pages.
+"""Checks every page of an LMDB file without using LMDB, which does not validate pages.
 
 A damaged page can make LMDB read out of bounds and crash, so a node that has crashed runs this
-check before it opens its files again. The file is read, not mapped, so that a failing disk is an
-error and not a signal.
+check before it reopens its files. The file is read, not mapped, so that a failing disk causes an
+error rather than a signal.
 """
 import os
 
@@ -31,8 +31,8 @@ from typing import NamedTuple
 from regatta.base.errors import StartError
 
 cdef enum:
-    FAULTS_MAX = 1000           # reported at most
-    ENTRY_KEY_SIZE = 16         # of the log: group and index
+    FAULTS_MAX = 1000           # maximum number of faults reported
+    ENTRY_KEY_SIZE = 16         # key of a log entry: group and index
     ENTRY_HEAD_SIZE = 16        # the second half is its term
     # The tree that a page belongs to.
     IN_ROOTS = 0
@@ -41,7 +41,7 @@ cdef enum:
     IN_FREE_LIST = 3
 
 cdef uint64_t LAST = <uint64_t>-1
-cdef const char *NO_MEMORY = "can't be checked: out of memory"
+cdef const char *NO_MEMORY = "cannot be checked: out of memory"
 TREES = ("roots", "records", "pairs", "free list")
 
 cdef struct FoundFault:
@@ -60,7 +60,7 @@ cdef struct FoundRun:
 
 
 class FreeListDamage(StartError):
-    """Only the list of free pages is damaged."""
+    """Only the free list is damaged."""
 
 
 class DamagedPage(NamedTuple):
@@ -74,7 +74,7 @@ class DamagedPage(NamedTuple):
 
 
 class StoredRange(NamedTuple):
-    """A run of pairs. See the stub."""
+    """Consecutive records of one table or term. See the stub."""
 
     id: int
     pair_count: int
@@ -94,7 +94,7 @@ def check_pages(directory):
     for fault in check.faults:
         kind = FreeListDamage if fault.tree == TREES[IN_FREE_LIST] else StartError
         raise kind(f"{directory}/data.mdb is damaged: page {fault.page} {fault.what}",
-                   "restore both directories from a copy of the same moment")
+                   "restore both directories from the same backup")
     return check.seen_count
 
 
@@ -104,17 +104,17 @@ cdef class PageCheck:
 
     cdef int descriptor
     cdef Meta meta
-    cdef bint has_meta          # given by the caller
+    cdef bint has_meta          # the caller passed the meta page
     cdef bint with_values
     cdef size_t page_size
     cdef readonly uint64_t page_count
     cdef readonly uint64_t seen_count
     cdef readonly bint is_log
     cdef uint8_t *seen          # one bit per page
-    cdef int tree               # the current one
-    cdef uint64_t entries       # of it
+    cdef int tree               # the tree being checked
+    cdef uint64_t entries       # entries found in that tree
     cdef size_t fault_count
-    cdef Buffer value           # a large one
+    cdef Buffer value           # holds a large value
     cdef Buffer found_faults, found_records, found_runs
 
     def __cinit__(self, directory, bytes meta=None, *, bint with_values=False):
@@ -122,14 +122,14 @@ cdef class PageCheck:
         self.with_values = with_values
         if meta is not None:
             if len(meta) != PAGE_HEAD + sizeof(Meta):
-                raise ValueError(f"a meta page of {len(meta)} bytes")
+                raise ValueError(f"invalid meta page size: {len(meta)} bytes")
             memcpy(&self.meta, PyBytes_AS_STRING(meta) + PAGE_HEAD, sizeof(Meta))
             self.has_meta = True
         path = os.path.join(directory, "data.mdb")
         try:
             self.descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
         except OSError as error:
-            raise StartError(f"can't read {path}: {error.strerror}") from None
+            raise StartError(f"cannot read {path}: {error.strerror}") from None
 
     def __dealloc__(self):
         free(self.seen)
@@ -155,7 +155,7 @@ cdef class PageCheck:
 
     @property
     def runs(self):
-        """The runs of pairs in ``data``, in key order."""
+        """The record ranges in ``data``, in key order."""
         cdef const FoundRun *found = <const FoundRun *>self.found_runs.data
         return [StoredRange(found[i].id, found[i].count, found[i].byte_count, found[i].first_index,
                             found[i].term)
@@ -163,7 +163,7 @@ cdef class PageCheck:
 
     @property
     def records(self):
-        """The records in ``meta``, except outcomes, positions and the list of data to delete."""
+        """The records in ``meta``, except outcomes, Kafka positions and the garbage list."""
         cdef uint32_t[2] sizes
         cdef size_t at = 0
         found = {}
@@ -176,7 +176,7 @@ cdef class PageCheck:
             at += sizes[1]
         return found
 
-    # The walk. Pages below a bad page are skipped.
+    # Tree traversal. Pages below a bad page are skipped.
 
     cdef void _run(self) noexcept nogil:
         cdef const char *fault
@@ -219,17 +219,17 @@ cdef class PageCheck:
         self.tree, self.entries = number, 0
         if tree.root != NO_PAGE:
             if not 1 <= tree.depth <= DEPTH_MAX:
-                self._note(tree.root, b"is the root of a tree of impossible depth", 0, LAST)
+                self._note(tree.root, b"is the root of a tree with an invalid depth", 0, LAST)
             else:
                 self._walk_page(tree.root, tree.depth, none, none, kind)
                 if self.entries != tree.entries and self.fault_count == faults_before:
-                    self._note(tree.root, b"is the root of a tree with another number of entries",
+                    self._note(tree.root, b"is the root of a tree with a wrong entry count",
                                0, LAST)
         self.tree, self.entries = tree_outside, entries_outside
 
     cdef void _walk_page(self, uint64_t number, int depth, Key first, Key end,
                          TreeKind kind) noexcept nogil:
-        """Check a page and all below it; its keys must be in [first, end)."""
+        """Check a page and its subtree; its keys must be in [first, end)."""
         cdef uint8_t *page
         cdef const char *fault = self._mark(number, 1)
         if fault != NULL:
@@ -256,7 +256,7 @@ cdef class PageCheck:
         cdef size_t count = page_nodes(page)
         for i in range(count):
             if depth == 1:
-                # ``meta`` before ``data``, since it tells whether that has pairs or log entries.
+                # Check ``meta`` first: it shows whether ``data`` holds user keys or log entries.
                 page_node(page, count - 1 - i if kind == TREE_MAIN else i, &node, &key)
                 self._check_entry(number, &node, &key, kind)
                 continue
@@ -272,7 +272,7 @@ cdef class PageCheck:
         """Mark pages as used. Returns a fault if they are marked already or don't exist."""
         cdef uint64_t i
         if page < 2 or page >= self.page_count or count > self.page_count - page:
-            return b"is referred to, but is outside of the file"
+            return b"is referenced but lies outside the file"
         for i in range(page, page + count):
             if self.seen[i >> 3] & (1 << (i & 7)):
                 return b"is in use twice"
@@ -327,7 +327,7 @@ cdef class PageCheck:
         buffer_recycle(&self.value)
 
     cdef const char *_read_large(self, uint64_t number, size_t size, TreeKind kind) noexcept nogil:
-        """Check the pages of a large value, and read it if it is to be checked, too."""
+        """Check the overflow pages of a large value, and read the value if it must be checked."""
         cdef PageHead head
         cdef const char *fault = self._mark(number, 1)
         if fault == NULL:
@@ -351,7 +351,7 @@ cdef class PageCheck:
         if size >= sizeof(count):
             memcpy(&count, value, sizeof(count))
         if size < sizeof(count) or count > size // sizeof(page) - 1:
-            self._note(number, b"has a damaged list of free pages", 0, LAST)
+            self._note(number, b"has a damaged free list", 0, LAST)
             return
         for i in range(1, count + 1):
             memcpy(&page, value + i * sizeof(page), sizeof(page))
@@ -366,11 +366,11 @@ cdef class PageCheck:
         if self.tree == IN_RECORDS:
             return self._add_record(&stored_key, &stored)
         if self.is_log and (key.size != ENTRY_KEY_SIZE or size < ENTRY_HEAD_SIZE):
-            return b"has an entry of no group"
+            return b"has a malformed log entry"
         if not key_size_is_right(key.data, key.size):
-            return b"has keys of no table"
+            return b"has a key with an invalid size"
         if not checksum_matches(&stored_key, &stored):
-            return b"holds something else than what was stored"
+            return b"has a record with a checksum mismatch"
         return self._count(&stored_key, &stored)
 
     cdef const char *_add_record(self, const MDB_val *key, const MDB_val *value) noexcept nogil:
@@ -379,7 +379,7 @@ cdef class PageCheck:
         cdef uint32_t[2] sizes
         self.is_log = self.is_log or is_journal or (letter == c's' and key.mv_size == 9)
         if has_checksum(letter, key.mv_size) and not checksum_matches(key, value):
-            return b"holds a record that is not what was stored"
+            return b"has a metadata record with a checksum mismatch"
         if letter in (c'd', c'h', c'o', c'p', c'x'):
             return NULL
         sizes[0], sizes[1] = <uint32_t>key.mv_size, <uint32_t>value.mv_size
@@ -390,7 +390,7 @@ cdef class PageCheck:
         return NULL
 
     cdef const char *_count(self, const MDB_val *key, const MDB_val *value) noexcept nogil:
-        """Add a pair to the current run: pairs of one table, or entries of one group and term."""
+        """Count a record in the current range: one table, or log entries of one group and term."""
         cdef FoundRun run
         cdef FoundRun *last
         run.id, run.count = number_read(<const uint8_t *>key.mv_data), 1
@@ -410,7 +410,7 @@ cdef class PageCheck:
 
 
 cdef inline bint is_text(const Key *key, const char *text) noexcept nogil:
-    """Return whether the key is *text*, of four letters."""
+    """Return whether the key equals *text*, which has four characters."""
     return key.size == 4 and memcmp(key.data, text, 4) == 0
 
 

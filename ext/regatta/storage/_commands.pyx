@@ -59,7 +59,7 @@ from regatta.base.errors import Code
 cdef enum:
     SEQUENCE_DEPTH_MAX = 4
     MEMBERS_KEY = 1             # first byte of the key, if the command changes the members
-    CLUSTER_ID_KEY = 2          # likewise, if it gives the cluster its id
+    CLUSTER_ID_KEY = 2          # first byte of the key, if the command sets the cluster id
 
 cdef int ABORTED = Code.ABORTED
 cdef int FAILED_PRECONDITION = Code.FAILED_PRECONDITION
@@ -106,7 +106,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
                 and memcmp(catalogue.incarnation, command.kv.value.data, INCARNATION_SIZE) == 0):
             memcpy(catalogue.incarnation, command.kv.value.data + INCARNATION_SIZE, INCARNATION_SIZE)
         else:
-            status.code, status.text = ABORTED, b"the cluster has got another id meanwhile"
+            status.code, status.text = ABORTED, b"the cluster id was changed concurrently"
         return 0
     if command.type == COMMAND_DELETE:
         return table_delete(run.tables, txn, command.kv, status)
@@ -120,7 +120,7 @@ cdef int change_catalogue(Execution *run, MDB_txn *txn, Group *catalogue, Comman
 
 
 cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept nogil:
-    """Make the revisions of tables that are created from now on begin above *floor*."""
+    """Make the revisions of all future tables start above *floor*."""
     cdef int code = counters_need(tables, txn)
     if code == 0:
         tables.counters.deleted_index = max(tables.counters.deleted_index,
@@ -131,7 +131,7 @@ cdef int raise_new_tables(Tables *tables, MDB_txn *txn, uint64_t floor) noexcept
 
 cdef inline bint is_allowed(const Execution *run, const Group *group, const Command *command,
                             CommandStatus *status) noexcept nogil:
-    """Refuse local writes to a followed table, upstream writes to others, and all to a closed one."""
+    """Reject writes to closed tables, local writes to followed ones, upstream writes to others."""
     cdef bint is_followed = group.meta.role == ROLE_FOLLOWED
     if group.closed_index:
         status.code, status.text = UNAVAILABLE, b"the table is being deleted: nothing was written"
@@ -140,12 +140,12 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
             command.type == COMMAND_FINISH_RESTORE and command.meta.role == ROLE_FOLLOWED):
         if is_followed and run.depth == 0 and not group.meta.upstream.is_held:
             return True
-        status.text = b"the table is held, or follows no other cluster"
+        status.text = b"the table is held, or does not follow a cluster"
     elif not is_followed or command.has_restore or not (
             changes_pairs(command.type) or command.type == COMMAND_RAISE_REVISION):
         return True
     else:
-        status.text = b"the table follows that of another cluster: write there; nothing was written"
+        status.text = b"the table follows a leader cluster: write there; nothing was written"
     status.code = FAILED_PRECONDITION
     return False
 
@@ -153,12 +153,12 @@ cdef inline bint is_allowed(const Execution *run, const Group *group, const Comm
 cdef int run_from_source(Execution *run, MDB_txn *txn, Group *group, Slice message,
                          const Command *command, uint64_t revision,
                          CommandStatus *status) noexcept nogil:
-    """Execute a batch of a topic's records if it follows on the position, and advance that."""
+    """Execute a Kafka batch if it starts at the stored position, and advance the position."""
     cdef SourcePosition position
     cdef uint64_t count_before = run.record_count
     cdef int code
     if run.in_source:
-        status.code, status.text = INTERNAL, b"sources in the log are nested"
+        status.code, status.text = INTERNAL, b"nested sources in the log"
         marks_set(&run.marks, MARK_NOTHING)
         return 0
     code = position_claim(txn, run.tables.meta, group.id, &command.source, &position,
@@ -211,7 +211,7 @@ cdef int execute(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
         marks_set(&run.marks, MARK_NOTHING)
     elif code == 0 and (command.type == COMMAND_PROMOTE
                         or group.applied_index + group.meta.revision_offset != revision):
-        return cancel_restore(run, txn, group)      # its pairs have revisions from before
+        return cancel_restore(run, txn, group)      # its staged keys have outdated revisions
     return code
 
 
@@ -300,7 +300,7 @@ cdef int delete(Execution *run, MDB_txn *txn, Group *group, const Command *comma
 
 cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *command,
                    uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Add to the number that a value is. A missing key counts as 0."""
+    """Add to the integer stored at a key. A missing key counts as 0."""
     cdef uint8_t[DEADLINE_SIZE + NUMBER_SIZE_MAX] room
     cdef bint has_ttl = command.type == COMMAND_INCREMENT_WITH_TTL
     cdef int64_t number = 0
@@ -314,7 +314,7 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
                        &number, &deadline_ms)
     if code == NOT_A_NUMBER or code == 0 and not sum_fits(number, command.by):
         status.code = FAILED_PRECONDITION
-        status.text = (b"the value is not a whole number of up to 64 bits; nothing was changed"
+        status.text = (b"the value is not a 64-bit integer; nothing was changed"
                        if code == NOT_A_NUMBER else
                        b"the sum does not fit into 64 bits; nothing was changed")
         return 0
@@ -337,7 +337,7 @@ cdef int increment(Execution *run, MDB_txn *txn, Group *group, const Command *co
 
 cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
                const Command *command) noexcept nogil:
-    """Extend or add the deadlines of keys; of a range, as many as one step may."""
+    """Extend or set the expiry times of keys; for a range, up to the limit of one step."""
     cdef bint adds_ttl = command.type == COMMAND_ADD_TTL
     cdef Touched touched
     cdef Query query
@@ -349,7 +349,7 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     if command.type == COMMAND_TOUCH_BATCH:
         code = batch_touch(txn, run.data, &group.table, message, &touched)
     elif not 1 <= command.kv.key.size <= USER_KEY_MAX:
-        return 0                # refused before it was proposed
+        return 0                # rejected before it was proposed
     else:
         memset(&query, 0, sizeof(query))
         query.key, query.range_end = command.kv.key, command.range_end
@@ -358,9 +358,9 @@ cdef int touch(Execution *run, MDB_txn *txn, Group *group, Slice message,
     if code == 0 and write_varint(&run.results, RESULT_NUMBER_FIELD, touched.count) < 0:
         return ENOMEM
     if code == 0 and touched.count == 0 and command.kv.create_revision:
-        marks_set(&run.marks, MARK_NOTHING)     # backups don't have the revision
+        marks_set(&run.marks, MARK_NOTHING)     # backups do not include the revision
     elif code == 0 and adds_ttl and touched.added == 0 and step.rest_size == 0:
-        marks_set(&run.marks, MARK_OTHERWISE)   # older followers can apply it as a TOUCH
+        marks_set(&run.marks, MARK_OTHERWISE)   # older follower clusters can apply it as a TOUCH
     if code == 0 and step.rest_size > 0:
         rest.data, rest.size = step.rest, step.rest_size
         if (write_varint(&run.results, RESULT_MORE_FIELD, 1) < 0
@@ -382,7 +382,7 @@ cdef int topics_rewind(Execution *run, MDB_txn *txn, Group *group) noexcept nogi
 
 
 cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *command) noexcept nogil:
-    """Delete the pairs with deadlines up to a time, and in that millisecond up to a key."""
+    """Delete the keys that expire before the command's time, or at that time up to its key."""
     cdef uint8_t[USER_KEY_MAX] room
     cdef MDB_cursor *cursor = NULL
     cdef uint64_t deadline_ms, count = 0
@@ -414,7 +414,7 @@ cdef int expire(Execution *run, MDB_txn *txn, Group *group, const Command *comma
 
 cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Slice high,
                    CommandStatus *status) noexcept nogil:
-    """Apply entries of another cluster to the keys below *high*, and add the pairs behind them."""
+    """Apply upstream entries to the keys below *high*, then add the copied keys that follow."""
     cdef Part part = Part(group.table, Slice(<const uint8_t *>b"\0", 1), high, NULL)
     cdef Slice last
     cdef int code = 0
@@ -424,7 +424,7 @@ cdef int replicate(Execution *run, MDB_txn *txn, Group *group, Slice message, Sl
         code = load_pairs(txn, run.data, &part.table, message, COMMAND_BATCH_FIELD, &last)
     group.table = part.table
     if code == MARKS_DAMAGED:
-        status.code, status.text = INTERNAL, b"what the leader has sent is malformed"
+        status.code, status.text = INTERNAL, b"malformed data from the leader cluster"
         return ITEM_UNDONE
     return code
 
@@ -486,7 +486,7 @@ cdef int cancel_restore(Execution *run, MDB_txn *txn, const Group *group) noexce
 
 cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                  uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Execute a command of a restore, on the table that will replace the existing one."""
+    """Execute a restore command on the staged table, which will replace the existing one."""
     cdef const Restore *part = &command.restore
     cdef bint is_last = command.type == COMMAND_FINISH_RESTORE
     cdef Table table = group.table
@@ -512,16 +512,16 @@ cdef int restore(Execution *run, MDB_txn *txn, Group *group, Slice message, cons
 cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice message,
                         const Command *command, const Restoring *restored,
                         CommandStatus *status) noexcept nogil:
-    """Replace the table, its Kafka positions and its upstream position, unless one would go back."""
+    """Replace the table and its Kafka and upstream positions, unless a position would regress."""
     cdef int code = positions_compare(txn, run.tables.meta, group.id, message, status)
     if 0 < command.meta.upstream.revision < group.meta.upstream.revision:
-        status.code, status.text = ABORTED, b"the table has a later upstream revision than its copy"
+        status.code, status.text = ABORTED, b"the table's upstream revision is newer than the copy"
     if code != 0 or status.code != 0:
         return code
     group.meta.role, group.meta.upstream = command.meta.role, command.meta.upstream
     group.meta.promotion = Promotion(0, 0, 0)
     code = restore_end(run.tables, txn, group, restored, command.restore.incarnation)
-    if code == 0:               # the log doesn't tell what has changed
+    if code == 0:               # the log does not record which keys have changed
         code = history_begin(txn, run.tables.meta, group.id, group.applied_index, True)
     if code == 0:
         code = revision_raise(txn, run.tables.meta, group, restored.revision_floor)
@@ -532,7 +532,7 @@ cdef int finish_restore(Execution *run, MDB_txn *txn, Group *group, Slice messag
 
 cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const Command *command,
                 uint64_t revision, CommandStatus *status) noexcept nogil:
-    """Put, delete or renew the pairs of a backup's records, or add a piece of a leader's table."""
+    """Apply backup records (puts, deletes, renewals) or a chunk of the leader cluster's table."""
     cdef uint64_t deleted
     cdef Query query
     if command.type == COMMAND_REPLICATED:
@@ -550,7 +550,7 @@ cdef int change(Execution *run, MDB_txn *txn, Group *group, Slice message, const
 
 
 cdef bint key_is_valid(Slice key, CommandStatus *status) noexcept nogil:
-    """Check the size of a key again, since the log may come from elsewhere."""
+    """Validate the key size again, since the log entry may come from another node."""
     if 1 <= key.size <= USER_KEY_MAX:
         return True
     status.code, status.text = INTERNAL, b"malformed key in the log"

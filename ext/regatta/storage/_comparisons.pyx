@@ -18,13 +18,13 @@ from regatta.storage._read_snapshot cimport ReadSnapshot, check
 from regatta.base.errors import ResourceExhausted
 
 cdef enum:
-    INDEX_FIELD = 3             # of a Comparison; only answers have one
-    WAITING_BYTES_MAX = 1 << 20     # more are dropped, as if the node had been down
+    INDEX_FIELD = 3             # field of a Comparison; only set in responses
+    WAITING_BYTES_MAX = 1 << 20     # further entries are dropped, as if the node were down
 
-cdef struct Head:               # then *size* bytes: a Comparison
+cdef struct Head:               # followed by a Comparison of *size* bytes
     uint64_t group
     uint64_t index
-    uint64_t slot               # of its snapshot; SLOT_COUNT for none
+    uint64_t slot               # slot of its snapshot; SLOT_COUNT for none
     uint64_t size
 
 
@@ -81,7 +81,7 @@ cdef class Comparisons:
         return found
 
     cdef object _snapshot_at(self, size_t slot):
-        """Take the snapshot out of a slot, which is free after that; None if there is none."""
+        """Take the snapshot out of a slot and free the slot. Returns None if there is none."""
         cdef ReadSnapshot snapshot = None
         cdef MDB_txn *txn
         if slot == SLOT_COUNT:

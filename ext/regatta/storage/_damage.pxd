@@ -3,7 +3,7 @@ from libc.stdint cimport uint64_t
 
 cdef enum:
     DAMAGE_RANGES_MAX = 63
-    DAMAGE_WORDS = 1 + 2 * DAMAGE_RANGES_MAX    # how many ranges, then first and last id of each
+    DAMAGE_WORDS = 1 + 2 * DAMAGE_RANGES_MAX    # range count, then first and last id of each
 
 cdef extern from *:
     enum: __ATOMIC_ACQUIRE
@@ -13,9 +13,9 @@ cdef extern from *:
 
 cdef class Damage:
     cdef uint64_t[DAMAGE_WORDS] own
-    cdef uint64_t *words        # own, or memory that another process shares
+    cdef uint64_t *words        # points to *own*, or to another process's shared memory
     cdef uint64_t *page         # memory shared with other processes, or NULL
-    cdef object memory          # which *words* or *page* points into
+    cdef object memory          # keeps the memory of *words* or *page* alive
 
     cdef int _write(self, uint64_t *words, uint64_t i, uint64_t first, uint64_t last) noexcept
 

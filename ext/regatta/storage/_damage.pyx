@@ -1,21 +1,21 @@
 cimport cython
 from libc.string cimport memset
 
-SHARED_WORDS = DAMAGE_WORDS     # needed by share()
+SHARED_WORDS = DAMAGE_WORDS     # size of the memory that share() needs
 
 
 cdef uint64_t *words_in(uint64_t[::1] memory) except NULL:
     if memory.shape[0] < DAMAGE_WORDS:
-        raise ValueError(f"{memory.shape[0]} words for damage, of {DAMAGE_WORDS}")
+        raise ValueError(f"damage memory has {memory.shape[0]} words, needs {DAMAGE_WORDS}")
     return &memory[0]
 
 
 @cython.final
 cdef class Damage:
-    """Ranges of ids of tables that may have damaged pairs.
+    """Id ranges of the tables that may have damaged records.
 
-    Ranges are never removed, since a table that is emptied gets a new id. *memory* is filled by the
-    share() of another process, and then only that process can add ranges.
+    Ranges are never removed, since an emptied table gets a new id. If *memory* is given, another
+    process fills it with share(), and only that process can add ranges.
     """
 
     def __cinit__(self, uint64_t[::1] memory=None):
@@ -28,7 +28,7 @@ cdef class Damage:
         """Add the ids from *first* to *last*. With too many ranges, the last one is extended."""
         cdef uint64_t i
         if self.words != self.own:
-            raise TypeError("it is another process's")
+            raise TypeError("cannot add ranges: another process owns this Damage")
         if self.own[0] < DAMAGE_RANGES_MAX:
             i = self.own[0]
         else:
@@ -44,7 +44,7 @@ cdef class Damage:
         return 0
 
     def share(self, uint64_t[::1] memory not None):
-        """Copy the ranges to *memory*, which is zeroed, now and after each change."""
+        """Mirror the ranges to the zeroed *memory*, now and after each change."""
         cdef uint64_t *page = words_in(memory)
         cdef uint64_t i
         for i in range(self.own[0]):

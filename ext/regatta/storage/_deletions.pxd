@@ -1,10 +1,10 @@
-"""The keys that the deletes of a log entry deleted, where their commands don't tell.
+"""Records which keys a log entry deleted, where its commands alone do not show that.
 
-A delete is noted if it found nothing, or if it deleted a range of up to limits.deleted_keys_max
-keys. So is what an EXPIRE deleted. Other deletes are what their commands say: the key, or the whole range. The notes of an entry
-are stored beside its outcome, unless there are none. For each noted delete, in their order: how
-many deletes came since the last noted one, the number of its keys, and then size and bytes of each
-key. All numbers are varints.
+A delete gets a note if it found nothing, if it deleted a range of up to limits.deleted_keys_max
+keys, or if it is an EXPIRE. Any other delete removed what its command says: the key, or the whole
+range. An entry's notes, if any, are stored next to its outcome. Each note consists of the number of
+deletes since the previous note, the number of keys, and the size and bytes of each key. All numbers
+are varints.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint64_t
@@ -14,21 +14,21 @@ from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 from regatta.storage._scan cimport Query
 
-cdef struct Deletions:          # of one entry; start with all zeroes, end with deletions_free
+cdef struct Deletions:          # for one entry; initialize with zeroes, free with deletions_free
     Buffer notes
-    uint64_t passed             # deletes since the last noted one
-    Buffer keys                 # of the range that is being deleted
-    bint is_long                # it has more keys than are noted
-    bint avoids_pages           # don't read them: a damaged table can still be emptied
+    uint64_t passed             # deletes since the last note
+    Buffer keys                 # keys of the range being deleted
+    bint is_long                # the range has too many keys for a note
+    bint avoids_pages           # do not read the range, so that a damaged table can be emptied
 
-cdef struct DeletionMark:       # a moment to go back to
+cdef struct DeletionMark:       # a savepoint for deletions_undo
     size_t notes_size
     uint64_t passed
 
-cdef struct DeletionReader:     # of an entry's notes; deletions_read begins
-    Slice notes                 # behind the next noted delete
-    uint64_t passed             # deletes before it
-    uint64_t key_count          # of it
+cdef struct DeletionReader:     # reads an entry's notes; initialize with deletions_read
+    Slice notes                 # the bytes after the header of the next note
+    uint64_t passed             # deletes before the next note
+    uint64_t key_count          # keys in the next note
     bint has_next
 
 
@@ -45,14 +45,14 @@ cdef inline void deletions_undo(Deletions *deletions, DeletionMark mark) noexcep
 
 
 cdef void deletions_free(Deletions *deletions) noexcept nogil
-# Read the keys of a range that is to be deleted. Returns 0 or an LMDB code.
+# Collect the keys of a range before it is deleted. Returns 0 or an LMDB code.
 cdef int deletions_look(Deletions *deletions, MDB_txn *txn, MDB_dbi data, uint64_t table,
                         const Query *query) noexcept nogil
-# Add a delete. Of a range, which was looked at before, the first *deleted* keys are gone. Returns -1
-# if there is no memory.
+# Record a delete. For a range, call deletions_look first; its first *deleted* keys were removed.
+# Returns -1 if out of memory.
 cdef int deletions_add(Deletions *deletions, const Query *query, uint64_t deleted) noexcept nogil
-# Note one more of the keys that deletions_end adds as those of one delete, after deletions_begin. Both
-# return -1 if there is no memory.
+# To note individual keys as one delete, call deletions_begin, deletions_take for each key, and
+# deletions_end. The last two return -1 if out of memory.
 cdef inline void deletions_begin(Deletions *deletions) noexcept nogil:
     deletions.keys.size = 0
 
@@ -62,7 +62,7 @@ cdef int deletions_end(Deletions *deletions, uint64_t count) noexcept nogil
 
 # Both return -1 if the notes are malformed.
 cdef int deletions_read(DeletionReader *reader, Slice notes) noexcept nogil
-# Go on to the next delete. Returns 1 if it is noted: then *keys* has its *count* keys.
+# Advance to the next delete. Returns 1 if it has a note, and then sets *keys* and *count*.
 cdef int deletion_next(DeletionReader *reader, Slice *keys, uint64_t *count) noexcept nogil
-# Take the next key. Returns False if it is malformed.
+# Consume the next key. Returns False if it is malformed.
 cdef bint deleted_key_next(Slice *keys, Slice *key) noexcept nogil

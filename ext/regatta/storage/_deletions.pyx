@@ -84,13 +84,13 @@ cdef int deletions_end(Deletions *deletions, uint64_t count) noexcept nogil:
 
 
 cdef int _note(Deletions *deletions, uint64_t count, size_t size) noexcept nogil:
-    """Note a delete with the first *count* keys, which take *size* bytes."""
+    """Append a note with the first *count* keys, which take *size* bytes."""
     if (_add_number(&deletions.notes, deletions.passed) < 0
             or _add_number(&deletions.notes, count) < 0):
         return -1
     deletions.passed = 0
     if count == 0:
-        return 0                # *keys* may be those of an earlier range
+        return 0                # *keys* may be left over from an earlier range
     return buffer_append(&deletions.notes, deletions.keys.data, size)
 
 

@@ -1,4 +1,4 @@
-"""Digests of a table's pairs, by which its replicas are compared."""
+"""Computes digests of a table's records, which are used to compare its replicas."""
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
 
@@ -16,12 +16,12 @@ from regatta.storage._record cimport (
 )
 
 cdef enum:
-    PAIR_COST = 64              # in bytes, besides its key and value
+    PAIR_COST = 64              # bytes charged per record, in addition to its key and value
 
 
 cdef struct Part:
     uint64_t table
-    uint64_t digest             # so far
+    uint64_t digest             # running digest
     size_t size_left
     const uint8_t *last         # the last key; borrowed from the snapshot
     size_t last_size            # 0 at the end of the table
@@ -36,7 +36,7 @@ def digest_part(ReadSnapshot snapshot not None, uint64_t group_id, bytes behind 
     cdef bytes first_key = behind + b"\0"
     cdef int code
     if len(behind) > USER_KEY_MAX:
-        raise ValueError(f"a key of {len(behind)} bytes")
+        raise ValueError(f"key is too long: {len(behind)} bytes")
     first.data, first.size = <const uint8_t *><char *>first_key, len(first_key)
     snapshot.check_open()
     check(group_load(snapshot.txn, snapshot.environment.meta, group_id, &group))
@@ -54,7 +54,7 @@ def digest_part(ReadSnapshot snapshot not None, uint64_t group_id, bytes behind 
 
 
 cdef int _digest(ReadSnapshot snapshot, MDB_cursor *cursor, Slice first, Part *part) noexcept nogil:
-    """Digest pairs until the part ends or the snapshot is cancelled. Returns a code for `check`."""
+    """Digest records until the part ends or the read is cancelled. Returns a code for `check`."""
     cdef uint8_t[TABLE_ID_SIZE + USER_KEY_MAX + 1] room
     cdef MDB_val key, value
     cdef Record record
@@ -68,7 +68,7 @@ cdef int _digest(ReadSnapshot snapshot, MDB_cursor *cursor, Slice first, Part *p
         part.last_size = key.mv_size - TABLE_ID_SIZE
         part.digest = mix(part.digest, record.create_revision, part.last, part.last_size)
         part.digest = mix(part.digest, record.mod_revision, record.value.data, record.value.size)
-        if record.deadline_ms:  # else the digest is that of versions without deadlines
+        if record.deadline_ms:  # without a TTL, the digest matches that of older versions
             part.digest = mix(part.digest, record.deadline_ms, NULL, 0)
         size = PAIR_COST + part.last_size + record.value.size
         if size >= part.size_left or snapshot.cancelled:

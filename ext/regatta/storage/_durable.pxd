@@ -5,9 +5,9 @@ from regatta.storage._pthread_h cimport pthread_cond_t, pthread_mutex_t
 
 
 cdef class DurableCount:
-    cdef uint64_t count         # of durable items; any thread may read it
+    cdef uint64_t count         # number of durable items; any thread may read it
     cdef uint64_t awaited       # the count that a thread waits for; 0 if none does
-    cdef pthread_mutex_t lock   # guards both
+    cdef pthread_mutex_t lock   # guards count and awaited
     cdef pthread_cond_t moved
 
     # Set the count. Returns whether a thread was waiting for it.

@@ -1,7 +1,7 @@
 """The only module that calls LMDB: environments, transactions, cursors and syncs.
 
-LMDB is linked into this module only. Others use the functions below, which have the arguments and
-results of the lmdb.h functions they are named after.
+LMDB is linked into this module only. Other modules use the wrappers below, which have the same
+arguments and results as the lmdb.h functions they are named after.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport int64_t, uint8_t, uint64_t
@@ -14,28 +14,28 @@ from regatta.storage._lmdb_h cimport (
 from regatta.storage._named_file cimport NamedFile
 
 cdef enum:
-    MAIN_DATABASE = 1           # LMDB's unnamed one, which has the names of the others
+    MAIN_DATABASE = 1           # LMDB's unnamed database, which lists the named ones
 
 cdef class Environment:
     cdef MDB_env *env           # NULL once closed
-    cdef MDB_dbi data           # pairs, or log entries
+    cdef MDB_dbi data           # user keys, or log entries
     cdef MDB_dbi meta           # all other records
-    cdef readonly str path      # of the directory
-    cdef readonly Damage damage     # found in the environment
-    cdef bytes file_name        # of data.mdb, for the storage threads
+    cdef readonly str path      # path of the directory
+    cdef readonly Damage damage     # damage found in the environment
+    cdef bytes file_name        # path of data.mdb, for the storage threads
     cdef NamedFile file
-    # Read transactions that outlast a call. After close(), the last of them to end closes the
-    # environment, because LMDB forbids it before.
+    # Number of long-lived read transactions. After close(), the last one to end closes the
+    # environment, because LMDB forbids closing it earlier.
     cdef size_t readers
     cdef bint closing
-    cdef readonly Histogram sync_time       # of the data file's syncs
-    cdef int descriptor         # of the data file, -1 while none is open
+    cdef readonly Histogram sync_time       # durations of the data file's syncs
+    cdef int descriptor         # descriptor of the data file; -1 if it is not open
     # Disk space to reserve after the last page of the file, and the offset up to which it is
     # reserved.
     cdef int64_t room_bytes, reserved_end
-    cdef object checkpoints     # a CheckpointFile, or None where each commit is synced
-    cdef MDB_txn *pin           # reads the newest checkpoint, if any, to keep its pages
-    cdef MDB_txn *doubtful_pin  # the same for a checkpoint whose sync has failed
+    cdef object checkpoints     # a CheckpointFile, or None if each commit is synced
+    cdef MDB_txn *pin           # read transaction that protects the newest checkpoint's pages
+    cdef MDB_txn *doubtful_pin  # like pin, for a checkpoint whose sync has failed
     cdef MDB_txn *spare_pin     # reset; reserves a reader slot for the next checkpoint
 
     cdef void close_file(self) noexcept
@@ -53,7 +53,7 @@ cdef class Environment:
 
     # The approximate number of bytes that the next checkpoint has to write. For any thread.
     cdef size_t fresh_bytes(self) noexcept nogil
-    # Whether that is so much that a checkpoint is due.
+    # Whether enough has been written that a checkpoint is due.
     cdef bint checkpoint_is_due(self) noexcept nogil
 
     # Whether a batch may be retried after its commit or sync has failed with *code*. A failed sync
@@ -64,22 +64,22 @@ cdef class Environment:
     # without an error.
     cdef bint is_in_place(self) noexcept nogil
 
-cdef struct SyncStats:          # of the whole process since its start
+cdef struct SyncStats:          # totals since the process started
     uint64_t count              # syncs that succeeded
     uint64_t total_ns           # time spent in them
-    int failure                 # errno of the first one that failed, 0 if none has
+    int failure                 # errno of the first failed sync; 0 if none has failed
 
 cdef SyncStats sync_stats() noexcept nogil
 # Sync a file, and record failures and durations as for LMDB's files. Returns 0 or an errno.
 cdef int sync_file(int descriptor) noexcept nogil
-# Record the durations of a file's syncs in *times*; None ends that.
+# Record the durations of a file's syncs in *times*; None stops recording.
 cdef void syncs_count(int descriptor, Histogram times) noexcept
 
 cdef int env_info(MDB_env *env, MDB_envinfo *info) noexcept nogil
 cdef int txn_begin(MDB_env *env, MDB_txn *parent, unsigned int flags, MDB_txn **txn) noexcept nogil
 cdef int txn_commit(MDB_txn *txn) noexcept nogil
 ctypedef int (*Ready)(void *context) noexcept nogil
-# Write the pages, call *ready*, and commit unless that returns an error, which is the result then.
+# Write the pages, call *ready*, and commit. If *ready* fails, return its error instead.
 cdef int txn_commit_when(MDB_txn *txn, Ready ready, void *context) noexcept nogil
 cdef void txn_abort(MDB_txn *txn) noexcept nogil
 cdef void txn_reset(MDB_txn *txn) noexcept nogil

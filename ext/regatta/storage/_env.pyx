@@ -47,13 +47,13 @@ cdef extern from "<sys/statvfs.h>" nogil:
     int fstatvfs(int fd, statvfs_result *)
 
 cdef enum:
-    # Of all processes. Clients' snapshots have a much lower limit (limits.snapshots_max). The rest
-    # is for the node itself: two for checkpoints, one for each process, some for metrics.
+    # Shared by all processes. Client snapshots have a much lower limit (limits.snapshots_max). The
+    # rest is for the node itself: two for checkpoints, one for each process, some for metrics.
     READERS_MAX = 4096
     MAP_BYTES_MIN_SHIFT = 30
-    META_BYTES = 152            # used in a meta page
-    WRITE_OUT_BYTES = 256 << 10   # at a time: a sync of the journal has to wait for them
-    WRITE_OUTS_MAX = 4096       # of one file
+    META_BYTES = 152            # bytes used in a meta page
+    WRITE_OUT_BYTES = 256 << 10   # per write-out: a journal sync has to wait for one of them
+    WRITE_OUTS_MAX = 4096       # per file
     LOCK_FILE_BYTES = 4096 + 64 * READERS_MAX   # a little more than LMDB asks for
     DESCRIPTORS_MAX = 1024      # environments are opened before anything else takes descriptors
 
@@ -73,7 +73,7 @@ cdef extern from * nogil:
     int regatta_commit_when(MDB_txn *, Ready, void *)
 
 cdef size_t checkpoint_bytes_max = limits.checkpoint_bytes_max
-OPEN_REMEDY = "check that the directory is there, writable and not full"
+OPEN_REMEDY = "check that the directory exists and is writable, and that its disk is not full"
 READERS_FULL = MDB_READERS_FULL     # the errno of an OSError when all reader slots are taken
 CHECKPOINTED = b"checkpointed"      # a key of ``meta``, stored after the first checkpoint
 MAP_BYTES = 1 << 40             # address space, not disk
@@ -84,7 +84,7 @@ cdef SyncStats stats            # written by the storage threads, with atomic op
 
 
 cdef public int regatta_fdatasync(int fd) noexcept nogil:
-    """Called by LMDB to sync. Records failures, which can't be told from the result of a commit."""
+    """Sync a file for LMDB, and record a failure, which the result of a commit would hide."""
     cdef int64_t start = now_ns()
     cdef int code = fdatasync(fd)
     cdef int64_t duration = now_ns() - start
@@ -99,7 +99,7 @@ cdef public int regatta_fdatasync(int fd) noexcept nogil:
 
 
 cdef public void regatta_seal_page(void *page, size_t size) noexcept nogil:
-    """Called by LMDB for each page before it is written."""
+    """Store a page's checksum. LMDB calls this for each page before writing it."""
     (<PageHead *>page).pad = page_seal(<const uint8_t *>page, size)
 
 
@@ -117,7 +117,7 @@ cdef void syncs_count(int descriptor, Histogram times) noexcept:
 
 
 def sync_counts():
-    """Return (syncs done, nanoseconds spent in them) of this process's environments."""
+    """Return (number of syncs, nanoseconds spent in them) for this process's environments."""
     return stats.count, stats.total_ns
 
 
@@ -126,7 +126,7 @@ cdef class Environment:
     """An LMDB environment with two databases, ``data`` and ``meta``.
 
     With *checkpointed*, commits are not synced: after a power cut or a crash, the environment is
-    restored to the newest checkpoint. Raises StartError if the environment can't be opened or is
+    restored to the newest checkpoint. Raises StartError if the environment cannot be opened or is
     damaged.
     """
 
@@ -155,10 +155,10 @@ cdef class Environment:
             self._open(flags)
             self._note_file()
             self._count_syncs()
-            # First, since access to a missing page would be a SIGBUS.
+            # This comes first, since accessing a missing page would cause a SIGBUS.
             self._check_length()
             self._open_databases()
-            # Writes of a killed process may not be on the disk yet: sync them before others depend
+            # A killed process's writes may not be on disk yet: sync them before new writes depend
             # on them.
             self._check(mdb_env_sync(self.env, 1))
             sync_directory(self.path)
@@ -197,7 +197,7 @@ cdef class Environment:
         return code
 
     def _open_read_only(self, unsigned int flags):
-        """Open an environment that another process of this node has checked and writes to."""
+        """Open an environment that another process of this node has validated and is writing to."""
         cdef MDB_txn *txn = NULL
         cdef int code
         self._open(flags | MDB_RDONLY)
@@ -217,8 +217,8 @@ cdef class Environment:
     def checkpoint(self):
         """Make everything committed so far survive a power cut or a crash.
 
-        For one thread at a time; others may commit meanwhile. Raises OSError on failure. It may be
-        retried unless a sync has failed.
+        Call from one thread at a time; others may commit meanwhile. Raises OSError on failure, and
+        may be retried unless a sync has failed.
         """
         cdef MDB_txn *pinned = NULL
         cdef uint8_t[META_BYTES] meta
@@ -245,7 +245,7 @@ cdef class Environment:
             self._keep_spare(self.pin)
             self.pin = pinned
             mdb_env_set_flags(self.env, MDB_NOSYNC, 1)
-            # From now on, a start without the checkpoint file is refused.
+            # From now on, the node rejects to start without the checkpoint file.
             self.write_meta({CHECKPOINTED: b""})
             return
         with nogil:
@@ -262,23 +262,23 @@ cdef class Environment:
         self.pin = pinned
 
     cdef void _keep_spare(self, MDB_txn *pin) noexcept nogil:
-        """End a pin, but keep its reader slot for the next checkpoint."""
+        """Release a pin, but keep its reader slot for the next checkpoint."""
         if pin != NULL:
             mdb_txn_reset(pin)
             self.spare_pin = pin
 
     cdef int _pin(self, MDB_txn **pinned, uint8_t *meta) noexcept nogil:
-        """Begin to read the newest state, which pins its pages, and copy its meta page."""
+        """Open a read transaction, which pins the newest state's pages, and copy its meta page."""
         cdef MDB_txn *writer = NULL
         cdef MDB_stat stat
         cdef int code = self._free_spares()
         if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
-            code = 0        # the list of free pages is damaged: these are not added
-        if code == 0:       # while it is open, the meta page is not overwritten
+            code = 0        # the free list is damaged: the spare pages are not added
+        if code == 0:       # an open write transaction keeps the meta page from being overwritten
             code = mdb_txn_begin(self.env, NULL, 0, &writer)
         if code != 0:
             return code
-        if self.spare_pin == NULL:      # at the start, and after a sync that failed
+        if self.spare_pin == NULL:      # at startup, and after a failed sync
             code = mdb_txn_begin(self.env, NULL, MDB_RDONLY, pinned)
         else:
             code = mdb_txn_renew(self.spare_pin)
@@ -302,7 +302,7 @@ cdef class Environment:
         return self.fresh_bytes() > checkpoint_bytes_max
 
     cdef int _free_spares(self) noexcept nogil:
-        """Add the pages to the free list that only this process knows to be free."""
+        """Add the spare pages, which only this process knows to be free, to the free list."""
         cdef MDB_txn *writer = NULL
         cdef int code = mdb_txn_begin(self.env, NULL, 0, &writer)
         if code != 0:
@@ -316,7 +316,7 @@ cdef class Environment:
     def read_checkpoint(self, bytes key not None):
         """Return the bytes stored under *key* in ``meta`` as of the newest checkpoint, or None.
 
-        For the thread that makes checkpoints.
+        Only call this from the checkpoint thread.
         """
         cdef MDB_val wanted, value
         wanted.mv_data, wanted.mv_size = <char *>key, len(key)
@@ -343,12 +343,12 @@ cdef class Environment:
                 os.chmod(file.fileno(), 0o600)
                 os.posix_fallocate(file.fileno(), 0, LOCK_FILE_BYTES)
         except OSError as error:
-            raise StartError(f"can't open {self.path}: {error.strerror}", OPEN_REMEDY) from None
+            raise StartError(f"cannot open {self.path}: {error.strerror}", OPEN_REMEDY) from None
 
     cdef void _reserve_room(self) noexcept nogil:
         """Reserve disk space after the end of the file.
 
-        With it, the journal can be replayed and a checkpoint be made when other files have filled
+        This lets the node replay the journal and write a checkpoint even if other files have filled
         the disk.
         """
         cdef statvfs_result system
@@ -372,10 +372,10 @@ cdef class Environment:
         cdef int descriptor
         self._check(mdb_env_get_fd(self.env, &descriptor))
         self._check(named_file_note(&self.file, descriptor))
-        # LMDB opens the file by its name, and follows links.
+        # LMDB opens the file by name, and follows symlinks.
         named = os.lstat(self.file_name)
         if (named.st_dev, named.st_ino) != (self.file.device, self.file.number):
-            raise StartError(f"{self.path}/data.mdb was exchanged while it was being opened")
+            raise StartError(f"{self.path}/data.mdb was replaced while it was being opened")
 
     cdef bint is_in_place(self) noexcept nogil:
         return named_file_is_in_place(&self.file)
@@ -458,15 +458,15 @@ cdef class Environment:
         if code == 0:
             return
         if code == MDB_READERS_FULL:
-            raise ResourceExhausted("too much is being read at once: try again")
+            raise ResourceExhausted("too many concurrent reads: retry later")
         if code in (MDB_INVALID, MDB_VERSION_MISMATCH, MDB_CORRUPTED, MDB_PAGE_NOTFOUND):
-            remedy = "restore the directory from a copy, or give an empty one"
+            remedy = "restore the directory from a backup, or use an empty directory"
         else:
             remedy = OPEN_REMEDY
-        raise StartError(f"can't open {self.path}: {mdb_strerror(code).decode()}", remedy)
+        raise StartError(f"cannot open {self.path}: {mdb_strerror(code).decode()}", remedy)
 
     def _check_length(self):
-        """Refuse a truncated file: LMDB would only fail when it accesses the missing pages.
+        """Reject a truncated file: LMDB would only fail when it accesses the missing pages.
 
         Free pages at the end may be missing, since pages that are allocated and freed in one
         transaction are never written. The free list itself may be missing, so it is read by a child
@@ -493,8 +493,8 @@ cdef class Environment:
                 os._exit(missing)
         if os.waitpid(child, 0)[1] != 0:
             raise StartError(
-                f"{self.path}/data.mdb is {pages_used - pages_there} pages shorter than its contents",
-                "restore the directory from a copy, or give an empty one",
+                f"{self.path}/data.mdb is truncated: {pages_used - pages_there} pages are missing",
+                "restore the directory from a backup, or use an empty directory",
             )
 
     def _free_pages(self, size_t least):
@@ -520,10 +520,10 @@ cdef class Environment:
         return found
 
     cdef void _write_out(self) noexcept nogil:
-        """Write the file's new pages to the disk, piece by piece.
+        """Write the file's dirty pages to disk, chunk by chunk.
 
-        This leaves little for the sync that follows, and syncs of other files wait for one piece at
-        most.
+        This leaves little work for the sync that follows, and syncs of other files wait for at most
+        one chunk.
         """
         cdef int64_t offset = 0
         cdef int64_t size = self._file_bytes()
@@ -556,7 +556,7 @@ cdef class Environment:
         return found
 
     def write_meta(self, dict pairs not None):
-        """Store every pair of *pairs* in ``meta`` in one transaction, synced."""
+        """Store all items of *pairs* in ``meta`` in one durable transaction."""
         cdef MDB_txn *txn = NULL
         cdef MDB_val name, content
         cdef int code = 0
@@ -576,11 +576,12 @@ cdef class Environment:
         try:
             self.checkpoint()
         except OSError as error:
-            raise StartError(f"can't write to {self.path}: {error.strerror}", OPEN_REMEDY) from None
+            raise StartError(f"cannot write to {self.path}: {error.strerror}",
+                             OPEN_REMEDY) from None
 
     @property
     def entry_count(self):
-        """Return the number of pairs in ``data``."""
+        """Return the number of records in ``data``."""
         cdef MDB_txn *txn = NULL
         cdef MDB_stat stat
         self._check(mdb_txn_begin(self.env, NULL, MDB_RDONLY, &txn))
@@ -667,19 +668,19 @@ class EnvironmentState(NamedTuple):
     """Statistics of an environment."""
 
     page_bytes: int
-    page_count: int         # in the file
-    free_page_count: int    # of those: free now, or once no reader needs them
+    page_count: int         # pages in the file
+    free_page_count: int    # pages that are free now, or once no reader needs them
     map_bytes: int          # the maximum size of the file
-    entry_count: int        # pairs in ``data``
-    depth: int              # pages from the root of ``data`` to a pair
+    entry_count: int        # records in ``data``
+    depth: int              # pages from the root of ``data`` to a leaf
     reader_count: int       # open read transactions of this process
-    reader_slots: int       # the most simultaneous readers of all processes so far
+    reader_slots: int       # peak number of concurrent readers, across all processes
 
 
 def make_environment(path):
-    """Create an empty environment in *path*, completely or not at all if the power fails.
+    """Create an empty environment in *path*, atomically even if the power fails.
 
-    LMDB refuses a file with incomplete first pages, so the file gets its final name last.
+    LMDB rejects a file with incomplete first pages, so the file gets its final name last.
     """
     cdef Environment made = Environment.__new__(Environment)
     made.path = os.path.join(path, "unfinished")
@@ -687,7 +688,7 @@ def make_environment(path):
     try:
         os.mkdir(made.path, 0o700)
     except OSError as error:
-        raise StartError(f"can't open {path}: {error.strerror}", OPEN_REMEDY) from None
+        raise StartError(f"cannot open {path}: {error.strerror}", OPEN_REMEDY) from None
     try:
         made._reserve_lock_file()
         made._open(MDB_NOTLS)
@@ -716,7 +717,7 @@ def make_directory(path):
 
 
 cdef object raise_unless_done(int code):
-    """Raise OSError unless the code of LMDB or the system is 0."""
+    """Raise OSError unless *code*, an LMDB code or an errno, is 0."""
     if code != 0:
         raise OSError(code, mdb_strerror(code).decode())
 

@@ -1,23 +1,23 @@
-"""The deadlines of a table's pairs, in their order.
+"""The expiry index: the keys of each table, ordered by expiry time.
 
-For each pair with a deadline there is a record beside the pairs, with an empty value. Its key: the
-table's id with the highest bit set, the deadline (both 8 bytes, big-endian), and the user's key. So
-a table's records come and go with its pairs, and hold their deadlines in order. Functions return 0
-or an LMDB code.
+Each key with a TTL has an index record with an empty value in ``data``. Its key is the table id
+with the highest bit set, the expiry time (both 8 bytes, big-endian), and the user key. Index
+records are added and removed together with the keys they refer to. Functions return 0 or an LMDB
+code.
 """
 from libc.stdint cimport uint64_t
 
 from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor
 
-cdef uint64_t DEADLINES_OF      # | a table's id: the id that its records have
+cdef uint64_t DEADLINES_OF      # OR with a table id: the prefix of its index records
 
-# Add or remove the record of a pair; the cursor moves there.
+# Add or remove a key's index record. This moves the cursor to that record.
 cdef int deadline_add(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil
 cdef int deadline_remove(MDB_cursor *cursor, uint64_t table, uint64_t deadline_ms, Slice key) noexcept nogil
-# Move the cursor to a table's first record, from whose page *key* is borrowed. MDB_NOTFOUND if no pair
-# has a deadline.
+# Move the cursor to a table's first index record; *key* is borrowed from its page. Returns
+# MDB_NOTFOUND if no key has a TTL.
 cdef int deadline_first(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil
-# Move to the first record from a deadline and key on, or to the next one; likewise.
+# Like deadline_first: move to the first record at or after (deadline_ms, key), or to the next one.
 cdef int deadline_seek(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil
 cdef int deadline_next(MDB_cursor *cursor, uint64_t table, uint64_t *deadline_ms, Slice *key) noexcept nogil

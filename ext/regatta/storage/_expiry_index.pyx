@@ -10,11 +10,11 @@ from regatta.storage._record cimport (
 )
 
 cdef enum:
-    HEAD_SIZE = 16              # of a key, before the user's
+    HEAD_SIZE = 16              # bytes of an index key before the user key
 
 DEADLINES_OF = <uint64_t>1 << 63
 
-cdef uint64_t added = 0         # since the start, by the data thread
+cdef uint64_t added = 0         # index records added by the data thread since startup
 
 
 def count_added():

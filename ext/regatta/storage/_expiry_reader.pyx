@@ -1,4 +1,4 @@
-"""Reads which pairs have deadlines, in the order of these. The stub describes its members."""
+"""Reads the expiry index. The stub documents the functions."""
 from libc.errno cimport ENOMEM
 from libc.stddef cimport size_t
 from libc.stdint cimport INT64_MAX, uint8_t, uint64_t
@@ -27,7 +27,7 @@ from regatta.storage._restoring cimport Restoring, restoring_load
 
 cdef enum:
     INDEX_HEAD_SIZE = 16        # table id and expiry time, before the user's key in the index
-    KEY_FIELD = 1               # of a KeyValue
+    KEY_FIELD = 1               # field number in a KeyValue
 
 
 def first_deadlines(ReadSnapshot snapshot not None):

@@ -1,4 +1,4 @@
-"""Counts freed pages, which LMDB keeps while an older snapshot is read."""
+"""Counts freed pages, which LMDB cannot reuse while an older read snapshot is open."""
 cimport cython
 from libc.stddef cimport size_t
 from libc.stdint cimport uint64_t
@@ -23,8 +23,8 @@ cdef enum:
 cdef class FreedPages:
     """Counts the pages that transactions free. Older snapshots keep them from being reused.
 
-    While a snapshot is open, all pages freed after its begin stay in LMDB's free list, so that
-    occasional calls of `measure` miss none. For one thread.
+    While a snapshot is open, all pages freed since it began stay in LMDB's free list, so occasional
+    calls of `measure` miss none. Not thread-safe.
     """
 
     cdef Environment environment
@@ -36,7 +36,7 @@ cdef class FreedPages:
         self.environment = environment
         cdef int code = environment.begin_reading(&self.txn)
         if code != 0:
-            raise StartError(f"can't read {environment.path}: {error_text(code).decode()}")
+            raise StartError(f"cannot read {environment.path}: {error_text(code).decode()}")
         self.counted = txn_id(self.txn)
         txn_reset(self.txn)
 
@@ -53,7 +53,7 @@ cdef class FreedPages:
         _check(code)
 
     def measure(self):
-        """Return (pages freed so far, pages in use for pairs, bytes per page)."""
+        """Return (pages freed so far, pages used by ``data``, bytes per page)."""
         cdef MDB_stat found
         cdef int code
         with nogil:
@@ -90,5 +90,5 @@ cdef class FreedPages:
 
 cdef int _check(int code) except -1:
     if code != 0:
-        raise Internal(f"the free pages can't be read: {error_text(code).decode()}")
+        raise Internal(f"cannot read the free list: {error_text(code).decode()}")
     return 0

@@ -7,7 +7,7 @@ from regatta.storage._lmdb_h cimport MDB_dbi, MDB_txn
 
 cdef struct CachedGroup:
     Group group
-    bint is_changed             # in the current transaction
+    bint is_changed             # changed in the current transaction
     CachedGroup *next_changed
 
 cdef struct GroupCache:         # all zeroes when empty
@@ -21,7 +21,7 @@ cdef struct GroupCache:         # all zeroes when empty
 cdef int group_find(GroupCache *cache, MDB_txn *txn, MDB_dbi meta, uint64_t id,
                     CachedGroup **found) noexcept nogil
 
-# Add a group that is not in the cache. Returns NULL if there is no memory.
+# Add a group that is not in the cache. Returns NULL if out of memory.
 cdef CachedGroup *group_add(GroupCache *cache, const Group *group) noexcept nogil
 
 # Mark a group as changed, so that groups_store stores it.

@@ -1,8 +1,8 @@
 """The journal: a ring of pages to which the log thread writes each batch, with one sync.
 
-A batch begins on a new page, so that synced data is never overwritten. A page has eight blocks,
-each within one sector, which a power cut leaves either old or new. So a block that is neither was
-damaged later, and a batch with some old blocks was never synced.
+A batch begins on a new page, so that synced data is never overwritten. A page has eight blocks.
+Each lies within one sector, which a power cut leaves either old or new. A block that is neither was
+therefore damaged later, and a batch with some old blocks was never synced.
 """
 cimport cython
 from libc.stddef cimport size_t
@@ -20,21 +20,21 @@ cdef class Journal:
     cdef bytes file_name
     cdef NamedFile file
     cdef int descriptor
-    cdef readonly uint64_t epoch        # incremented by each start, which begins at page 0 again
-    cdef readonly uint64_t page_count   # of the ring
-    cdef readonly uint64_t next_page    # where the next batch begins; counts on after the ring's end
-    cdef uint64_t kept_page     # the first page that a start needs
-    cdef uint64_t written_pages         # ever written; a page's first write takes longer
+    cdef readonly uint64_t epoch        # incremented at each startup, which restarts at page 0
+    cdef readonly uint64_t page_count   # size of the ring
+    cdef readonly uint64_t next_page    # where the next batch begins; does not wrap around
+    cdef uint64_t kept_page     # the first page needed for recovery
+    cdef uint64_t written_pages         # pages ever written; a page's first write is slower
     cdef uint8_t *frame         # a buffer of pages to write, or of pages read
     cdef uint64_t frame_page    # when reading, the first page in the buffer
-    cdef size_t frame_count     # and their number
+    cdef size_t frame_count     # when reading, the number of pages in the buffer
     cdef readonly size_t batch_bytes_max        # larger batches should be split
 
-    # Write a batch and sync it. Returns 0, an errno, or JOURNAL_FULL if it has to wait for `release`.
+    # Write a batch and sync it. Returns 0, an errno, or JOURNAL_FULL if it must wait for `release`.
     cdef int append(self, const uint8_t *items, size_t size) noexcept nogil
-    # The part of the ring that is in use, from 0 to 1.
+    # The fraction of the ring that is in use, from 0 to 1.
     cdef double fullness(self) noexcept nogil
-    # Free the pages before *page*, which a start no longer needs; for any thread.
+    # Free the pages before *page*, which recovery no longer needs. Thread-safe.
     cdef void release(self, uint64_t page) noexcept nogil
     cdef bint is_in_place(self) noexcept nogil
 

@@ -26,7 +26,7 @@ cdef enum:
     PAGE_BYTES = 4096
     BLOCK_BYTES = 512
     BLOCKS_A_PAGE = 8
-    BLOCK_DATA_BYTES = 488      # after a block's head
+    BLOCK_DATA_BYTES = 488      # after the block header
     FRAME_PAGES = 256
     PREPARED_PAGES = 256        # zeroed at once in a new file
 
@@ -36,7 +36,7 @@ cdef enum:
     BLOCK_LATER = 2
     BLOCK_DAMAGED = 3
 
-cdef struct BlockHead:          # data of the batch follows: its size (8 bytes), then its items
+cdef struct BlockHead:          # followed by batch data: its size (8 bytes), then its items
     uint32_t checksum           # CRC-32C of the rest of the block
     uint32_t block_index        # the block's index in its batch
     uint64_t epoch
@@ -83,7 +83,7 @@ cdef class Journal:
             Path(path), identity, read_only=read_only)
         syncs_count(self.descriptor, sync_time)
         if named_file_note(&self.file, self.descriptor) != 0:
-            raise StartError(f"can't read {self.path}", remedy)
+            raise StartError(f"cannot read {self.path}", remedy)
         self.batch_bytes_max = self.page_count // 4 * BLOCKS_A_PAGE * BLOCK_DATA_BYTES
         self.written_pages = self._written()
 
@@ -94,7 +94,7 @@ cdef class Journal:
             os.close(self.descriptor)
 
     def _written(self):
-        """Return how many pages were ever written, from the beginning of the ring on."""
+        """Return how many pages at the start of the ring have ever been written."""
         try:
             return max(os.lseek(self.descriptor, 0, os.SEEK_HOLE) // PAGE_BYTES - 1, 0)
         except OSError:         # not supported by the file system
@@ -150,7 +150,7 @@ cdef class Journal:
         return 0
 
     cdef int _write_pages(self, uint64_t page, size_t count) noexcept nogil:
-        """Write the first *count* pages of the frame; after the ring's end comes its beginning."""
+        """Write the first *count* pages of the frame, wrapping around at the end of the ring."""
         cdef uint64_t at = page % self.page_count
         cdef size_t first = min(count, self.page_count - at)
         cdef int code = write_all(self.descriptor, self.frame, first * PAGE_BYTES,
@@ -187,7 +187,7 @@ cdef class Journal:
     cdef bint is_in_place(self) noexcept nogil:
         return named_file_is_in_place(&self.file)
 
-    # Reading, at a start.
+    # Reading, at startup.
 
     def read(self, uint64_t page):
         """Return the items of the batch that begins at *page*, and the page of the next one.
@@ -221,21 +221,21 @@ cdef class Journal:
         return items, page + blocks // BLOCKS_A_PAGE
 
     cdef bint _is_next(self, const uint8_t *block, uint64_t page, uint64_t block_index) except -1:
-        """Return whether it is that block of the batch at *page*. Raises StartError for damage."""
+        """Return whether *block* is the batch's next block. Raises StartError if damaged."""
         cdef BlockHead head
         cdef int kind = kind_of(block, self.epoch, page * BLOCKS_A_PAGE + block_index)
         memcpy(&head, block, sizeof(head))
         if kind == BLOCK_DAMAGED or (kind == BLOCK_NEXT and head.block_index != block_index):
             raise self._damaged(page)
         if kind == BLOCK_LATER:
-            raise StartError(f"{self.path} has later batches than the log knows of", remedy)
+            raise StartError(f"{self.path} is newer than the log that it belongs to", remedy)
         return kind == BLOCK_NEXT
 
     def _check_that_none_follows(self, uint64_t page):
         """Raise StartError if there is a batch after the missing one at *page*.
 
-        Such a batch was begun after the missing one was synced. A batch takes a quarter of the ring
-        at most, except for a single large item.
+        Such a batch proves that the missing one had been synced. A batch takes at most a quarter of
+        the ring, unless it is a single large item.
         """
         cdef uint64_t later, number
         cdef const uint8_t *block
@@ -256,7 +256,7 @@ cdef class Journal:
             self.frame_count = min(<uint64_t>FRAME_PAGES, self.page_count - at)
             if pread(self.descriptor, self.frame, self.frame_count * PAGE_BYTES,
                      (1 + at) * PAGE_BYTES) != <Py_ssize_t>(self.frame_count * PAGE_BYTES):
-                raise StartError(f"can't read {self.path}", remedy)
+                raise StartError(f"cannot read {self.path}", remedy)
         return self.frame + (page - self.frame_page) * PAGE_BYTES
 
     def _damaged(self, uint64_t page):

@@ -15,14 +15,14 @@ cdef struct Chunk:              # items that were taken together; freed as a who
     Buffer bytes
     size_t left                 # items not released yet
 
-cdef struct Item:               # one piece of work; *size* bytes follow it, padded to 8
+cdef struct Item:               # one unit of work, followed by *size* bytes padded to 8
     uint32_t kind               # defined by the writer
     uint32_t entry_kind
     uint64_t group
     uint64_t index
     uint64_t term
     uint64_t size
-    Item *next                  # in its lane; this and the following fields are set by the lanes
+    Item *next                  # next in its lane; the lanes set this field and the following ones
     Lane *lane
     Chunk *chunk
 
@@ -30,7 +30,7 @@ cdef struct Lane:
     uint64_t key
     Item *first                 # NULL if it is empty
     Item *last
-    int64_t credit_ns           # left of its time slice
+    int64_t credit_ns           # remainder of its time slice
     Lane *next_in_list          # the next lane in its list
     Lane *bucket_next
 
@@ -38,9 +38,9 @@ cdef struct LaneList:
     Lane *first
     Lane *last
 
-cdef struct Lanes:              # start with all zeroes; end with lanes_free
+cdef struct Lanes:              # initialize with zeroes; free with lanes_free
     Lane *buckets[LANE_BUCKETS]
-    LaneList fresh              # were empty, and have not had their first turn yet
+    LaneList fresh              # lanes that were empty and have not had their first turn yet
     LaneList others
     LaneList idle               # found empty since the last lanes_tidy
     size_t count                # items that can be picked
@@ -53,8 +53,8 @@ cdef inline size_t item_size(const Item *item) noexcept nogil:
     """Return the size of an item with its data."""
     return sizeof(Item) + ((<size_t>item.size + 7) & ~<size_t>7)
 
-# Add a buffer of items, and take ownership of it. With *in_one* they share a lane, else there is
-# one for each group. Waits while there is no memory.
+# Add a buffer of items, and take ownership of it. With *in_one* all items share one lane; otherwise
+# each group has its own. Blocks while out of memory.
 cdef void lanes_add(Lanes *lanes, Buffer taken, bint in_one) noexcept nogil
 # Take the next item; NULL if there is none.
 cdef Item *lanes_pick(Lanes *lanes) noexcept nogil
@@ -66,5 +66,5 @@ cdef void lanes_return(Lanes *lanes, Item *item) noexcept nogil
 cdef void lanes_release(Lanes *lanes, Item *item) noexcept nogil
 # Free empty lanes. All picked items must have been returned or released.
 cdef void lanes_tidy(Lanes *lanes) noexcept nogil
-# Free all items and lanes. No item may be picked.
+# Free all items and lanes. All picked items must have been returned or released.
 cdef void lanes_free(Lanes *lanes) noexcept nogil

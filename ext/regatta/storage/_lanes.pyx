@@ -28,7 +28,7 @@ cdef void lanes_add(Lanes *lanes, Buffer taken, bint in_one) noexcept nogil:
 
 
 cdef void *allocate(size_t size) noexcept nogil:
-    """Allocate zeroed memory, and wait for it if necessary: items can't be refused any more."""
+    """Allocate zeroed memory, waiting if necessary: it is too late to reject the items."""
     cdef void *made = calloc(1, size)
     while made == NULL:
         usleep(MEMORY_WAIT_US)

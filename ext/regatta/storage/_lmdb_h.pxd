@@ -1,4 +1,4 @@
-"""The names of lmdb.h that we use, and nothing else."""
+"""The declarations of lmdb.h that Regatta uses."""
 from libc.stddef cimport size_t
 
 cdef extern from "lmdb.h" nogil:

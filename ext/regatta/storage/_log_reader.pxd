@@ -1,4 +1,4 @@
-"""Reads a group's entries from the log's environment, without copies."""
+"""Zero-copy reader for a group's entries in the log environment."""
 from libc.stdint cimport uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
@@ -10,11 +10,11 @@ cdef enum:
 
     # Distinct from LMDB's codes.
     ENTRY_DAMAGED = -16
-    ENTRY_MISSING = -17         # there are only later ones
+    ENTRY_MISSING = -17         # the entry is missing, but later ones exist
 
 cdef struct EntryHead:          # the payload follows; little-endian
-    uint32_t checksum           # of the key and of everything after this field
-    uint32_t kind               # 0: a command; others are Raft's own
+    uint32_t checksum           # covers the key and everything after this field
+    uint32_t kind               # 0 for a command; other kinds are internal to Raft
     uint64_t term
 
 cdef struct StoredEntry:        # borrowed until log_end
@@ -27,10 +27,10 @@ cdef struct LogReader:
     MDB_txn *txn
     MDB_cursor *cursor
     uint64_t group
-    uint64_t index              # of the next entry
+    uint64_t index              # index of the next entry
     bint is_begun
 
-# Begin to read at the entry *first*; call log_end in any case. Returns 0 or an LMDB code.
+# Start reading at entry *first*; always call log_end afterwards. Returns 0 or an LMDB code.
 cdef int log_begin(LogReader *reader, Environment environment, uint64_t group, uint64_t first) noexcept
 # Returns 0, MDB_NOTFOUND after the last entry, one of the codes above or an LMDB code.
 cdef int log_next(LogReader *reader, StoredEntry *entry) noexcept nogil

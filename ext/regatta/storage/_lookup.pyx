@@ -19,13 +19,13 @@ cdef extern from *:
 
 cdef enum:
     WORD = 8
-    LEVELS = 3                  # by which one step halves the range in a leaf
-    LEVELS_MAX = 16             # more than a page has
-    HEAD_BYTES_AHEAD = 256      # of a page: its head and a list of a hundred nodes
+    LEVELS = 3                  # binary search iterations per step in a leaf
+    LEVELS_MAX = 16             # more iterations than any page needs
+    HEAD_BYTES_AHEAD = 256      # covers the page header and about 100 node offsets
     VALUE_BYTES_AHEAD = 512     # the processor prefetches longer values by itself
 
 
-cdef struct Nodes:              # of a page whose head was checked
+cdef struct Nodes:              # the nodes of a page whose header was validated
     const uint8_t *page
     size_t page_size
     size_t count
@@ -45,8 +45,8 @@ cdef void pages_load(Pages *pages, Environment environment, MDB_txn *txn) noexce
         return
     memcpy(&tree, value.mv_data, sizeof(tree))
     pages.page_size, pages.page_count = found.ms_psize, info.me_last_pgno + 1
-    # The record of the tree is on a page whose head has its number, from which follows where page 0
-    # is.
+    # The tree's record lies on a page whose header holds the page number, which gives the address
+    # of page 0.
     page = <const uint8_t *>(<size_t>value.mv_data & ~(pages.page_size - 1))
     memcpy(&head, page, sizeof(head))
     if (not PAGE_SIZE_MIN <= pages.page_size <= PAGE_SIZE_MAX or tree.flags != 0
@@ -71,7 +71,7 @@ cdef inline const uint8_t *page_of(const Pages *pages, uint64_t number) noexcept
 
 
 cdef inline bint open_page(const Pages *pages, const uint8_t *page, uint16_t kind, Nodes *nodes) noexcept nogil:
-    """Check the head of a page. Returns False if it is invalid."""
+    """Check the header of a page. Returns False if it is invalid."""
     cdef PageHead head
     memcpy(&head, page, sizeof(head))
     nodes.page, nodes.page_size = page, pages.page_size
@@ -110,7 +110,7 @@ cdef inline bint is_after(const uint8_t *key, size_t key_size, const uint8_t *wa
 
 
 cdef inline bint narrow(const Nodes *nodes, Lookup *lookup, int levels) noexcept nogil:
-    """Halve the range *levels* times, or until one node is left, the last one not after the key.
+    """Halve the range *levels* times, or until only the last node at or before the key is left.
 
     The first node's key is not compared. Returns False if a node is invalid.
     """
@@ -149,7 +149,7 @@ cdef bint find_leaf(Lookup *lookup, const Pages *pages) noexcept nogil:
 
 
 cdef inline void load_node(const Nodes *nodes, size_t i, size_t key_size) noexcept nogil:
-    """Prefetch a node's head and the end of its key, which is assumed to have *key_size* bytes."""
+    """Prefetch a node's header and the end of its key, assuming a key of *key_size* bytes."""
     cdef const uint8_t *node
     cdef uint16_t offset
     memcpy(&offset, nodes.page + PAGE_HEAD + NODE_OFFSET * i, sizeof(offset))

@@ -37,14 +37,14 @@ cdef int meta_change(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *co
 
 cdef bint _is_at(uint64_t revision, const Command *command, CommandStatus *status) noexcept nogil:
     if revision != command.previous_revision:
-        status.code, status.text = ABORTED, b"the table is at another upstream revision"
+        status.code, status.text = ABORTED, b"the table is at a different upstream revision"
     return status.code == 0
 
 
 cdef void upstream_advance(Group *group, const Command *command, CommandStatus *status) noexcept nogil:
     cdef bint is_held = group.meta.upstream.is_held
     if is_awaited(&group.meta) or command.meta.upstream.revision == 0:
-        status.code, status.text = ABORTED, b"the table has no complete copy"
+        status.code, status.text = ABORTED, b"the table's initial copy is not complete"
     elif _is_at(group.meta.upstream.revision, command, status):
         group.meta.role, group.meta.upstream = ROLE_FOLLOWED, command.meta.upstream
         group.meta.upstream.is_held = is_held
@@ -55,7 +55,7 @@ cdef void _hold(Upstream *upstream, bint holds, CommandStatus *status) noexcept 
         status.code, status.text = ABORTED, b"the table has no complete copy of an upstream table"
     elif upstream.is_held == holds:
         status.code = ABORTED
-        status.text = b"the table is held already" if holds else b"the table is not held"
+        status.text = b"the table is already held" if holds else b"the table is not held"
     else:
         upstream.is_held = holds
 
@@ -67,7 +67,7 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
         status.code, status.text = ABORTED, b"the table has no complete copy of an upstream table"
     if status.code != 0 or not _is_at(group.meta.upstream.revision, command, status):
         return 0
-    # The log of a table that has stepped down has its own revisions already.
+    # The log of a table that has stepped down already uses its own revisions.
     if command.type == COMMAND_PROMOTE and not group.meta.upstream.was_own:
         _raise_offset(group, last, command.revision_floor)
         group.meta.promotion = Promotion(group.meta.upstream.revision, last,
@@ -79,7 +79,7 @@ cdef int _promote(MDB_txn *txn, MDB_dbi meta, Group *group, const Command *comma
 cdef int revision_raise(MDB_txn *txn, MDB_dbi meta, Group *group, uint64_t floor) noexcept nogil:
     if not _raise_offset(group, group.applied_index, floor):
         return 0
-    # Earlier entries have another offset: no reader may derive revisions from them.
+    # Earlier entries have a different offset: readers must not derive revisions from them.
     return history_begin(txn, meta, group.id, group.applied_index, False)
 
 

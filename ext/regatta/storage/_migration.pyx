@@ -34,9 +34,9 @@ from regatta.base.errors import StartError
 
 
 def update_catalogue(Environment environment not None):
-    """Upgrade the catalogue of an earlier version, at the start, before there are readers.
+    """Upgrade the catalogue of an earlier version. Call at startup, before there are readers.
 
-    Raises StartError if the environment can't be written or a group's record is damaged.
+    Raises StartError if the environment cannot be written or a group's record is damaged.
     """
     cdef MDB_txn *txn = NULL
     cdef int code = txn_begin(environment.env, NULL, 0, &txn)
@@ -49,9 +49,9 @@ def update_catalogue(Environment environment not None):
             txn_abort(txn)
     if code == CATALOGUE_DAMAGED:
         raise StartError(f"the catalogue in {environment.path} is damaged",
-                         "restore both directories from a copy of the same moment")
+                         "restore both directories from the same backup")
     if code != 0:
-        raise StartError(f"can't write to {environment.path}: {error_text(code).decode()}")
+        raise StartError(f"cannot write to {environment.path}: {error_text(code).decode()}")
 
 
 cdef int _update(MDB_txn *txn, MDB_dbi meta) noexcept nogil:
@@ -108,7 +108,7 @@ cdef int _update_tables(MDB_txn *txn, MDB_dbi meta, MDB_cursor *cursor, int leve
 cdef int _add_history(MDB_txn *txn, MDB_dbi meta, Group *group) noexcept nogil:
     """Give a table its ``v`` record, and an incarnation if it has none.
 
-    Its history begins now: the earlier version did not note which keys its entries deleted.
+    Its history begins now: the earlier version did not record which keys its entries deleted.
     """
     cdef int code = table_add(txn, meta, group.table.id, group.id)
     if code == 0:

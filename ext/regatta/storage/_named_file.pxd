@@ -1,4 +1,4 @@
-"""Tells whether an open file is still the one at its path.
+"""Detects whether an open file is still the one at its path.
 
 A deleted file can be written and synced without an error.
 """

@@ -1,7 +1,7 @@
 """A hash table of tables by name, safe against names chosen to collide.
 
 Clients choose the names. The hash is SipHash-1-3 with a random key that never leaves the process,
-so that clients can't predict which names collide.
+so that clients cannot predict which names collide.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t
@@ -75,13 +75,13 @@ cdef extern from *:
     """
     uint64_t siphash_1_3 "regatta_siphash_1_3"(const uint64_t *key, const uint8_t *text, size_t size) nogil
 
-cdef struct Named:              # a table
-    uint64_t id                 # of its group
-    uint64_t table_id           # 0 while it is yet to be copied from another cluster
+cdef struct Named:              # one table
+    uint64_t id                 # group id
+    uint64_t table_id           # 0 while the table lacks its initial copy from another cluster
     size_t name_size
-    # Then the name.
+    # The name follows.
 
-cdef struct Names:              # all zeroes but for the key if empty
+cdef struct Names:              # when empty, all zeroes except for the key
     uint64_t[2] key             # random
     Named **slots               # open addressing; NULL is free
     size_t count
@@ -110,6 +110,6 @@ cdef inline const Named *names_find(const Names *names, const uint8_t *name, siz
     return names.slots[names_slot(names, name, size)]
 
 cdef void names_key(Names *names)
-# Add or update a table. Returns it, or NULL if there is no memory.
+# Add or update a table. Returns it, or NULL if out of memory.
 cdef const Named *names_set(Names *names, const Group *group) noexcept nogil
 cdef void names_free(Names *names) noexcept nogil

@@ -142,7 +142,7 @@ cdef dict outcomes_between(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t 
     cdef dict found = {}
     cdef int code = cursor_open(txn, meta, &cursor)
     if code != 0:
-        raise DataLoss("the outcomes of entries can't be read")
+        raise DataLoss("cannot read the outcomes of log entries")
     _key(room, letter, group, first, &key)
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE)
     while (code == 0 and key.mv_size == KEY_SIZE and memcmp(key.mv_data, room, KEY_SIZE - 8) == 0
@@ -157,7 +157,7 @@ cdef dict outcomes_between(MDB_txn *txn, MDB_dbi meta, uint8_t letter, uint64_t 
     return found
 
 
-# Reading many.
+# Sequential reading.
 
 cdef int outcomes_begin(OutcomeReader *reader, MDB_txn *txn, MDB_dbi meta, uint64_t group,
                         uint64_t first) noexcept nogil:
@@ -179,7 +179,7 @@ cdef int _seek(RecordCursor *records, MDB_txn *txn, MDB_dbi meta, uint8_t letter
 
 
 cdef int _note_next(RecordCursor *records, int code, const uint8_t *like) noexcept nogil:
-    """Note the index of the record at the cursor, if its key has the letter and group of *like*."""
+    """Store the index of the record at the cursor, if it has the letter and group of *like*."""
     records.index = <uint64_t>-1
     if code == 0 and records.key.mv_size == KEY_SIZE and (
             memcmp(records.key.mv_data, like, KEY_SIZE - 8) == 0):
@@ -218,7 +218,7 @@ cdef void outcomes_end(OutcomeReader *reader) noexcept nogil:
         cursor_close(reader.deletions.cursor)
 
 
-# Since when outcomes are known.
+# History: the indexes from which outcomes are known.
 
 cdef inline void _history_key(uint8_t *room, uint64_t group, MDB_val *key) noexcept nogil:
     room[0] = c'h'
@@ -274,7 +274,7 @@ def read_outcome(Environment environment not None, uint64_t group, uint64_t inde
     cdef MDB_val key, value
     cdef int code = txn_begin(environment.env, NULL, MDB_RDONLY, &txn)
     if code != 0:
-        raise DataLoss("the outcome of an entry can't be read")
+        raise DataLoss("cannot read the outcome of a log entry")
     try:
         _key(room, MARKS, group, index, &key)
         code = get(txn, environment.meta, &key, &value)

@@ -1,4 +1,4 @@
-"""The layout of LMDB 0.9's pages, as far as they are read without LMDB.
+"""The parts of LMDB 0.9's page layout that Regatta reads directly.
 
 Numbers are in native byte order. A page begins with a PageHead and a list of two-byte offsets, one
 for each node, in key order. The nodes fill the page from its end.
@@ -23,7 +23,7 @@ cdef enum:
     NODE_TREE = 0x02            # the value is the root of a named database
     PAGE_HEAD = 16
     NODE_HEAD = 8
-    NODE_OFFSET = 2             # bytes that one takes in the list
+    NODE_OFFSET = 2             # size of one entry in the offset list
     DEPTH_MAX = 32
     PAGE_SIZE_MIN = 4096
     PAGE_SIZE_MAX = 65536
@@ -33,8 +33,8 @@ cdef struct PageHead:
     uint64_t number
     uint16_t pad
     uint16_t flags
-    uint16_t lower              # end of the list of nodes; with upper, a large value's page count
-    uint16_t upper              # begin of the nodes
+    uint16_t lower              # end of the offset list; with upper, a large value's page count
+    uint16_t upper              # start of the nodes
 
 cdef struct Node:               # the key follows, and in a leaf the value
     uint16_t low                # size of the value, or the child's page number with flags on top

@@ -17,9 +17,9 @@ cdef enum:
 cdef uint32_t MAGIC = 0xBEEFC0DE
 cdef uint64_t NO_PAGE = <uint64_t>-1
 cdef uint64_t PAGES_MAX = 1 << 28   # 1 TiB of the smallest pages
-cdef const char *OTHER_SEAL = "has another checksum than when it was written"
+cdef const char *OTHER_SEAL = "has a checksum mismatch"
 
-cdef struct MetaPage:           # the begin of pages 0 and 1
+cdef struct MetaPage:           # the start of pages 0 and 1
     PageHead head
     Meta meta
 
@@ -40,7 +40,7 @@ cdef const char *meta_read(int descriptor, uint64_t number, size_t page_size, Me
         return fault
     if (page.head.number != number or not page.head.flags & PAGE_META
             or page.meta.magic != MAGIC):
-        return b"is no head of a database"
+        return b"is not a valid meta page"
     meta[0] = page.meta
     return NULL
 
@@ -48,9 +48,9 @@ cdef const char *meta_read(int descriptor, uint64_t number, size_t page_size, Me
 cdef const char *meta_fault(const Meta *meta) noexcept nogil:
     cdef size_t page_size = meta.free.pad
     if not PAGE_SIZE_MIN <= page_size <= PAGE_SIZE_MAX or page_size & (page_size - 1):
-        return b"tells an impossible page size"
+        return b"has an invalid page size"
     if not 1 <= meta.last_page < PAGES_MAX:
-        return b"tells an impossible number of pages"
+        return b"has an invalid page count"
     return NULL
 
 
@@ -65,22 +65,22 @@ cdef const char *page_fault(const uint8_t *page, size_t page_size, uint64_t numb
     cdef bint is_branch = depth > 1
     memcpy(&head, page, sizeof(head))
     if head.number != number:
-        return b"bears another number"
+        return b"has a wrong page number"
     if head.flags != (PAGE_BRANCH if is_branch else PAGE_LEAF):
-        return b"is of the wrong kind"
+        return b"has a wrong page type"
     if head.pad != NO_SEAL and head.pad != page_seal(page, page_size):
         return OTHER_SEAL
     if not PAGE_HEAD < head.lower <= head.upper <= page_size or head.lower & 1:
-        return b"has impossible bounds"
+        return b"has invalid bounds"
     for i in range(page_nodes(page)):
         if not is_within(page, page_size, head.upper, i):
-            return b"has a node or a key outside of it"
+            return b"has a node or key out of bounds"
         page_node(page, i, &node, &key)
         # The first key of a branch is not used: its child has all keys before the second one.
         if is_branch and i == 0:
             continue
         if kind == TREE_FREE and key.size != sizeof(uint64_t):
-            return b"has a damaged list of free pages"
+            return b"has a damaged free list"
         if (least.data != NULL
                 and key_compare(&key, &least, kind) < (1 if i and not is_branch else 0)):
             return b"has keys out of order"
@@ -95,7 +95,7 @@ cdef const char *page_fault(const uint8_t *page, size_t page_size, uint64_t numb
 
 
 cdef bint is_within(const uint8_t *page, size_t page_size, size_t upper, size_t i) noexcept nogil:
-    """Return whether a node's head and its key are within the page."""
+    """Return whether a node's header and its key are within the page."""
     cdef uint16_t offset
     cdef Node node
     memcpy(&offset, page + PAGE_HEAD + NODE_OFFSET * i, sizeof(offset))
@@ -110,11 +110,11 @@ cdef const char *value_fault(const Node *node, const Key *key, size_t room, Tree
     cdef bint is_large = node.flags & NODE_LARGE
     room -= key.size
     if node.flags & ~NODE_LARGE != (NODE_TREE if kind == TREE_MAIN else 0):
-        return b"has a node of the wrong kind"
+        return b"has a node with a wrong type"
     if kind == TREE_MAIN and (is_large or value_size(node) != sizeof(Tree)):
-        return b"has a node of the wrong kind"
+        return b"has a node with a wrong type"
     if room < (sizeof(uint64_t) if is_large else value_size(node)):
-        return b"has a value outside of it"
+        return b"has a value out of bounds"
     return NULL
 
 
@@ -145,7 +145,7 @@ cdef const char *large_fault(const PageHead *head, uint64_t number, size_t size,
     # Only the first of its pages has a head. A shorter value may have replaced a longer one.
     if (head.number != number or head.flags != PAGE_OVERFLOW
             or large_page_count(head) * page_size < PAGE_HEAD + size):
-        return b"is not the large value that it should be"
+        return b"is not the expected overflow page"
     if head.pad != NO_SEAL and head.pad != page_seal(<const uint8_t *>head, sizeof(PageHead)):
         return OTHER_SEAL
     return NULL
@@ -156,15 +156,15 @@ cdef const char *free_list_fault(const uint8_t *record, size_t size, uint64_t la
     cdef uint64_t before = last_page + 1
     cdef size_t i
     if size < sizeof(count):
-        return b"has a damaged list of free pages"
+        return b"has a damaged free list"
     memcpy(&count, record, sizeof(count))
     if count > size // sizeof(page) - 1:
-        return b"has a damaged list of free pages"
+        return b"has a damaged free list"
     for i in range(1, count + 1):
         memcpy(&page, record + i * sizeof(page), sizeof(page))
         if not 2 <= page < before:
-            return b"has a damaged list of free pages"
-        before = page           # the highest comes first
+            return b"has a damaged free list"
+        before = page           # page numbers are in descending order
     return NULL
 
 

@@ -49,7 +49,7 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_
     cdef MDB_val stored, room
     cdef int code
     stored_key(key_bytes, table.id, pair.key, &stored)
-    # Insert it as a new pair, which takes a single search if it is one.
+    # Try an insert first, so that a new key takes only one search.
     room.mv_data = NULL
     room.mv_size = record_size(revision, revision, pair.deadline_ms, pair.value.size)
     code = cursor_put(cursor, &stored, &room, MDB_NOOVERWRITE | MDB_RESERVE)
@@ -69,7 +69,7 @@ cdef int pair_put_at(MDB_cursor *cursor, Table *table, const Pair *pair, uint64_
 cdef int _replace(MDB_cursor *cursor, Table *table, MDB_val *stored, const MDB_val *old,
                   const Pair *pair, uint64_t revision, Buffer *previous,
                   uint32_t number) noexcept nogil:
-    """Replace the pair *old*, which is at the cursor."""
+    """Replace the record *old*, which is at the cursor."""
     cdef MDB_val room
     cdef Record record
     cdef uint64_t create_revision = revision, deadline_ms = pair.deadline_ms, old_deadline_ms = 0
@@ -80,7 +80,7 @@ cdef int _replace(MDB_cursor *cursor, Table *table, MDB_val *stored, const MDB_v
             return PAIRS_DAMAGED
         if write_pair(previous, number, stored, &record, False) < 0:
             return ENOMEM
-    # A damaged pair may be overwritten, which repairs it.
+    # A damaged record may be overwritten, which repairs it.
     if record_parse(old, &record) == 0:
         create_revision, old_deadline_ms = record.create_revision, record.deadline_ms
     if pair.keeps_deadline:
@@ -110,7 +110,7 @@ cdef int _move_deadline(MDB_cursor *cursor, const Table *table, Slice key, uint6
 
 cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds_ttl, Buffer *room,
                 Touched *touched) noexcept nogil:
-    """Extend the deadline of one key, and count it in *touched*. *room* is used for its value."""
+    """Extend the expiry time of one key, and count it in *touched*. *room* is scratch space."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_val stored, value
     cdef Record record
@@ -127,7 +127,7 @@ cdef int _touch(MDB_cursor *cursor, Table *table, const Pair *renewal, bint adds
     if before_ms >= deadline_ms:
         return 0
     touched.added += before_ms == 0
-    # The value is read from the page that is about to be written.
+    # Copy the value, since it lies on the page that is about to be written.
     room.size = 0
     if buffer_append(room, record.value.data, record.value.size) < 0:
         return ENOMEM
@@ -186,7 +186,7 @@ cdef int _touch_range(MDB_cursor *cursor, Table *table, const Query *query, uint
             code = _touch(cursor, table, &renewal, adds_ttl, room, touched)
             if code != 0:
                 return code
-            # The cursor may be at the deadline.
+            # The cursor may have moved to the expiry index.
             key.mv_data, key.mv_size = key_bytes, TABLE_ID_SIZE + renewal.key.size
             code = cursor_get(cursor, &key, &value, MDB_SET_KEY)
         if code == 0:
@@ -279,7 +279,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work
     cdef Slice first
     cdef uint64_t deadline_ms
     cdef bint ranged = query.range_end.size > 0
-    cdef bint has_deadlines = False     # whole leaves can't be dropped, as each pair is looked at
+    cdef bint has_deadlines = False     # if so, each key must be visited: no leaves are dropped
     cdef size_t pair_bytes, dropped
     cdef int code
     if ranged:
@@ -292,7 +292,7 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work
     code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if ranged else MDB_SET_KEY)
     while code == 0 and (not ranged or key_in_range(&key, table.id, query)):
         if ranged:
-            # A step must end at the same pair on all nodes, although their pages differ.
+            # A step must end at the same key on all nodes, although their pages differ.
             if step.left == 0:
                 step.rest_size = key.mv_size - TABLE_ID_SIZE
                 memcpy(step.rest, <uint8_t *>key.mv_data + TABLE_ID_SIZE, step.rest_size)
@@ -333,14 +333,14 @@ cdef int _delete_with(MDB_cursor *cursor, Table *table, const Query *query, Work
         if not ranged:
             return 0
         step.left -= min(step.left, 1 + pair_bytes // STEP_PAGE_BYTES)
-        # The cursor is at the deadline, if there was one.
+        # If the key had a TTL, the cursor has moved to the expiry index.
         code = cursor_get(cursor, &key, &value, MDB_SET_RANGE if deadline_ms else MDB_NEXT)
     return 0 if code == MDB_NOTFOUND else code
 
 
 cdef void _stored_end(uint8_t *end_bytes, uint64_t table, Slice range_end,
                       MDB_val *end) noexcept nogil:
-    """Write the stored key at which a range ends. A too long *range_end* is shortened."""
+    """Write the stored key at which a range ends. An overlong *range_end* is truncated."""
     cdef Slice shortened = range_end
     if range_end.size == 1 and range_end.data[0] == 0:
         number_write(end_bytes, table + 1)
@@ -405,15 +405,15 @@ cdef int pairs_discard(MDB_txn *txn, MDB_dbi dbi, uint64_t table, size_t *pairs_
 cdef int status_from_code(int code, const Work *work, CommandStatus *status) noexcept nogil:
     if code == PAIRS_TOO_LARGE:
         status.code = RESOURCE_EXHAUSTED
-        status.text = b"the previous pairs exceed 4 MiB; nothing was changed"
+        status.text = b"the previous values exceed 4 MiB; nothing was changed"
         return 0
     if code == PAIRS_TOO_MANY:
         status.code = RESOURCE_EXHAUSTED
-        status.text = b"there are more than 150,000 previous pairs; nothing was changed"
+        status.text = b"there are more than 150,000 previous values; nothing was changed"
         return 0
     if code == PAIRS_DAMAGED:
         status.code = DATA_LOSS
-        status.text = b"a stored pair is damaged; nothing was changed"
+        status.text = b"a stored record is damaged; nothing was changed"
         return 0
     if code == WORK_EXHAUSTED:
         status.code, status.text = RESOURCE_EXHAUSTED, work.text

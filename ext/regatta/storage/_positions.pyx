@@ -16,24 +16,24 @@ cdef int INTERNAL = Code.INTERNAL
 
 cdef enum:
     GROUP_KEY_SIZE = 9          # a letter and the group's id
-    HEAD_KEY_SIZE = 13          # the partition as well; the topic follows
+    HEAD_KEY_SIZE = 13          # including the partition; the topic follows
     KEY_SIZE_MAX = HEAD_KEY_SIZE + TOPIC_SIZE_MAX
 
 cdef struct PositionRecord:     # little-endian; the topic's id follows, and an End if there is one
-    uint32_t checksum           # of the key and of everything after this field
-    uint16_t rest_size          # of the data after this; before 0.7 all of it was the id
-    uint16_t end_size           # of the End
+    uint32_t checksum           # covers the key and everything after this field
+    uint16_t rest_size          # size of the data after this struct; before 0.7, only the topic id
+    uint16_t end_size           # size of the End
     int64_t next
     uint64_t applied
     uint64_t skipped
 
-cdef packed struct End:         # of the part that is applied; missing while all are unknown
+cdef packed struct End:         # describes the applied records; omitted if all fields are unknown
     int64_t complete_ms
     int32_t leader_epoch
-    int64_t ttl_ms              # missing while it is unknown
+    int64_t ttl_ms              # omitted if unknown
 
 cdef enum:
-    SHORT_END_SIZE = 12         # of an End without its TTL
+    SHORT_END_SIZE = 12         # size of an End without its TTL
     RECORD_SIZE_MAX = 32 + TOPIC_ID_SIZE_MAX + 20
 
 
@@ -101,9 +101,9 @@ cdef int positions_compare(MDB_txn *txn, MDB_dbi meta, uint64_t group, Slice com
     while code == 0 and next_source(&command, &source):
         code = _load(txn, meta, group, &source, &position)
         if code == CATALOGUE_DAMAGED:
-            code = 0            # replacing it repairs it
+            code = 0            # the damaged record is about to be replaced
         elif code == 0 and source.previous and position.next > source.previous:
-            status.code, status.text = ABORTED, b"the table has more of a topic by now"
+            status.code, status.text = ABORTED, b"the table has already imported more of a topic"
             return 0
     return code
 
@@ -117,7 +117,7 @@ cdef bint next_source(Slice *command, Source *source) noexcept nogil:
 
 
 cdef bint source_is_valid(const Source *source) noexcept nogil:
-    """Check a source again, since the log may come from elsewhere."""
+    """Validate a source again, since the log entry may come from another node."""
     cdef size_t i
     if not 1 <= source.topic.size <= TOPIC_SIZE_MAX or source.topic_id.size > TOPIC_ID_SIZE_MAX:
         return False
@@ -244,7 +244,7 @@ cdef int positions_first(MDB_cursor *cursor, uint64_t group, MDB_val *key,
 
 
 cdef int positions_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil:
-    # Damaged ones are deleted as well, which repairs them.
+    # Damaged positions are deleted too, which repairs the table.
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
     cdef int code = cursor_open(txn, meta, &cursor)

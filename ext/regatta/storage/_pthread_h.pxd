@@ -1,4 +1,4 @@
-"""What storage threads use of pthread.h."""
+"""The declarations of pthread.h that the storage threads use."""
 from posix.time cimport timespec
 
 cdef extern from "<pthread.h>" nogil:

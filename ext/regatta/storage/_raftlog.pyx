@@ -1,4 +1,4 @@
-"""The durable log of every Raft group of a node: a journal, and an environment behind it.
+"""The durable log of all Raft groups of a node: a journal in front of an LMDB environment.
 
 ``data``: group id and index (8 bytes each, big-endian) -> checksum, kind, term, payload. ``meta``:
 ``s`` + group id -> the group's hard state and how far its log is compacted; ``journal`` -> the
@@ -60,7 +60,7 @@ cdef enum:
     ITEM_REMOVE = 6
 
 cdef struct StateRecord:
-    uint32_t checksum           # of the key and of everything after this field
+    uint32_t checksum           # covers the key and everything after this field
     uint32_t reserved
     uint64_t term
     uint64_t vote               # node id, 0 for none
@@ -69,17 +69,17 @@ cdef struct StateRecord:
     uint64_t compacted_term
 
 cdef struct JournalRecord:      # the position from which to replay the journal
-    uint32_t checksum           # of the key and of everything after this field
+    uint32_t checksum           # covers the key and everything after this field
     uint32_t reserved
-    uint8_t[16] identity        # of the journal
+    uint8_t[16] identity        # id of the journal
     uint64_t epoch
     uint64_t page
-    uint64_t done               # items of the batch on that page that the environment has
+    uint64_t done               # items of that page's batch that are already in the environment
 
-cdef struct JournalBatch:       # a batch in the journal that is not completely in the environment
+cdef struct JournalBatch:       # a journal batch that is not yet completely in the environment
     uint64_t page               # where it begins
     uint64_t begin              # the number of items before it
-    uint64_t end                # and including it
+    uint64_t end                # the number of items up to its end
 
 cdef enum:
     STATE_KEY_SIZE = 9
@@ -158,7 +158,7 @@ cdef object state_of(const void *data):
 def stored_state(bytes record not None):
     """Return the GroupState in a group's record, whose checksum was verified."""
     if len(record) != sizeof(StateRecord):
-        raise ValueError(f"a state of {len(record)} bytes")
+        raise ValueError(f"invalid group state size: {len(record)} bytes")
     return state_of(<const char *>record)
 
 
@@ -166,7 +166,7 @@ def stored_position(bytes record not None):
     """Return the JournalPosition in the record of a journal, whose checksum was verified."""
     cdef JournalRecord position
     if len(record) != sizeof(position):
-        raise ValueError(f"a place of {len(record)} bytes")
+        raise ValueError(f"invalid journal position size: {len(record)} bytes")
     memcpy(&position, <const char *>record, sizeof(position))
     return JournalPosition(position.identity[:16], position.epoch, position.page, position.done)
 
@@ -181,7 +181,7 @@ def items_of(bytes batch not None):
         item = <const Item *>(data + offset)
         taken = whole_item(data + offset, size - offset)
         if taken == 0:
-            raise ValueError("an item that makes no sense")
+            raise ValueError("malformed journal item")
         state = state_of(item_data(item)) if item.kind in (ITEM_STATE, ITEM_COMPACT, ITEM_RESET) else None
         found.append(LogItem(item.kind, item.group, item.index, item.term, state))
         offset += taken
@@ -192,21 +192,21 @@ def items_of(bytes batch not None):
 cdef class RaftLog(BatchWriter):
     """The log of every group. See the stub."""
 
-    cdef uint64_t kept_group    # whose compacted entries are on a damaged page and stay, or 0
+    cdef uint64_t kept_group    # group whose compacted entries stay on a damaged page, or 0
     cdef Journal journal
-    cdef JournalRecord position  # as stored, from which to replay the journal
-    # A ring: the batches with the numbers from *journal_batches_done* to *journal_batches_count*.
+    cdef JournalRecord position  # the stored position from which to replay the journal
+    # A ring of the batches numbered *journal_batches_done* to *journal_batches_count*.
     cdef JournalBatch journal_batches[JOURNAL_BATCHES_MAX]
     cdef uint64_t journal_batches_done, journal_batches_count
-    cdef uint64_t journaled     # items written to the journal since the start
+    cdef uint64_t journaled     # items written to the journal since startup
     cdef readonly DurableCount durable      # the same, for other threads
-    # Items that the environment lacks: their bytes, and when they must be written at the latest.
+    # Items not yet in the environment: their total size, and the deadline for writing them.
     cdef size_t late_bytes
     cdef int64_t late_until_ns
     cdef object checkpointing   # a lock
 
     def __cinit__(self, Environment environment not None, int wake_descriptor):
-        self.in_one_lane = True     # a count tells which items are durable
+        self.in_one_lane = True     # so that one count identifies the durable items
         self.batch_ns_max = int(limits.log_batch_fill_s_max * 1e9)
         self.checkpointing = threading.Lock()
         self.durable = DurableCount()
@@ -231,7 +231,7 @@ cdef class RaftLog(BatchWriter):
         key.mv_data, key.mv_size = journal_key, JOURNAL_KEY_SIZE
         value.mv_data, value.mv_size = <char *>stored, len(stored)
         if value.mv_size != sizeof(self.position) or not checksum_matches(&key, &value):
-            raise self._damaged("where its journal goes on")
+            raise self._damaged("invalid journal position")
         memcpy(&self.position, value.mv_data, sizeof(self.position))
         return True
 
@@ -247,7 +247,7 @@ cdef class RaftLog(BatchWriter):
         value.mv_data, value.mv_size = &self.position, sizeof(self.position)
         self.position.checksum = stored_checksum(key, value)
 
-    # A start.
+    # Startup.
 
     def replay(self):
         """Write the journal's items to the environment, and begin an empty journal."""
@@ -264,15 +264,15 @@ cdef class RaftLog(BatchWriter):
         while code == 0 and self.lanes.count:
             code = self._write_batch()
         if code != 0:
-            raise StartError(f"can't bring the log in {self.environment.path} up to date: "
-                             f"{error_text(code).decode()}", "make room on the disk and start again")
+            raise StartError(f"cannot replay the journal in {self.environment.path}: "
+                             f"{error_text(code).decode()}", "free up disk space and restart")
         self.position.epoch += 1
         self.position.page = self.position.done = 0
         try:
             self._store_position()
         except StartError as error:
             raise StartError(f"a write failed: {error}",
-                             "start again: the next start looks at every page") from None
+                             "restart the node: it will then check every page") from None
 
     cdef int _queue_replayed(self, bytes items, uint64_t page) except? -1:
         """Queue the items of a batch that the environment lacks. Returns 0 or LMDB's code."""
@@ -294,7 +294,7 @@ cdef class RaftLog(BatchWriter):
         while offset < size:
             taken = whole_item(data + offset, size - offset)
             if taken == 0:
-                raise self._damaged("an item of its journal")
+                raise self._damaged("malformed journal item")
             offset += taken
         return 0
 
@@ -363,7 +363,7 @@ cdef class RaftLog(BatchWriter):
         return 0
 
     cdef int _make_room(self) noexcept nogil:
-        """Free the journal by a checkpoint with all of its items. Returns 0 or a code."""
+        """Free the journal with a checkpoint of all its items. Returns 0 or an error code."""
         cdef int code = 0
         while code == 0 and self.lanes.count:
             code = self._write_batch()
@@ -436,7 +436,7 @@ cdef class RaftLog(BatchWriter):
         cdef JournalRecord found
         with nogil:
             self._wait_for_late()
-        with self.checkpointing:    # the log thread makes one itself when the journal is full
+        with self.checkpointing:    # the log thread also checkpoints when the journal is full
             done = BatchWriter.checkpoint(self)
             stored = self.environment.read_checkpoint(JOURNAL_KEY)
             if stored is not None and len(stored) == sizeof(found):
@@ -445,7 +445,7 @@ cdef class RaftLog(BatchWriter):
         return done
 
     cdef void _wait_for_late(self) noexcept nogil:
-        """Wait until the environment has all items now in the journal, unless that takes long."""
+        """Wait briefly until the environment has all items that are now in the journal."""
         cdef uint64_t journaled = load_acquire(&self.durable.count)
         cdef int64_t until_ns = now_ns() + 4 * late_ns_max
         while load_acquire(&self.done) < journaled and now_ns() < until_ns:
@@ -468,7 +468,7 @@ cdef class RaftLog(BatchWriter):
         if code == 0 and item.kind == ITEM_COMPACT and item.group != self.kept_group:
             code = self._delete_entries(txn, item.group, 0, item.index)
             if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
-                # The entries are not needed any more: leave them.
+                # The entries are no longer needed, so leave them in place.
                 self.kept_group = item.group
                 code = ITEM_UNDONE
         elif code == 0 and item.kind == ITEM_RESET:
@@ -582,8 +582,8 @@ cdef class RaftLog(BatchWriter):
     def read(self, uint64_t group, uint64_t low, uint64_t high, uint64_t bytes_max):
         """Return a group's durable entries in [low, high) or up to the last, oldest first.
 
-        Stops before their encoded sizes sum up to more than *bytes_max*, yet returns at least one
-        entry if there is any. Raises StartError if an entry is damaged or missing.
+        Stops before their total encoded size exceeds *bytes_max*, but returns at least one entry if
+        any exists. Raises StartError if an entry is damaged or missing.
         """
         cdef LogReader reader
         cdef StoredEntry stored
@@ -616,25 +616,25 @@ cdef class RaftLog(BatchWriter):
     cdef int _begin(self, MDB_txn **txn) except -1:
         cdef int code = txn_begin(self.environment.env, NULL, MDB_RDONLY, txn)
         if code != 0:
-            raise StartError(f"can't read {self.environment.path}: {error_text(code).decode()}")
+            raise StartError(f"cannot read {self.environment.path}: {error_text(code).decode()}")
         return 0
 
     def _damaged(self, what, kind=StartError):
         return kind(f"the log in {self.environment.path} is damaged: {what}",
-                    "restore both directories from a copy of the same moment")
+                    "restore both directories from the same backup")
 
 
 @cython.final
 cdef class GroupLog(Backing):
     """One group's part of the node's log: the storage of its StableLog.
 
-    Writes are queued for the log thread, which begins with them at the next `RaftLog.flush`. They
-    are durable once `RaftLog.committed` has reached the value that `RaftLog.queued` had after them.
+    Writes are queued for the log thread, which starts on them at the next `RaftLog.flush`. They are
+    durable once `RaftLog.committed` reaches the value that `RaftLog.queued` had after them.
     """
 
     cdef RaftLog log
     cdef uint64_t group
-    cdef StateRecord state      # as it will be once everything queued is written
+    cdef StateRecord state      # the state once all queued items are written
     # The environment has the entries up to *readable_index*. It has those up to *next_readable*
     # once the log has committed *next_ticket* items, and those up to *last* after *last_ticket*
     # items.
@@ -682,7 +682,7 @@ cdef class GroupLog(Backing):
         cdef Entry entry
         for entry in entries:
             if len(entry.data) > self.log.journal.batch_bytes_max:
-                raise ValueError(f"entry {entry.index} has {len(entry.data)} bytes")
+                raise ValueError(f"entry {entry.index} is too large: {len(entry.data)} bytes")
             self.log.enqueue(ITEM_ENTRY, <uint32_t>entry.kind, self.group, entry.index, entry.term,
                              <const uint8_t *><char *>entry.data, <size_t>len(entry.data))
         self._note_appended((<Entry>entries[0]).index, (<Entry>entries[len(entries) - 1]).index)

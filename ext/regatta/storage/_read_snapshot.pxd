@@ -1,9 +1,9 @@
-"""Snapshots for long reads, and the exceptions for errors of reads."""
+"""Read snapshots for long reads, and the mapping of read errors to exceptions."""
 from regatta.storage._env cimport Environment
 from regatta.storage._lmdb_h cimport MDB_txn
 
 cdef class ReadSnapshot:
-    """A read transaction of its own; see the .pyi."""
+    """A dedicated read transaction; see the stub."""
     cdef Environment environment
     cdef MDB_txn *txn           # NULL once closed
     cdef bint cancelled         # the result of a read on another thread is no longer needed

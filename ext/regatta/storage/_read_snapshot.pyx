@@ -35,8 +35,8 @@ from regatta.base.errors import DataLoss, Internal, ResourceExhausted
 from regatta.storage import table_meta
 
 cdef enum:
-    READ_AHEAD_BYTES = 1 << 20  # at least, in a long read
-    PAGE_BYTES_MAX = 1 << 16    # of the kernel
+    READ_AHEAD_BYTES = 1 << 20  # minimum read-ahead of a long read
+    PAGE_BYTES_MAX = 1 << 16    # largest kernel page size
 
 cdef int64_t FOREVER_NS = 1 << 62
 cdef size_t slice_pairs = limits.slice_pairs_max
@@ -87,7 +87,7 @@ class RestoreState(NamedTuple):
 
 
 class HistoryState(NamedTuple):
-    """Which entries of a table's log tell what they did. See the stub."""
+    """The indexes after which a table's log entries have known effects. See the stub."""
 
     outcomes_after: int
     changes_after: int
@@ -126,7 +126,7 @@ cdef class ReadSnapshot:
             self.environment.end_reading(txn)
 
     def cancel(self):
-        """Make a long read on another thread end soon, without a usable result."""
+        """Cancel a long read on another thread; its result will be unusable."""
         self.cancelled = True
 
     cdef int check_open(self) except -1:
@@ -176,7 +176,7 @@ cdef class ReadSnapshot:
     def groups(self, count_max=None):
         """Return the TableState of every group that has a record, the catalogue's included.
 
-        With *count_max*, return at most so many, those with the lowest ids.
+        With *count_max*, return at most that many, starting with the lowest ids.
         """
         cdef MDB_cursor *cursor = NULL
         cdef MDB_val key, value
@@ -275,21 +275,21 @@ cdef class ReadSnapshot:
         return HistoryState(found.outcomes_after, found.changes_after)
 
     def scan(self, uint64_t table_id, query not None, uint32_t number=3):
-        """Return a RangeScan; *query* has the fields of a RangeRequest, checked before.
+        """Return a RangeScan; *query* has the fields of a validated RangeRequest.
 
         *number* is the field number of each KeyValue in the pages.
         """
         return RangeScan(self, table_id, query, number)
 
     def transact(self, uint64_t table_id, bytes message not None):
-        """Run a ReadTxn in one go and return its result."""
+        """Run a ReadTxn to completion and return its result."""
         from regatta.storage._reads import ReadTxn  # imported here, since it imports this module
         read = ReadTxn(self, table_id, message)
         read.work(FOREVER_NS)
         return read.result()
 
     def hash(self):
-        """Run a HashScan in one go and return its result."""
+        """Run a HashScan to completion and return its result."""
         from regatta.storage._reads import HashScan
         read = HashScan(self)
         read.work(FOREVER_NS)
@@ -345,13 +345,13 @@ cdef class RangeScan:
     """Reads a range from one snapshot page by page, in time slices."""
 
     cdef readonly ReadSnapshot snapshot
-    cdef object query_bytes     # which the C query points into
+    cdef object query_bytes     # keeps the bytes alive that the C query points into
     cdef Scan scan
     cdef Buffer page
     cdef uint32_t number
     cdef int state
     cdef size_t reached         # address of the value after the last slice
-    cdef size_t read_ahead_at   # address from which on more is to be read ahead
+    cdef size_t read_ahead_at   # address at which to start the next read-ahead
 
     def __cinit__(self, ReadSnapshot snapshot not None, uint64_t table_id, query, uint32_t number):
         cdef Query asked
@@ -404,9 +404,9 @@ cdef class RangeScan:
         return self._page_complete() or self.snapshot.cancelled
 
     cdef void _read_ahead(self) noexcept nogil:
-        """Have the kernel load the next pages, while the pairs lie in the file in their order.
+        """Ask the kernel to read ahead, as long as the records lie in the file in key order.
 
-        Else each page that isn't cached is a read of its own.
+        Otherwise each uncached page would take a separate disk read.
         """
         cdef MDB_val key, value
         cdef size_t before = self.reached
@@ -419,7 +419,7 @@ cdef class RangeScan:
             self.read_ahead_at = self.reached + READ_AHEAD_BYTES
 
     def take_page(self):
-        """Return (encoded pairs, number of them, further pairs exist) and begin the next page."""
+        """Return (encoded KeyValues, their count, whether more exist) and start the next page."""
         encoded = PyBytes_FromStringAndSize(<char *>self.page.data, self.page.size)
         count = self.scan.count
         self.page.size = 0
@@ -440,7 +440,7 @@ cdef class RangeScan:
 
 
 cdef void load_soon(uint8_t *pages, size_t size) noexcept nogil:
-    """Have the kernel read pages of a mapped file, unless the page cache has their end."""
+    """Ask the kernel to load pages of a mapped file, unless the last of them is cached."""
     cdef unsigned char state = 0
     if mincore(pages + size - PAGE_BYTES_MAX, 1, &state) == 0 and not state & 1:
         madvise(pages, size, MADV_WILLNEED)
@@ -456,12 +456,12 @@ cdef int check(int code) except -1:
     if code == 0:
         return 0
     if code == MDB_READERS_FULL:
-        raise ResourceExhausted("too much is being read at once: try again")
+        raise ResourceExhausted("too many concurrent reads: retry later")
     if code == CATALOGUE_DAMAGED:
         raise DataLoss("a stored record is damaged")
     if tells_damage(code):
         raise DataLoss("a page of the database is damaged")
     if code == TABLE_DAMAGED:
-        raise DataLoss("pages of this table are damaged: delete all its pairs, or restore the node "
-                       "from a copy")
-    raise Internal(f"reading failed: {error_text(code).decode()}")
+        raise DataLoss("pages of this table are damaged: delete all its keys, or restore the node "
+                       "from a backup")
+    raise Internal(f"read failed: {error_text(code).decode()}")

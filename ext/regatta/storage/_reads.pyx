@@ -34,7 +34,7 @@ from regatta.base import limits
 from regatta.base.errors import Code
 
 cdef enum:
-    PAUSED = 0                  # the slice is over before the table is
+    PAUSED = 0                  # the time slice ended before the end of the table
 
 cdef int INTERNAL = Code.INTERNAL
 cdef int RESOURCE_EXHAUSTED = Code.RESOURCE_EXHAUSTED
@@ -50,13 +50,13 @@ cdef class HashScan:
     """Computes the 64-bit FNV-1 hash over table name, key and value, in time slices."""
 
     cdef readonly ReadSnapshot snapshot
-    cdef MDB_cursor *names      # over the catalogue; NULL before the first slice
-    cdef Slice name             # the current table's, borrowed from the snapshot
+    cdef MDB_cursor *names      # cursor on the catalogue; NULL before the first slice
+    cdef Slice name             # name of the current table, borrowed from the snapshot
     cdef uint64_t table_id
-    cdef MDB_cursor *cursor     # over the current table's pairs; NULL between tables
-    cdef bint started           # the cursor is on the last pair included in *value*
+    cdef MDB_cursor *cursor     # cursor on the current table; NULL between tables
+    cdef bint started           # the cursor is on the last record included in *value*
     cdef uint64_t value
-    cdef bytes wanted           # the only table, or None
+    cdef bytes wanted           # the only table to hash, or None for all
 
     def __cinit__(self, ReadSnapshot snapshot not None, bytes table=None):
         self.snapshot, self.wanted = snapshot, table
@@ -111,7 +111,7 @@ cdef class HashScan:
         return PAUSED
 
     cdef int _begin_table(self) noexcept nogil:
-        """Begin the next table in the order of names. MDB_NOTFOUND if there is none."""
+        """Start the next table in name order. Returns MDB_NOTFOUND if there is none."""
         cdef Group group
         cdef uint64_t id
         cdef int code = 0
@@ -180,12 +180,12 @@ cdef class ReadTxn:
     """Runs an encoded Txn whose operations are all ranges, in time slices."""
 
     cdef readonly ReadSnapshot snapshot
-    cdef bytes message          # which the slices point into
-    cdef Slice comparisons      # those not evaluated yet
+    cdef bytes message          # keeps the bytes alive that the slices point into
+    cdef Slice comparisons      # comparisons not evaluated yet
     cdef Slice operations
     cdef uint32_t branch        # field of the operations to run; 0 until it is decided
-    cdef Scan scan              # of the current operation; its cursor is NULL between operations
-    cdef size_t response        # offset of its answer
+    cdef Scan scan              # the current operation; its cursor is NULL between operations
+    cdef size_t response        # offset of the current operation's response
     cdef size_t body
     cdef Table table
     cdef Work allowance
@@ -268,7 +268,7 @@ cdef class ReadTxn:
             self.status.code, self.status.text = INTERNAL, b"malformed transaction"
             done[0] = True
             return 0
-        # Operations without a key were refused before.
+        # Operations without a key were already rejected.
         if operation.type != OP_RANGE or not 1 <= operation.key.size <= USER_KEY_MAX:
             return 0
         if (message_begin(&self.answer, 1, &self.response) < 0
@@ -300,7 +300,7 @@ cdef class ReadTxn:
             return ENOMEM
         if self.answer.size > answer_bytes_max:
             self.status.code = RESOURCE_EXHAUSTED
-            self.status.text = b"the transaction's answer exceeds 16 MiB; nothing was changed"
-            # The answer is discarded: skip the other operations.
+            self.status.text = b"the transaction's response exceeds 16 MiB; nothing was changed"
+            # The response is discarded: skip the other operations.
             self.operations.size = 0
         return 0

@@ -1,8 +1,8 @@
-"""The format of stored pairs.
+"""The format of stored key-value pairs.
 
 Key: table id (8 bytes, big-endian) + user key. Value: CRC-32C of key and tail (4 bytes,
-little-endian) + the tail of the pair's encoded KeyValue message: both revisions, the deadline if
-there is one, then the value. So a pair is added to an answer by copying the tail after the encoded
+little-endian) + the tail of the encoded KeyValue message: both revisions, the expiry time if there
+is one, then the value. A record is thus added to a response by copying the tail after the encoded
 key.
 """
 from libc.stddef cimport size_t
@@ -22,26 +22,26 @@ cdef extern from *:
     #define big_endian(number) (number)
     #endif
     """
-    uint64_t big_endian(uint64_t number) nogil      # and back; quicker than a loop over the bytes
+    uint64_t big_endian(uint64_t number) nogil      # converts both ways; faster than a byte loop
 
 cdef enum:
     TABLE_ID_SIZE = 8
     USER_KEY_MAX = 1024
     STORED_KEY_MAX = 1032
-    DEADLINE_KEY_MAX = 1040     # of the records in `store._deadlines`
+    DEADLINE_KEY_MAX = 1040     # longest key in `storage._expiry_index`
     CHECKSUM_SIZE = 4
     TAG_CREATE_REVISION = 0x10
     TAG_MOD_REVISION = 0x18
     TAG_VALUE = 0x22
-    TAG_DEADLINE = 0xA0         # and a second byte, as the field has the number 100
+    TAG_DEADLINE = 0xA0         # first of two tag bytes, since the field number is 100
     TAG_DEADLINE_END = 0x06
 
 cdef struct Record:             # borrows the transaction's memory
-    Slice tail                  # of the encoded KeyValue
+    Slice tail                  # the encoded KeyValue without its key
     size_t revisions_size       # bytes at the front of tail before the value
     uint64_t create_revision
     uint64_t mod_revision
-    uint64_t deadline_ms        # 0 for none
+    uint64_t deadline_ms        # expiry time; 0 for none
     Slice value
 
 
@@ -65,13 +65,13 @@ cdef inline void stored_key(uint8_t *bytes, uint64_t table, Slice user_key, MDB_
 
 
 cdef inline bint key_size_is_right(const uint8_t *key, size_t size) noexcept nogil:
-    """Return whether a key of that size can be one of a pair, or of a pair's deadline."""
+    """Return whether *size* is valid for a stored key or a key of the expiry index."""
     return TABLE_ID_SIZE < size <= STORED_KEY_MAX or (
         STORED_KEY_MAX < size <= DEADLINE_KEY_MAX and key[0] & 0x80)
 
 
 cdef inline uint32_t stored_checksum(const MDB_val *key, const MDB_val *value) noexcept nogil:
-    """Return the checksum of a stored pair, with which its value must begin."""
+    """Return the checksum of a stored record, with which its value must begin."""
     cdef uint32_t crc = crc32c(0, <const uint8_t *>key.mv_data, key.mv_size)
     return crc32c(crc, <const uint8_t *>value.mv_data + CHECKSUM_SIZE, value.mv_size - CHECKSUM_SIZE)
 
@@ -85,14 +85,14 @@ cdef inline bint checksum_matches(const MDB_val *key, const MDB_val *value) noex
 
 
 cdef inline int record_open(const MDB_val *key, const MDB_val *value, Record *record) noexcept nogil:
-    """Verify and parse a stored pair. Returns -1 if it is damaged."""
+    """Verify and parse a stored record. Returns -1 if it is damaged."""
     if not checksum_matches(key, value):
         return -1
     return record_parse(value, record)
 
 
 cdef inline int record_parse(const MDB_val *value, Record *record) noexcept nogil:
-    """Parse a stored pair without verifying its checksum. Returns -1 if it is malformed."""
+    """Parse a stored record without verifying its checksum. Returns -1 if it is malformed."""
     cdef const uint8_t *at = <const uint8_t *>value.mv_data + CHECKSUM_SIZE
     cdef const uint8_t *end = <const uint8_t *>value.mv_data + value.mv_size
     cdef uint64_t size

@@ -1,4 +1,4 @@
-"""Raises the revisions of a stopped node's tables. The stub describes its members."""
+"""Raises the revisions of a stopped node's tables. The stub documents the function."""
 from libc.stdint cimport uint64_t
 
 from regatta.base.wire._table_meta cimport Promotion
@@ -28,7 +28,7 @@ def raise_revisions(Environment environment not None, list tables not None, uint
             txn_abort(txn)
     if code != 0:
         what = "a stored record is damaged" if code == CATALOGUE_DAMAGED else error_text(code).decode()
-        raise StartError(f"can't raise the revisions in {environment.path}: {what}")
+        raise StartError(f"cannot raise the revisions in {environment.path}: {what}")
 
 
 cdef int _raise_new_tables(MDB_txn *txn, MDB_dbi meta, uint64_t floor) noexcept:

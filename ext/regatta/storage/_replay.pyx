@@ -27,15 +27,15 @@ from regatta.storage._record cimport (
 from regatta.storage._scan cimport Query, compare_bytes
 
 cdef enum:
-    DEPTH_MAX = 8               # of commands in others; more than the state machine executes
+    DEPTH_MAX = 8               # command nesting; deeper than the state machine allows
 
-cdef struct Run:                # of one entry
+cdef struct Run:                # state of replaying one entry
     MDB_txn *txn
     MDB_dbi data
     Part *part
     uint64_t revision
-    Slice marks                 # of the commands that are left
-    DeletionReader deletions    # the same
+    Slice marks                 # marks of the remaining commands
+    DeletionReader deletions    # deletion notes of the remaining commands
     int depth
 
 
@@ -182,7 +182,7 @@ cdef int _transact(Run *run, Slice rest, uint32_t branch, uint64_t time_ms) noex
     return code
 
 
-# Changes of pairs. Pairs outside of the part are ignored.
+# Key changes. Keys outside the part are ignored.
 
 cdef int _put(Run *run, const Pair *pair) noexcept nogil:
     if not has_key(run.part, pair.key):
@@ -197,7 +197,7 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
     cdef Query query
     cdef uint64_t deleted
     if not 1 <= key.size <= USER_KEY_MAX:
-        return 0                # the state machine has refused it
+        return 0                # the state machine rejected it
     if run.part.sink != NULL:
         return _tell_deleted(run, key, range_end)
     if not _clip(run.part, key, range_end, &query):
@@ -206,7 +206,7 @@ cdef int _drop(Run *run, Slice key, Slice range_end) noexcept nogil:
 
 
 cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noexcept nogil:
-    """Select what the part has of a key or a range. Returns False if that is nothing."""
+    """Clip a key or range to the part. Returns False if nothing is left."""
     memset(query, 0, sizeof(query[0]))
     query.key, query.range_end = key, range_end
     if range_end.size == 0:
@@ -219,7 +219,7 @@ cdef bint _clip(const Part *part, Slice key, Slice range_end, Query *query) noex
 
 
 cdef int _expire(Run *run) noexcept nogil:
-    """Delete the keys whose deadlines had passed, which are always noted."""
+    """Delete the expired keys, which are always listed in the entry's notes."""
     cdef Slice none = Slice(NULL, 0)
     cdef Sink *sink = run.part.sink
     cdef Slice keys, key
@@ -250,12 +250,12 @@ cdef int _touch_batch(Run *run, Slice rest) noexcept nogil:
 
 
 cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noexcept nogil:
-    """Renew a pair, or with a *range_end* all from its key up to there."""
+    """Renew a key, or with a *range_end* all keys from that key up to the end."""
     cdef Sink *sink = run.part.sink
     cdef Query query
     cdef Touched touched
     if not 1 <= pair.key.size <= USER_KEY_MAX:
-        return 0                # refused before it was proposed
+        return 0                # rejected before it was proposed
     if sink != NULL:
         if sink.touch == NULL or range_end.size == 0 and not has_key(run.part, pair.key):
             return 0
@@ -266,7 +266,7 @@ cdef int _touch(Run *run, const Pair *pair, Slice range_end, bint adds_ttl) noex
 
 
 cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
-    """Pass on each key that a delete has deleted, or its range if they are not noted."""
+    """Pass each deleted key to the sink, or the whole range if its keys were not recorded."""
     cdef Sink *sink = run.part.sink
     cdef Slice keys, alone
     cdef uint64_t count
@@ -286,7 +286,7 @@ cdef int _tell_deleted(Run *run, Slice key, Slice range_end) noexcept nogil:
     return code
 
 
-# Copied pairs.
+# Copied records.
 
 cdef int load_pairs(MDB_txn *txn, MDB_dbi data, Table *table, Slice message, uint32_t field,
                     Slice *last) noexcept nogil:
@@ -358,5 +358,5 @@ cdef inline bint is_less(Slice a, Slice b) noexcept nogil:
 
 
 cdef inline bint is_end(Slice key) noexcept nogil:
-    """Return whether a bound stands for no bound."""
+    """Return whether a range bound means "unbounded"."""
     return key.size == 1 and key.data[0] == 0

@@ -1,6 +1,6 @@
-"""A table that is being restored, until it replaces the existing one.
+"""The state of a restore, until the staged table replaces the existing one.
 
-A record in ``meta``: ``r`` + group id -> the progress of the restore. Its pairs are stored under a
+The record ``r`` + group id in ``meta`` holds the progress. The restored keys are stored under a
 table id that is not in the catalogue. All parts are entries of the group's log, so that every
 replica has them. Functions return 0 or an LMDB code.
 """
@@ -14,14 +14,14 @@ cdef enum:
 
 cdef struct Restoring:
     uint8_t[RESTORE_ID_SIZE] id
-    uint64_t position           # in bytes of the backup's records
+    uint64_t position           # bytes of backup records applied so far
     Table table
-    uint64_t revision_floor     # the highest one of its commands; since format 8
+    uint64_t revision_floor     # highest floor of its commands; since format 8
 
 # MDB_NOTFOUND if there is none.
 cdef int restoring_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Restoring *found) noexcept nogil
 cdef int restoring_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Restoring *restoring) noexcept nogil
 # Delete the record of a restore that has replaced the table.
 cdef int restoring_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
-# Cancel a group's restore, if there is one. Its pairs are deleted later.
+# Cancel a group's restore, if there is one. Its records are deleted later.
 cdef int restoring_drop(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil

@@ -8,10 +8,10 @@ from regatta.storage._record cimport number_write, stored_checksum, checksum_mat
 
 cdef enum:
     KEY_SIZE = 9
-    FLOOR_SIZE = 8              # of the last field, which records before format 8 lack
+    FLOOR_SIZE = 8              # size of the last field, which records before format 8 lack
 
 cdef struct Stored:             # little-endian
-    uint32_t checksum           # of the key and of everything after this field
+    uint32_t checksum           # covers the key and everything after this field
     uint32_t reserved
     Restoring restoring
 

@@ -1,4 +1,4 @@
-"""Range scans: they select the pairs of a request, and encode them page by page."""
+"""Range scans, which select the keys of a request and encode them page by page."""
 from libc.stddef cimport size_t
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
@@ -7,10 +7,10 @@ from regatta.base.wire._reader cimport Slice
 from regatta.storage._lmdb_h cimport MDB_cursor, MDB_val
 from regatta.storage._record cimport Record
 
-cdef struct Query:              # the pairs to select; all zeroes but the key: exactly that key
+cdef struct Query:              # the keys to select; if only *key* is set, exactly that key
     Slice key                   # 1 to USER_KEY_MAX bytes
     Slice range_end             # empty: exactly key; one zero byte: no end
-    int64_t limit               # pairs at most over the whole scan, 0 for no limit
+    int64_t limit               # maximum number of keys in the whole scan; 0 for no limit
     bint keys_only
     bint count_only
     int64_t min_mod_revision    # inclusive bounds, 0 for none
@@ -18,9 +18,9 @@ cdef struct Query:              # the pairs to select; all zeroes but the key: e
     int64_t min_create_revision
     int64_t max_create_revision
 
-cdef struct Work:               # limits of a command's work, which count down
-    uint64_t pairs_left         # to visit
-    uint64_t bytes_left         # of records to read
+cdef struct Work:               # the remaining work budget of a command
+    uint64_t pairs_left         # records to visit
+    uint64_t bytes_left         # bytes of records to read
     uint64_t freed_left         # bytes of records to delete or replace
     const char *text            # the error text when a limit is exceeded
     const bint *cancelled       # becomes True when the result is no longer needed; may be NULL
@@ -31,23 +31,23 @@ cdef enum:                      # returned by the work functions, and in scan.er
 
 cdef enum:                      # what scan_step returns
     SCAN_PAUSED = 0             # the slice is over; call again
-    SCAN_PAGE = 1               # a page is complete and there are more pairs
-    SCAN_END = 2                # the scan is over; scan.more tells whether the limit ended it
+    SCAN_PAGE = 1               # a page is complete and there are more keys
+    SCAN_END = 2                # the scan is over; scan.more is set if the limit ended it
     SCAN_DAMAGED = 3            # a stored record is damaged
-    SCAN_FAILED = 4             # scan.error tells why
+    SCAN_FAILED = 4             # scan.error holds the cause
 
 cdef struct Scan:
     Query query                 # borrows; must outlive the scan
     uint64_t table
-    MDB_cursor *cursor          # of the caller's transaction
-    Work *work                  # set it after scan_begin to bound the scan; else NULL
+    MDB_cursor *cursor          # belongs to the caller's transaction
+    Work *work                  # set after scan_begin to limit the scan; otherwise NULL
     bint started
-    bint pending                # the cursor's pair did not fit into the last page
-    bint more                   # the limit was reached and at least one pair was left over
-    int64_t taken               # pairs over the whole scan
-    int64_t count               # pairs on this page
+    bint pending                # the cursor's record did not fit into the last page
+    bint more                   # the limit was reached and at least one record was left over
+    int64_t taken               # records over the whole scan
+    int64_t count               # records on this page
     int error                   # LMDB code, errno or WORK_*, after SCAN_FAILED
-    size_t page_size            # bytes of encoded pairs on this page
+    size_t page_size            # encoded size of the records on this page
 
 cdef inline bint has_filter(const Query *query) noexcept nogil:
     return (query.min_mod_revision or query.max_mod_revision
@@ -55,7 +55,7 @@ cdef inline bint has_filter(const Query *query) noexcept nogil:
 
 
 cdef inline bint passes(const Query *query, const Record *record) noexcept nogil:
-    """Return whether a pair's revisions are within the query's bounds."""
+    """Return whether a record's revisions are within the query's bounds."""
     cdef int64_t modified = <int64_t>record.mod_revision
     cdef int64_t created = <int64_t>record.create_revision
     return ((query.min_mod_revision == 0 or modified >= query.min_mod_revision)
@@ -66,15 +66,15 @@ cdef inline bint passes(const Query *query, const Record *record) noexcept nogil
 
 # Begin a scan of *table* with a *cursor*, whose position doesn't matter.
 cdef void scan_begin(Scan *scan, const Query *query, uint64_t table, MDB_cursor *cursor) noexcept nogil
-# Continue until *pairs_max* pairs are visited or *bytes_max* bytes are written, appending each pair
-# to *out* as field *number* (a KeyValue).
+# Continue until *pairs_max* records are visited or *bytes_max* bytes are written, appending each
+# record to *out* as field *number* (a KeyValue).
 cdef int scan_step(Scan *scan, Buffer *out, uint32_t number, size_t pairs_max, size_t bytes_max) noexcept nogil
 # Begin the next page, after SCAN_PAGE.
 cdef void scan_next_page(Scan *scan) noexcept nogil
 
-# Count one visited pair, of which *read_bytes* are read. *work* may be NULL for no limits.
+# Count one visited record, of which *read_bytes* are read. *work* may be NULL for no limits.
 cdef int work_count_pair(Work *work, size_t read_bytes) noexcept nogil
-# Count several visited pairs.
+# Count several visited records.
 cdef int work_count_pairs(Work *work, uint64_t pairs) noexcept nogil
 # Count the bytes of a record that is deleted or replaced.
 cdef int work_count_freed(Work *work, size_t freed_bytes) noexcept nogil

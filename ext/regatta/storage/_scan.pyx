@@ -96,7 +96,7 @@ cdef bint key_in_range(const MDB_val *key, uint64_t table, const Query *query) n
 
 
 cdef int move(Scan *scan, MDB_val *key, MDB_val *value) noexcept nogil:
-    """Go to the next pair. Returns an LMDB code, MDB_NOTFOUND at the end."""
+    """Go to the next record. Returns an LMDB code, MDB_NOTFOUND at the end."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef int code
     if scan.pending:

@@ -1,8 +1,8 @@
-"""Checks the pages of an environment that is in use for damage, slice by slice.
+"""Checks the pages of a live environment for damage, slice by slice.
 
-Each slice reads the newest snapshot, so that no page is kept from reuse for long. It continues at
-the key where the last one stopped, since pages move when they are written. Pages are read from the
-file, not from the map, so that a failing disk is an error and not a signal.
+Each slice reads the newest snapshot, so that no page is kept from reuse for long. It resumes at the
+key where the previous slice stopped, since pages move when they are written. Pages are read from
+the file, not from the map, so that a failing disk causes an error rather than a signal.
 """
 cimport cython
 from libc.errno cimport ENOMEM
@@ -44,21 +44,21 @@ cdef enum:                      # the trees, in the order in which they are chec
 
 cdef enum:
     STOPPED = 1                 # returned by a walk that continues in the next slice
-    TABLE_COST_BYTES = 512      # the lookup of a table takes as long as checking so many bytes
-    LARGE_BYTES_MAX = 64 << 20  # no value is larger; a longer list of free pages is skipped
+    TABLE_COST_BYTES = 512      # a table lookup costs as much as checking this many bytes
+    LARGE_BYTES_MAX = 64 << 20  # no value is larger; a larger free list record is skipped
 
 cdef uint64_t LAST_TABLE = <uint64_t>-1
-cdef const char *LOST_PAIRS = "is the root of a tree that has lost or gained pairs of a table"
-cdef const char *OTHER_ENTRIES = "is the root of a tree with another number of entries"
-cdef const char *NO_CATALOGUE = "belongs to a state whose catalogue can't be read"
-cdef const char *OUTSIDE = "is referred to, but is outside of the file"
-cdef const char *NO_PAIRS = "has keys of no table"
-cdef const char *OTHER_PAIR = "holds a pair that is not what was stored"
+cdef const char *LOST_PAIRS = "is the root of a tree with missing or extra keys in a table"
+cdef const char *OTHER_ENTRIES = "is the root of a tree with a wrong entry count"
+cdef const char *NO_CATALOGUE = "belongs to a state whose catalogue cannot be read"
+cdef const char *OUTSIDE = "is referenced but lies outside the file"
+cdef const char *NO_PAIRS = "has a key with an invalid size"
+cdef const char *OTHER_PAIR = "has a record with a checksum mismatch"
 
 cdef struct Fault:
     const char *what            # NULL for none
     uint64_t page
-    uint64_t first_table        # tables that may lack pairs or have wrong ones
+    uint64_t first_table        # tables that may have missing or wrong keys
     uint64_t last_table
     bint in_free_list
 
@@ -84,16 +84,16 @@ class Slice(NamedTuple):
 @cython.no_gc
 @cython.final
 cdef class Scrub:
-    """Checks an environment's pages in endless rounds, for one thread. See the stub."""
+    """Checks an environment's pages in repeated rounds. Not thread-safe. See the stub."""
 
     cdef Environment environment
     cdef MDB_txn *txn           # reset between slices
     cdef size_t page_size
     cdef uint8_t *room          # a page for each level of a tree
-    cdef Buffer value           # a large one
-    cdef Meta meta              # of the current snapshot
+    cdef Buffer value           # holds a large value
+    cdef Meta meta              # meta page of the current snapshot
     cdef Tree trees[STAGES]
-    cdef MDB_cursor *tables     # over the catalogue in the current slice
+    cdef MDB_cursor *tables     # cursor on the catalogue in the current slice
     # Where the next slice continues.
     cdef int stage
     cdef uint8_t[DEADLINE_KEY_MAX] position
@@ -101,13 +101,13 @@ cdef class Scrub:
     # The table that is being checked, or 0, and the last one that was checked.
     cdef uint64_t table
     cdef uint64_t passed
-    cdef bint compares_counts   # its counts are compared after its last pair
+    cdef bint compares_counts   # compare the table's counts after its last record
     cdef Group begun_group      # the table's group when its check began
     cdef uint64_t pair_count, pair_bytes
     cdef Fault suspect          # found once, by the last slice
     cdef uint64_t recounted     # the table that is being counted again, or 0
     cdef int failures           # slices of this tree in which the catalogue could not be read
-    # Of the current slice.
+    # State of the current slice.
     cdef int64_t bytes_left
     cdef uint64_t page_count, entry_count
     cdef Fault found
@@ -122,7 +122,7 @@ cdef class Scrub:
             code = stat(self.txn, environment.data, &found)
             txn_reset(self.txn)
         if code != 0:
-            raise StartError(f"can't read {environment.path}: {error_text(code).decode()}")
+            raise StartError(f"cannot read {environment.path}: {error_text(code).decode()}")
         self.page_size = found.ms_psize
         self.room = <uint8_t *>malloc(DEPTH_MAX * self.page_size)
         if self.room == NULL:
@@ -147,7 +147,7 @@ cdef class Scrub:
         elif code == ENOMEM:
             raise MemoryError
         elif code != 0:
-            raise Internal(f"the pages can't be looked at: {error_text(code).decode()}")
+            raise Internal(f"cannot check the pages: {error_text(code).decode()}")
         finding = None
         if self.found.what != NULL:
             finding = ScrubFinding(self.found.page, self.found.what.decode(),
@@ -178,7 +178,7 @@ cdef class Scrub:
         return 0 if code == STOPPED else code
 
     cdef int _find_trees(self) noexcept nogil:
-        """Load the roots of the current snapshot. STOPPED if they can't be read this time."""
+        """Load the roots of the current snapshot. STOPPED if they cannot be read this time."""
         cdef uint64_t number = txn_id(self.txn) & 1
         cdef const uint8_t *page = self.room
         cdef const char *fault = meta_read(self.environment.descriptor, number, self.page_size,
@@ -191,7 +191,7 @@ cdef class Scrub:
         if fault != NULL:
             return self._abort_round(number, fault)
         if self.meta.transaction != txn_id(self.txn):
-            return STOPPED      # it is being overwritten already by a later transaction
+            return STOPPED      # a later transaction is already overwriting the meta page
         memset(self.trees, 0, sizeof(self.trees))
         self.trees[STAGE_FREE] = self.meta.free
         none.data, none.size = NULL, 0
@@ -206,7 +206,7 @@ cdef class Scrub:
                 memcpy(&self.trees[STAGE_CATALOGUE], name.data + name.size, sizeof(Tree))
         return 0
 
-    # A walk. Functions return 0 to go on, STOPPED or an LMDB code.
+    # Tree traversal. Functions return 0 to continue, STOPPED or an LMDB code.
 
     cdef int _walk_tree(self) noexcept nogil:
         """Continue the current tree, and begin the next one at its end."""
@@ -218,7 +218,7 @@ cdef class Scrub:
         self.entry_count = 0
         if tree.root != NO_PAGE:
             if not 1 <= tree.depth <= DEPTH_MAX:
-                code = self._confirm(tree.root, b"is the root of a tree of impossible depth", 0,
+                code = self._confirm(tree.root, b"is the root of a tree with an invalid depth", 0,
                                      LAST_TABLE)
             else:
                 code = self._walk_page(tree.root, tree.depth, none, none)
@@ -249,7 +249,7 @@ cdef class Scrub:
         self.failures = 0
 
     cdef int _walk_page(self, uint64_t number, int depth, Key first, Key end) noexcept nogil:
-        """Check a page and those below it, from the position on where the slice began."""
+        """Check a page and its subtree, starting at the position where the slice began."""
         cdef TreeKind kind = TREE_FREE if self.stage == STAGE_FREE else TREE_PAIRS
         cdef const uint8_t *page = self.room + (depth - 1) * self.page_size
         cdef const char *fault = self._read_page(number, depth, kind, &first, &end)
@@ -360,7 +360,7 @@ cdef class Scrub:
             return OTHER_PAIR
         return NULL
 
-    # Counts of pairs, which are compared if the table has not changed meanwhile.
+    # Key counts, which are compared if the table has not changed during the check.
 
     cdef int _count(self, uint64_t table, uint64_t pair_bytes) noexcept nogil:
         cdef int code = 0
@@ -411,7 +411,7 @@ cdef class Scrub:
             code = group_load(self.txn, self.environment.meta, self.begun_group.id, &now)
             if code != 0 and code != MDB_NOTFOUND:
                 return code
-            # A table that was deleted meanwhile can't be compared.
+            # A table that was deleted meanwhile cannot be compared.
             if (code == 0 and now.table.id == table
                     and now.applied_index == self.begun_group.applied_index
                     and (now.table.key_count != self.pair_count
@@ -429,7 +429,7 @@ cdef class Scrub:
         code = table_seek(self.tables, least, table, group)
         return CATALOGUE_DAMAGED if code == 0 and table[0] < least else code
 
-    # Faults. One that is found once may come from a page that is being written, or a bad read.
+    # Faults. A fault seen only once may come from a page that is being written, or a bad read.
 
     cdef bint _is_confirmed(self, uint64_t page, const char *what) noexcept nogil:
         if self.suspect.what == what and self.suspect.page == page:
@@ -439,7 +439,7 @@ cdef class Scrub:
         return False
 
     cdef int _confirm(self, uint64_t page, const char *what, uint64_t first, uint64_t last) noexcept nogil:
-        """Record a fault that is found again. The first time, return STOPPED to repeat it."""
+        """Record a fault seen for the second time. The first time, return STOPPED to recheck."""
         if not self._is_confirmed(page, what):
             return STOPPED
         self._note(page, what, first, last)

@@ -1,10 +1,10 @@
-"""The checksum of a page, stored in two bytes of its head that LMDB 0.9 doesn't use.
+"""The page checksum, stored in two bytes of the page header that LMDB 0.9 does not use.
 
-The unused space between a page's list of nodes and its nodes is left out. After the first 64 bytes,
-eight lanes process a word each at a time, as in XXH3: they add the word itself, and the product of
-its halves after an XOR with a key that differs for each word. So a change within one word changes
-the resulting 64 bits, except in one of 2**32 cases. 16 of these bits are stored, so one of 65,535
-damaged pages is not detected.
+The unused space between a page's offset list and its nodes is excluded. After the first 64 bytes,
+eight lanes each process one word at a time, as in XXH3: they add the word itself, and the product
+of its halves after an XOR with a key that differs for each word. A change within one word therefore
+changes the resulting 64 bits, except in one of 2**32 cases. 16 of these bits are stored, so one in
+65,535 damaged pages goes undetected.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint16_t, uint64_t
@@ -13,14 +13,14 @@ from libc.string cimport memcpy, memset
 from regatta.storage._page cimport PageHead
 
 cdef enum:
-    SEAL_OFFSET = 8             # in the page
+    SEAL_OFFSET = 8             # offset of the checksum in the page
     SEAL_WORD = 8
     SEAL_LANES = 8
     SEAL_STRIPE = 64            # processed by all lanes at a time
-    NO_SEAL = 0                 # of a page that an earlier version wrote
+    NO_SEAL = 0                 # the page was written by an earlier version
 
-# In C, since Cython has no SIMD instructions. With them 4 KiB take 0.15 us, and four times as long
-# without.
+# Written in C, since Cython has no SIMD support. With SIMD, 4 KiB take 0.15 us; without, four times
+# as long.
 cdef extern from *:
     """
     #define SEAL_FACTOR 0x9E3779B97F4A7C15ull    /* 2**64 over the golden ratio, odd */
@@ -91,8 +91,8 @@ cdef inline size_t round_up(size_t size) noexcept nogil:
 
 
 cdef inline uint16_t page_seal(const uint8_t *page, size_t size) noexcept nogil:
-    """Return the checksum of a page, or of its head alone if that is *size*; never 0."""
-    # The first two words are the head, without the checksum itself.
+    """Return the checksum of a page, or only of its header if *size* is that small; never 0."""
+    # The first two words are the header, without the checksum itself.
     cdef uint64_t state = seal_step(seal_word(page), seal_word(page + SEAL_OFFSET) >> 16)
     cdef uint64_t[SEAL_LANES] lanes
     cdef size_t offset = 2 * SEAL_WORD

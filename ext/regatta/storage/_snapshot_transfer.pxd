@@ -1,9 +1,9 @@
-"""A table that is being copied from another node, and the format of the pieces that are sent.
+"""The receiving side of a snapshot transfer, and the format of its chunks (``piece`` in the code).
 
-A record in ``meta``: ``c`` + group id -> the progress of the copy. Its pairs are stored under a
-table id that is not in the catalogue until the copy is installed. Each piece has the log entries
-that bring the pairs copied so far up to a later index, and the next pairs in key order as of that
-index. Functions return 0, one of the codes below or an LMDB code.
+The record ``c`` + group id in ``meta`` holds the progress. The received keys are stored under a
+table id that is not in the catalogue until the snapshot is installed. Each chunk contains the log
+entries that bring the keys received so far up to a later index, and the next keys, in order, as of
+that index. Functions return 0, one of the codes below or an LMDB code.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -22,47 +22,47 @@ cdef enum:
 
     # Distinct from LMDB's codes.
     PIECE_MALFORMED = -13
-    PIECE_UNEXPECTED = -14      # the piece doesn't continue the copy
-    PIECE_SHORT = -15           # pairs are missing after the last piece
+    PIECE_UNEXPECTED = -14      # the chunk does not continue the transfer
+    PIECE_SHORT = -15           # keys are missing after the last chunk
 
-    PAIR_FIELD = 1              # of a piece: a KeyValue
+    PAIR_FIELD = 1              # field of a chunk: a KeyValue
     PIECE_LAST = 1              # a flag: no keys follow
 
-    MEMBERS_RECORD = 1          # instead of a group id: the record of the members follows
-    TABLE_IS_AWAITED = 1        # a flag of a TableHead: it is followed, and lacks its first copy
+    MEMBERS_RECORD = 1          # in place of a group id: the members record follows
+    TABLE_IS_AWAITED = 1        # a TableHead flag: the table is followed and lacks its initial copy
 
-cdef struct PieceHead:          # little-endian; the entries and then the pairs follow
-    uint64_t after_index        # of the copy before this piece; 0 for the first piece
-    uint64_t index              # of the copy after this piece
+cdef struct PieceHead:          # little-endian; followed by the entries, then the KeyValues
+    uint64_t after_index        # snapshot index before this chunk; 0 for the first chunk
+    uint64_t index              # snapshot index after this chunk
     uint64_t term
     uint64_t closed_index
-    uint64_t key_count          # of the whole table at that index
+    uint64_t key_count          # keys in the whole table at that index
     uint64_t byte_count
     uint8_t[INCARNATION_SIZE] incarnation
     uint32_t flags
     uint32_t entries_size
 
-cdef struct EntryHead:          # then the command, then its marks
+cdef struct EntryHead:          # followed by the command, then its marks
     uint64_t revision
     uint32_t command_size
     uint32_t marks_size
 
 cdef struct Copy:
-    uint64_t index              # of the last entry that the copy includes, and its term
+    uint64_t index              # index and term of the last entry that the snapshot includes
     uint64_t term
     uint64_t closed_index       # as in the catalogue's record of the table
     Table table
     uint32_t state
     uint8_t[INCARNATION_SIZE] incarnation
     uint32_t last_size
-    uint8_t[USER_KEY_MAX] last  # the last key copied
+    uint8_t[USER_KEY_MAX] last  # the last key received
 
-# A copied catalogue: this head, then its tables in the order of their groups.
+# A catalogue snapshot: this header, then its tables sorted by group.
 cdef struct CatalogueHead:      # little-endian
     uint64_t next_group
     uint64_t deleted_index
 
-# After the tables may be the record of the members, stored like a name, with the id of the cluster.
+# The tables may be followed by the members record, stored like a name, with the cluster id.
 cdef struct TableHead:          # little-endian; the name follows
     uint64_t group
     uint64_t first_index
@@ -70,16 +70,16 @@ cdef struct TableHead:          # little-endian; the name follows
     uint32_t name_size
     uint32_t flags
 
-# Read the next table of a copied catalogue; False at its end.
+# Read the next table of a catalogue snapshot. Returns False at the end.
 cdef bint table_next_in(const uint8_t **at, size_t *size, TableHead *head, Slice *name) noexcept nogil
 cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept nogil
 
 cdef int copy_load(MDB_txn *txn, MDB_dbi meta, uint64_t group, Copy *copy) noexcept nogil
 cdef int copy_store(MDB_txn *txn, MDB_dbi meta, uint64_t group, const Copy *copy) noexcept nogil
 cdef int copy_remove(MDB_txn *txn, MDB_dbi meta, uint64_t group) noexcept nogil
-# Return whether a piece is the first one of a copy.
+# Return whether a chunk is the first of a transfer.
 cdef bint piece_is_first(Slice piece) noexcept nogil
-# Add a piece to a copy; the caller stores *copy* afterwards.
+# Add a chunk to a snapshot; the caller stores *copy* afterwards.
 cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice piece) noexcept nogil
-# Apply the entries of a piece to the part of the table that was copied.
+# Apply the entries of a chunk to the part of the table received so far.
 cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noexcept nogil

@@ -22,7 +22,7 @@ cdef enum:
     RECORD_SIZE_MAX = 2048      # with the longest key
 
 cdef struct CopyRecord:         # little-endian; the last key follows
-    uint32_t checksum           # of the key and of everything after this field
+    uint32_t checksum           # covers the key and everything after this field
     uint32_t state
     uint64_t index
     uint64_t term
@@ -32,7 +32,7 @@ cdef struct CopyRecord:         # little-endian; the last key follows
 
 
 class CopyState(NamedTuple):
-    """The progress of a copy. See the stub."""
+    """The progress of a snapshot transfer. See the stub."""
 
     group: int
     applied_index: int
@@ -134,7 +134,7 @@ cdef int copy_add(MDB_txn *txn, MDB_dbi data, MDB_dbi meta, Copy *copy, Slice pi
 
 
 cdef int _replay_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice entries) noexcept nogil:
-    """Apply the entries of a piece to the pairs copied so far."""
+    """Apply the entries of a chunk to the keys received so far."""
     cdef uint8_t[USER_KEY_MAX + 1] high
     cdef Part part
     cdef int code
@@ -171,7 +171,7 @@ cdef int replay_piece(MDB_txn *txn, MDB_dbi data, Part *part, Slice entries) noe
 
 
 cdef int _load_all(MDB_txn *txn, MDB_dbi data, Copy *copy, Slice pairs) noexcept nogil:
-    """Add the pairs of a piece."""
+    """Add the keys of a chunk."""
     cdef Slice last = Slice(NULL, 0)
     cdef int code = load_pairs(txn, data, &copy.table, pairs, PAIR_FIELD, &last)
     if last.size:
@@ -203,7 +203,7 @@ cdef bint catalogue_has(const uint8_t *at, size_t size, uint64_t group) noexcept
 
 
 def copies(Environment environment not None):
-    """Return a CopyState for each table that is being copied to this node. Raises DataLoss."""
+    """Return a CopyState for each incoming snapshot transfer. Raises DataLoss."""
     cdef MDB_txn *txn = NULL
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
@@ -232,5 +232,5 @@ def copies(Environment environment not None):
         txn_abort(txn)
     if code != 0 and code != MDB_NOTFOUND:
         what = "a stored record is damaged" if code == CATALOGUE_DAMAGED else error_text(code).decode()
-        raise DataLoss(f"the copies in {environment.path} can't be read: {what}")
+        raise DataLoss(f"cannot read the snapshot transfers in {environment.path}: {what}")
     return found

@@ -70,14 +70,14 @@ cdef enum:
     ITEM_PIECE = 4
     ITEM_INSTALL = 5
     ITEM_COPY_END = 6
-    DISCARD_PAIRS_MAX = 10_000  # of replaced tables, deleted in one batch
-    DISCARD_TABLE_PAIRS = 10    # added to these for each table
-    LIGHT_BYTES_MAX = 16 << 10  # of a command that can't take long if it has no range
-    LOG_PATIENCE_NS = 200_000_000   # for the log, before the batch is aborted
+    DISCARD_PAIRS_MAX = 10_000  # records of replaced tables deleted per batch
+    DISCARD_TABLE_PAIRS = 10    # each table counts as this many more records
+    LIGHT_BYTES_MAX = 16 << 10  # a command up to this size without a range is always quick
+    LOG_PATIENCE_NS = 200_000_000   # how long to wait for the log before aborting the batch
 
-cdef uint64_t COPY_OF = <uint64_t>1 << 62       # | a group's id: results of its copy
+cdef uint64_t COPY_OF = <uint64_t>1 << 62       # OR with a group id: snapshot transfer results
 copy_of = COPY_OF
-cdef uint64_t STOPPED = <uint64_t>1 << 63       # | a group's id: results after an unknown command
+cdef uint64_t STOPPED = <uint64_t>1 << 63       # OR with a group id: results after unknown commands
 stopped = STOPPED
 
 cdef int ABORTED = Code.ABORTED
@@ -97,7 +97,7 @@ cdef struct Stop:               # a group applies nothing from this entry on
     uint64_t group
     uint64_t index
 
-cdef struct Refusal:            # of an entry, recorded before its batch is repeated
+cdef struct Refusal:            # the rejection of an entry, recorded before its batch is retried
     uint64_t group
     uint64_t index              # 0 for none
     bint by_damage              # because of a damaged page
@@ -113,16 +113,16 @@ cdef class StateMachine(BatchWriter):
     """
 
     cdef DurableCount log       # None if all entries are durable when they are queued
-    cdef int64_t waited_ns      # for the log, in the current batch
+    cdef int64_t waited_ns      # time that the current batch has waited for the log
     cdef Tables tables
-    cdef bint leaves_garbage    # some garbage is on damaged pages, and stays
-    cdef Refusal refusal        # of an entry of the current batch
+    cdef bint leaves_garbage    # some garbage is on damaged pages and cannot be deleted
+    cdef Refusal refusal        # the rejected entry of the current batch, if any
     cdef Buffer stops           # a Stop for each group that has met an unknown command
-    cdef Execution execution    # of the batch that is being written
+    cdef Execution execution    # state of the batch being written
     cdef readonly Comparisons comparisons
-    cdef Slice comparison       # of the entry that ends the current batch; NULL data for none
+    cdef Slice comparison       # comparison that ends the current batch; NULL data for none
     cdef uint64_t compared_group, compared_index
-    cdef Buffer results         # of committed batches, until Python takes them
+    cdef Buffer results         # results of committed batches, until Python takes them
     cdef pthread_mutex_t results_lock   # guards results
 
     def __cinit__(self, Environment environment not None, int wake_descriptor):
@@ -147,15 +147,15 @@ cdef class StateMachine(BatchWriter):
         pthread_mutex_destroy(&self.results_lock)
 
     def follow(self, DurableCount log not None):
-        """Accept entries that are not durable in *log* yet. To be called before the thread runs."""
+        """Accept entries that are not durable in *log* yet. Call before the thread runs."""
         self.log = log
 
     def apply(self, uint64_t group, list entries not None, uint64_t after=0):
         """Queue committed entries, oldest first. Each produces one result.
 
-        Entries that are empty or of Raft's own kinds only advance the applied index. Entries may be
-        queued before they are committed, if they will be once *after* items of the log are durable:
-        their effects are not visible before that.
+        Empty entries and Raft-internal entries only advance the applied index. Entries may be
+        queued before they are committed if they will be committed once *after* log items are
+        durable. Their effects are not visible before that.
         """
         cdef Entry entry
         if after > self.filling_after:
@@ -168,13 +168,13 @@ cdef class StateMachine(BatchWriter):
 
     def set_membership(self, uint64_t group, bytes membership not None, uint64_t index=0,
                        uint64_t term=0):
-        """Queue a committed change of the membership. It has a result.
+        """Queue a committed membership change. It produces one result.
 
         *membership* is the new encoded ConfState. Index 0 stands for the initial membership, which
         is ignored if the group has one.
         """
         if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
-            raise ValueError(f"a membership of {len(membership)} bytes")
+            raise ValueError(f"invalid membership size: {len(membership)} bytes")
         self.enqueue(ITEM_MEMBERSHIP, 0, group, index, term,
                      <const uint8_t *><char *>membership, <size_t>len(membership))
 
@@ -183,29 +183,29 @@ cdef class StateMachine(BatchWriter):
         self.enqueue(ITEM_DROP_OUTCOMES, 0, group, last, 0, NULL, 0)
 
     def add_piece(self, uint64_t group, bytes piece not None):
-        """Queue a piece of a copy. Its result is reported for the group COPY_OF | *group*."""
+        """Queue a snapshot chunk. Its result is reported for the group COPY_OF | *group*."""
         self.enqueue(ITEM_PIECE, 0, COPY_OF | group, 0, 0, <const uint8_t *><char *>piece,
                      <size_t>len(piece))
 
     def install(self, uint64_t group, uint64_t index, uint64_t term, bytes membership not None,
                 bytes sources=b""):
-        """Queue the replacement of a group's table by its copy, which is complete as of *index*.
+        """Queue the replacement of a group's table by a snapshot that is complete as of *index*.
 
         *membership* is an encoded ConfState, and *sources* an encoded Command with the table's
-        metadata and Kafka positions. It has a result.
+        metadata and Kafka positions. It produces one result.
         """
         if not 1 <= len(membership) <= MEMBERSHIP_SIZE_MAX:
-            raise ValueError(f"a membership of {len(membership)} bytes")
+            raise ValueError(f"invalid membership size: {len(membership)} bytes")
         content = membership + sources
         self.enqueue(ITEM_INSTALL, <uint32_t>len(membership), group, index, term,
                      <const uint8_t *><char *>content, <size_t>len(content))
 
     def end_copy(self, uint64_t group):
-        """Queue the end of a copy, which is installed or no longer needed. No result."""
+        """Queue the cleanup of an installed or abandoned snapshot transfer. No result."""
         self.enqueue(ITEM_COPY_END, 0, group, 0, 0, NULL, 0)
 
     def take_results(self):
-        """Return (gRPC code, failure branch, CommandResult or error text) each, oldest first."""
+        """Return a list of (gRPC code, failure branch, result or error text), oldest first."""
         return [result for _, results in self.take_group_results() for result in results]
 
     def take_group_results(self):
@@ -266,7 +266,7 @@ cdef class StateMachine(BatchWriter):
             self.refusal.by_damage, self.refusal.status = False, status
         elif (code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND) and (
                 self._avoid_pages() or self.refuse_item(item, code)):
-            # Refuse the entry, so that other tables go on.
+            # Reject the entry, so that other tables can continue.
             code = ITEM_UNDONE
         if code != 0:
             return code
@@ -281,7 +281,7 @@ cdef class StateMachine(BatchWriter):
         return 0
 
     cdef int _stop_at(self, const Item *item) noexcept nogil:
-        """Repeat the batch without an entry and the rest of its log: skipping it would lose data."""
+        """Retry the batch without this entry and the rest of its log: skipping would lose data."""
         cdef Stop stop = Stop(item.group, item.index)
         return ENOMEM if buffer_append(&self.stops, &stop, sizeof(stop)) < 0 else ITEM_UNDONE
 
@@ -315,7 +315,7 @@ cdef class StateMachine(BatchWriter):
             self._take_membership(slot, item)
             return 0
         if item.entry_kind != 0 or item.size == 0:
-            return 0            # Raft's own: a new leader's first entry is empty
+            return 0            # Raft-internal, such as a new leader's empty first entry
         marks_reset(&self.execution.marks)
         deletions_reset(&self.execution.deletions)
         if item.index == self.refusal.index and item.group == self.refusal.group:
@@ -340,7 +340,7 @@ cdef class StateMachine(BatchWriter):
         return self._store_outcome(txn, item) if code == 0 and item.group != META_GROUP else code
 
     cdef int _store_outcome(self, MDB_txn *txn, const Item *item) noexcept nogil:
-        """Store what an entry did, as far as its command doesn't tell."""
+        """Store the effects of an entry that cannot be derived from its command."""
         cdef const Marks *marks = &self.execution.marks
         cdef const Buffer *notes = &self.execution.deletions.notes
         cdef int code = 0
@@ -368,9 +368,9 @@ cdef class StateMachine(BatchWriter):
                 self.environment.damage.add(table, table)
 
     cdef bint _avoid_pages(self) noexcept nogil:
-        """Repeat the batch without noting deleted keys, which a damaged page can prevent.
+        """Retry the batch without recording deleted keys, which a damaged page can prevent.
 
-        Returns False if that is done already.
+        Returns False if that was already tried.
         """
         if self.execution.deletions.avoids_pages:
             return False
@@ -378,7 +378,7 @@ cdef class StateMachine(BatchWriter):
         return True
 
     cdef bint refuse_item(self, const Item *item, int code) noexcept nogil:
-        # Raft's own entries can't be refused, and no entry can be refused twice.
+        # Raft-internal entries cannot be rejected, and no entry can be rejected twice.
         if (item.kind != ITEM_APPLY or item.entry_kind != 0 or item.size == 0
                 or (item.index == self.refusal.index and item.group == self.refusal.group)):
             return False
@@ -387,8 +387,8 @@ cdef class StateMachine(BatchWriter):
         self.refusal.by_damage = code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND
         if code == MDB_TXN_FULL or code == MDB_CURSOR_FULL or code == MDB_PAGE_FULL:
             self.refusal.status.code = RESOURCE_EXHAUSTED
-            self.refusal.status.text = (b"the command changes more than one transaction of the "
-                                        b"store can hold; nothing was changed")
+            self.refusal.status.text = (b"the command's changes do not fit into one storage "
+                                        b"transaction; nothing was changed")
         elif self.refusal.by_damage:
             self.refusal.status.code = DATA_LOSS
             self.refusal.status.text = b"a page of the database is damaged; nothing was changed"
@@ -433,7 +433,7 @@ cdef class StateMachine(BatchWriter):
         return ETIMEDOUT if self.closed else ITEM_UNDONE
 
     cdef int _make_room_for_results(self) noexcept nogil:
-        """Allocate memory for the results now, since a committed batch can't be repeated."""
+        """Allocate memory for the results now, since a committed batch cannot be repeated."""
         cdef int code = 0
         pthread_mutex_lock(&self.results_lock)
         if self.results.size > 0 and buffer_reserve(&self.results, self.execution.results.size) < 0:
@@ -465,7 +465,7 @@ cdef class StateMachine(BatchWriter):
         self.execution.results.size = 0
         self.comparison.data = NULL
         self.tables.has_garbage = True
-        if self.log is not None:    # not in a transaction, which could keep the log from disk space
+        if self.log is not None:    # wait here: an open transaction could starve the log of space
             while not self.log.wait(self.taken_after, LOG_PATIENCE_NS) and not self.closed:
                 pass
 
@@ -476,10 +476,10 @@ cdef class StateMachine(BatchWriter):
     cdef bint has_idle_work(self) noexcept nogil:
         return self.tables.has_garbage and not self.leaves_garbage
 
-    # Copies.
+    # Snapshot transfers.
 
     cdef int _add_piece(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
-        """Add a piece to a copy. The result is the copy's progress: index, bytes and last key."""
+        """Add a snapshot chunk. The result is the progress: index, bytes and last key."""
         cdef uint64_t group = item.group & ~COPY_OF
         cdef Slice piece
         cdef Copy copy
@@ -498,11 +498,11 @@ cdef class StateMachine(BatchWriter):
         if code == 0:
             code = copy_add(txn, self.environment.data, self.environment.meta, &copy, piece)
         if code == PIECE_MALFORMED or code == PIECE_UNEXPECTED or code == PIECE_SHORT:
-            # Delete the whole copy, which the piece may have changed.
+            # Delete the whole snapshot, since the chunk may have changed it.
             status.code = ABORTED
-            status.text = (b"pairs are missing" if code == PIECE_SHORT else
-                           b"it does not follow on what is there" if code == PIECE_UNEXPECTED else
-                           b"it is malformed")
+            status.text = (b"keys are missing" if code == PIECE_SHORT else
+                           b"the chunk is out of order" if code == PIECE_UNEXPECTED else
+                           b"the chunk is malformed")
             code = copy_store(txn, self.environment.meta, group, &copy)
             return self._end_copy(txn, group) if code == 0 else code
         if code == 0:
@@ -517,7 +517,7 @@ cdef class StateMachine(BatchWriter):
         return 0
 
     cdef int _install(self, MDB_txn *txn, const Item *item, CommandStatus *status) noexcept nogil:
-        """Replace a group's table by its complete copy."""
+        """Replace a group's table with its complete snapshot."""
         cdef CachedGroup *slot = NULL
         cdef size_t all_of_them = <size_t>-1
         cdef Copy copy
@@ -534,7 +534,7 @@ cdef class StateMachine(BatchWriter):
         if code == MDB_NOTFOUND or code == 0 and (
                 copy.state != COPY_COMPLETE or copy.index != item.index
                 or copied_meta_decode(sources, &meta) < 0):
-            status.code, status.text = INTERNAL, b"there is no copy to put in the place of the table"
+            status.code, status.text = INTERNAL, b"there is no complete snapshot to install"
             return 0
         if code == 0:
             code = pairs_detach(&self.tables, txn, &slot.group)
@@ -550,8 +550,8 @@ cdef class StateMachine(BatchWriter):
             code = restoring_drop(txn, self.environment.meta, item.group)
         if code != 0:
             return code
-        # The copy's table id is not a new one. This counter tells readers to reload their cached
-        # tables.
+        # The snapshot's table id is not a new one. This counter tells readers to reload their
+        # cached tables.
         self.tables.counters.installed += 1
         slot.group.table = copy.table
         slot.group.applied_index, slot.group.applied_term = item.index, item.term
@@ -567,7 +567,7 @@ cdef class StateMachine(BatchWriter):
         return copy_store(txn, self.environment.meta, item.group, &copy) if code == 0 else code
 
     cdef int _end_copy(self, MDB_txn *txn, uint64_t group) noexcept nogil:
-        """Delete the record of a copy, and its pairs unless it is installed."""
+        """Delete the record of a snapshot transfer, and its keys unless it was installed."""
         cdef Copy copy
         cdef int code = copy_load(txn, self.environment.meta, group, &copy)
         if code == 0 and copy.state != COPY_INSTALLED:
@@ -578,7 +578,7 @@ cdef class StateMachine(BatchWriter):
         return 0 if code == MDB_NOTFOUND else code
 
     cdef int _discard_garbage(self, MDB_txn *txn) noexcept nogil:
-        """Delete pairs of replaced tables, as many as fit into a batch."""
+        """Delete records of replaced tables, as many as fit into a batch."""
         cdef uint64_t table
         cdef size_t pairs_left = DISCARD_PAIRS_MAX, bytes_left = batch_bytes_max
         cdef int code = 0
@@ -601,7 +601,7 @@ cdef class StateMachine(BatchWriter):
                 code = garbage_remove(txn, self.environment.meta, table)
                 pairs_left -= min(pairs_left, <size_t>DISCARD_TABLE_PAIRS)
         if code == MDB_CORRUPTED or code == MDB_PAGE_NOTFOUND:
-            # These pairs are not used any more: leave them.
+            # These records are no longer used, so leave them in place.
             self.leaves_garbage = True
             return ITEM_UNDONE
         return code

@@ -10,9 +10,9 @@ from regatta.storage._scan cimport Work
 
 # Run the transaction of a command inside *txn*. Appends one ResponseOp for each operation to
 # *result*, sets *status* for the caller, and returns 0 or an LMDB code. If *status* is an error,
-# *result* is unchanged. Returns ITEM_UNDONE if the transaction is refused after it has changed
+# *result* is unchanged. Returns ITEM_UNDONE if the transaction is rejected after it has changed
 # something: then *txn* must not be committed. With *nested*, a nested LMDB transaction undoes the
-# changes instead. The deletes are added to *deletions*, also if the transaction is refused.
+# changes instead. The deletes are added to *deletions*, even if the transaction is rejected.
 cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
                   const Command *command, uint64_t revision, bint nested, Buffer *result,
                   Deletions *deletions, CommandStatus *status) noexcept nogil
@@ -21,6 +21,6 @@ cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table,
                           const Comparison *comparison, Work *work, bint *holds) noexcept nogil
 # Set the limits of a read-only transaction, which ends early when *cancelled* becomes True.
 cdef void reading_begin(Work *work, const bint *cancelled) noexcept nogil
-# Set the limits of a command that writes: if it visits more than *pairs* pairs, it is refused with
-# *text*.
+# Set the limits of a write command: if it visits more than *pairs* keys, it is rejected with the
+# error *text*.
 cdef void writing_begin(Work *work, uint64_t pairs, const char *text) noexcept nogil

@@ -41,17 +41,17 @@ cdef uint64_t write_read_bytes_max = limits.txn_write_read_bytes_max
 cdef uint64_t freed_bytes_max = limits.write_freed_bytes_max
 
 cdef const char *READS_TOO_MUCH = (
-    b"the transaction looks at more than 1,000,000 pairs or 256 MiB; nothing was changed")
+    b"the transaction reads more than 1,000,000 keys or 256 MiB; nothing was changed")
 cdef const char *COMPARES_TOO_MUCH = (
-    b"the comparisons of the transaction look at more than 10,000 pairs or 64 MiB; "
+    b"the transaction's comparisons read more than 10,000 keys or 64 MiB; "
     b"nothing was changed")
 cdef const char *ANSWER_TOO_LONG = (
-    b"the transaction's answer exceeds 16 MiB; nothing was changed")
+    b"the transaction's response exceeds 16 MiB; nothing was changed")
 cdef const char *ANSWER_TOO_LONG_FOR_CLIENTS = (
-    b"the transaction's answer exceeds 4 MiB, which is all that many clients take; "
+    b"the transaction's response exceeds 4 MiB, the default limit of many clients; "
     b"nothing was changed")
 cdef const char *WRITES_TOO_MUCH = (
-    b"the transaction looks at more than 100,000 pairs, each operation counting as 5, reads more "
+    b"the transaction visits more than 100,000 keys (each operation counts as 5), reads more "
     b"than 64 MiB, or deletes or replaces more than 1 GiB; nothing was changed")
 
 
@@ -66,7 +66,7 @@ cdef int transact(MDB_env *env, MDB_txn *txn, MDB_dbi dbi, Table *table,
     cdef int code
     writing_begin(&compares, compare_pairs_max, COMPARES_TOO_MUCH)
     writing_begin(&work, write_pairs_max, WRITES_TOO_MUCH)
-    # Only if necessary: it takes megabytes of memory, and can't write pages to the disk early.
+    # Nest only if needed: a nested transaction takes megabytes and cannot spill pages to disk.
     if nested:
         code = txn_begin(env, txn, 0, &inner)
         if code != 0:
@@ -124,7 +124,7 @@ cdef int _run(MDB_txn *txn, MDB_dbi dbi, Table *table, const Command *command,
             return 0
         if operation.type == OP_NONE:
             continue
-        # An operation takes about as long as visiting so many pairs.
+        # An operation costs about as much as visiting this many keys.
         code = work_count_pairs(work, operation_pairs)
         if code == 0:
             changed[0] = changed[0] or operation.type != OP_RANGE
@@ -149,10 +149,10 @@ cdef int _operate(MDB_txn *txn, MDB_dbi dbi, Table *table, const Operation *oper
     cdef Query query
     cdef Pair pair
     if not 1 <= operation.key.size <= USER_KEY_MAX:
-        return 0                # refused before it was proposed
+        return 0                # rejected before it was proposed
     memset(&query, 0, sizeof(query))
     query.key, query.range_end = operation.key, operation.range_end
-    # A ResponseOp's fields have the numbers of the RequestOp's.
+    # A ResponseOp uses the same field numbers as the RequestOp.
     if (message_begin(result, 1, &response) < 0
             or message_begin(result, <uint32_t>operation.type, &body) < 0):
         return ENOMEM
@@ -207,7 +207,7 @@ cdef int _comparisons_hold(MDB_txn *txn, MDB_dbi dbi, const Table *table, Slice 
 cdef int comparison_holds(MDB_txn *txn, MDB_dbi dbi, const Table *table,
                           const Comparison *comparison, Work *work,
                           bint *holds) noexcept nogil:
-    """A missing key, or an empty range, has the revisions 0 and no value."""
+    """Evaluate a comparison. A missing key or an empty range has revisions 0 and no value."""
     cdef uint8_t[STORED_KEY_MAX] key_bytes
     cdef MDB_cursor *cursor = NULL
     cdef MDB_val key, value
@@ -257,7 +257,7 @@ cdef bint _revision_holds(uint64_t revision, const Comparison *comparison) noexc
 
 
 cdef bint _order_holds(int order, const Comparison *comparison) noexcept nogil:
-    """Return whether a comparison holds for what is less (below 0), equal or greater."""
+    """Return whether a comparison holds for *order*, which is negative, 0 or positive."""
     if comparison.result == COMPARE_EQUAL:
         return order == 0
     if comparison.result == COMPARE_GREATER:

@@ -41,7 +41,7 @@ cdef class BatchWriter:
     # The memory taken by all items ever enqueued, and by those committed.
     cdef readonly uint64_t queued_bytes
     cdef readonly uint64_t done_bytes
-    cdef readonly Histogram batch_time       # how long a batch took to write, commit and sync
+    cdef readonly Histogram batch_time       # time to write, commit and sync a batch
     cdef int wake_descriptor
     cdef int failure_code       # 0 while the thread runs, else the error that ended it
     cdef int stalled_code       # why the current batch is being retried, or 0
@@ -55,7 +55,7 @@ cdef class BatchWriter:
     cdef uint64_t filling_after, taken_after
     # Only the storage thread uses the rest.
     cdef Lanes lanes            # queued items, in a single lane or in one for each group
-    cdef bint in_one_lane       # which keeps the order in which items were enqueued
+    cdef bint in_one_lane       # use a single lane, which keeps all items in order
     cdef Item **picked          # the items of the current batch, in the order of writing
     cdef size_t picked_count, picked_capacity
     cdef size_t batch_size       # bytes of the items in the transaction
@@ -64,19 +64,19 @@ cdef class BatchWriter:
     cdef int enqueue(self, uint32_t kind, uint32_t entry_kind, uint64_t group, uint64_t index,
                      uint64_t term, const uint8_t *data, size_t size) except -1
 
-    # Overridden by subclasses; called on the storage thread. They return 0 or an LMDB code.
+    # Hooks for subclasses, called on the storage thread. They return 0 or an LMDB code.
 
     # Take ownership of newly enqueued items.
     cdef int take_in(self, Buffer taken) noexcept nogil
     # How long queued items may wait for more, to be written together.
     cdef int64_t linger_ns(self) noexcept nogil
-    # Write one item. ITEM_UNDONE means that the item is refused after it has changed something: the
-    # transaction is repeated with the items up to this one, and then write_item must refuse it
+    # Write one item. ITEM_UNDONE means that the item is rejected after it has changed something.
+    # The transaction is then retried with the items up to this one, and write_item must reject it
     # without changes.
     cdef int write_item(self, MDB_txn *txn, const Item *item) noexcept nogil
     # *tried* is the number of items in the transaction.
     cdef int before_commit(self, MDB_txn *txn, size_t tried) noexcept nogil
-    # Called once the pages are written, and before anybody can see them. An error undoes the batch.
+    # Called after the pages are written and before readers can see them. An error aborts the batch.
     cdef int before_visible(self) noexcept nogil
     cdef int after_commit(self) noexcept nogil
     cdef void after_batch(self, int64_t took_ns) noexcept nogil     # `done` includes the batch
@@ -86,8 +86,8 @@ cdef class BatchWriter:
     cdef bint has_idle_work(self) noexcept nogil
     # Whether an item may take much longer than most.
     cdef bint is_heavy(self, const Item *item) noexcept nogil
-    # Make the next write_item refuse this item because of *code*. Returns False if it can't be
-    # refused.
+    # Make the next write_item reject this item because of *code*. Returns False if it cannot be
+    # rejected.
     cdef bint refuse_item(self, const Item *item, int code) noexcept nogil
 
     cdef void _wake(self) noexcept nogil

@@ -27,9 +27,9 @@ from regatta.base.measure import disk_bounds_s
 
 cdef enum:
     VERDICT_FINAL = 0           # the thread ends
-    VERDICT_WAIT = 1            # try again when there may be more room or memory
-    VERDICT_SHRINK = 2          # try again with half the items; a single one is refused
-    VERDICT_UNDO = 3            # try again; write_item refuses the item
+    VERDICT_WAIT = 1            # retry when there may be more disk space or memory
+    VERDICT_SHRINK = 2          # retry with half the items; a single item is rejected
+    VERDICT_UNDO = 3            # retry; write_item rejects the item
 
 cdef size_t commit_batch_bytes_max = limits.commit_batch_bytes_max
 cdef int64_t batch_ns_light = int(limits.commit_batch_fill_s_light * 1e9)
@@ -64,7 +64,7 @@ cdef class BatchWriter:
 
     @property
     def failure(self):
-        """Why the thread has stopped for good, or None."""
+        """The error that stopped the thread permanently, or None."""
         cdef int code = load_acquire_int(&self.failure_code)
         if code == 0:
             return None
@@ -84,13 +84,13 @@ cdef class BatchWriter:
 
     @property
     def wants_checkpoint(self):
-        """Whether so much was written since the last checkpoint that the next one is due."""
+        """Whether enough was written since the last checkpoint that the next one is due."""
         return self.environment.checkpoint_is_due()
 
     def checkpoint(self):
         """Make all committed items durable, and return their number.
 
-        For one thread at a time. Raises what `Environment.checkpoint` raises.
+        Call from one thread at a time. Raises what `Environment.checkpoint` raises.
         """
         cdef uint64_t done = load_acquire(&self.done)
         self.environment.checkpoint()
@@ -108,7 +108,7 @@ cdef class BatchWriter:
             pthread_cond_signal(&self.filled)
 
     def close(self):
-        """Let the thread write all enqueued items, and end."""
+        """Make the thread write all enqueued items and then exit."""
         pthread_mutex_lock(&self.lock)
         self.closed = True
         pthread_cond_signal(&self.filled)
@@ -188,9 +188,9 @@ cdef class BatchWriter:
     cdef int _write_batch(self) noexcept nogil:
         """Commit one batch. Returns 0, or the code of a fatal error.
 
-        After an error caused by an item, half the batch is tried, down to a single item, which is
-        then refused. When disk space or memory is short, the batch is retried until it succeeds or
-        close() is called.
+        After an error caused by an item, the batch is halved and retried, down to a single item,
+        which is then rejected. When disk space or memory is short, the batch is retried until it
+        succeeds or close() is called.
         """
         cdef int code, verdict
         cdef size_t limit = 0       # how many items to write again; 0 picks a new batch
@@ -235,8 +235,8 @@ cdef class BatchWriter:
             return VERDICT_FINAL
         if code == ENOMEM or self.environment.may_retry(code):
             return VERDICT_WAIT
-        # An item's changes don't fit into a transaction, or LMDB can't make them. All other errors,
-        # such as a damaged page or a closed environment, are fatal.
+        # An item's changes do not fit into a transaction, or LMDB cannot make them. All other
+        # errors, such as a damaged page or a closed environment, are fatal.
         if (code == MDB_TXN_FULL or code == MDB_CURSOR_FULL or code == MDB_PAGE_FULL
                 or code == MDB_BAD_VALSIZE or code == MDB_BAD_TXN or code == MDB_KEYEXIST
                 or code == MDB_NOTFOUND or code == MDB_INCOMPATIBLE):
@@ -249,7 +249,7 @@ cdef class BatchWriter:
     cdef int _try_batch(self, size_t limit, size_t *tried) noexcept nogil:
         """Write items and commit: the first *limit* picked ones, or new ones while there is time.
 
-        *tried* is set to the number of items begun.
+        *tried* is set to the number of items attempted.
         """
         cdef MDB_txn *txn = NULL
         cdef int code = txn_begin(self.environment.env, NULL, 0, &txn)
@@ -289,7 +289,7 @@ cdef class BatchWriter:
             item = lanes_pick(&self.lanes)
             if item == NULL:
                 break
-            # An item that may take long is only begun early in a batch.
+            # A potentially slow item is only started early in a batch.
             if before_ns - begun_ns > batch_ns_light and self.is_heavy(item):
                 lanes_return(&self.lanes, item)
                 break

@@ -1,12 +1,12 @@
 def measure(body: bytes) -> tuple[int, int, int, int]:
-    """Measure how much work it is to parse a JSON text. All functions here release the GIL.
+    """Estimate the cost of parsing a JSON text. All functions in this module release the GIL.
 
-    Returns the number of values, the depth of objects and arrays, the number of escapes and of
-    bytes beyond ASCII, and the size of the longest number or word. The text need not be valid.
+    Returns the number of values, the nesting depth, the number of escapes and non-ASCII bytes, and
+    the length of the longest number or literal. The text need not be valid.
     """
 
 def base64_decode(text: str) -> tuple[bytes, int] | tuple[None, int]:
-    """Return the decoded bytes and 0, or None and the number of letters before the fault.
+    """Return the decoded bytes and 0, or None and the number of characters before the error.
 
     Base64 may be standard or URL-safe, with or without padding and line breaks.
     """
@@ -14,8 +14,7 @@ def base64_decode(text: str) -> tuple[bytes, int] | tuple[None, int]:
 def is_text(data: bytes) -> bool:
     """Return whether *data* is UTF-8 without control characters other than tabs and line breaks.
 
-    Such text has at most twice its size in JSON. Other control characters would take six bytes
-    each.
+    Such text at most doubles in size as JSON. Other control characters would take six bytes each.
     """
 
 def has_field(message: bytes, number: int) -> bool:
@@ -45,4 +44,4 @@ def changes_encode(
     as_text: bool = False,
     defaults: bool = False,
 ) -> bytes:
-    """Do the same for a field of Changes."""
+    """Like pairs_encode, for a field of Change messages."""

@@ -1,4 +1,4 @@
-"""A growing block of bytes in C."""
+"""A growable byte buffer in C."""
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t
 from libc.stdlib cimport free, realloc
@@ -15,7 +15,7 @@ cdef struct Buffer:             # initialize with zeroes; free with buffer_free
 
 
 cdef inline int buffer_reserve(Buffer *buffer, size_t more) noexcept nogil:
-    """Reserve *more* bytes behind those in use. Returns -1 if there is no memory, else 0."""
+    """Reserve *more* bytes after those in use. Returns -1 if out of memory, else 0."""
     cdef size_t needed = buffer.size + more
     cdef size_t capacity
     cdef void *grown
@@ -35,7 +35,7 @@ cdef inline int buffer_reserve(Buffer *buffer, size_t more) noexcept nogil:
 cdef inline int buffer_resize(Buffer *buffer, size_t capacity) noexcept nogil:
     """Reallocate to exactly *capacity* bytes, which must be positive and at least *size*.
 
-    Returns -1 if there is no memory, else 0.
+    Returns -1 if out of memory, else 0.
     """
     cdef void *resized = realloc(buffer.data, capacity)
     if resized == NULL:
@@ -46,7 +46,7 @@ cdef inline int buffer_resize(Buffer *buffer, size_t capacity) noexcept nogil:
 
 
 cdef inline int buffer_append(Buffer *buffer, const void *data, size_t size) noexcept nogil:
-    """Append *size* bytes. Returns -1 if there is no memory, else 0."""
+    """Append *size* bytes. Returns -1 if out of memory, else 0."""
     if size == 0:
         return 0
     if buffer_reserve(buffer, size) < 0:

@@ -1,5 +1,5 @@
 
-# The processor's instruction for CRC-32C, which Cython can't express. On x86-64 it is chosen at run
+# The CPU's CRC-32C instruction, which Cython cannot express. On x86-64 it is chosen at run
 # time, and on 64-bit Arm by the compiler's target.
 cdef extern from *:
     """

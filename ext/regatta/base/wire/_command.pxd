@@ -1,4 +1,4 @@
-"""Decodes log commands (mvcc.v1.Command) and their parts without copies."""
+"""Zero-copy decoding of log commands (mvcc.v1.Command) and their parts."""
 from libc.stdint cimport int32_t, int64_t, uint32_t, uint64_t
 
 from regatta.base.wire._reader cimport Slice
@@ -30,7 +30,7 @@ cdef enum:
     COMMAND_CREATE_TABLE = 115
     COMMAND_INCREMENT_WITH_TTL = 116
     COMMAND_ADD_TTL = 117
-    # The two steps of a promotion in format 6. They only result from decoding.
+    # The two steps of a promotion in format 6. Only the decoder produces these types.
     COMMAND_NOTE_PROMOTION = -1
     COMMAND_END_FOLLOWING = -2
 
@@ -50,7 +50,7 @@ cdef enum:
     RESULT_MORE_FIELD = 100
     RESULT_NUMBER_FIELD = 101
     RESULT_REST_FIELD = 102
-    DEADLINE_FIELD = 100        # of a KeyValue
+    DEADLINE_FIELD = 100        # field number in a KeyValue
     COMMAND_SEQUENCE_FIELD = 10
     TXN_COMPARE_FIELD = 1
     TXN_SUCCESS_FIELD = 2
@@ -66,34 +66,34 @@ cdef enum:
     COMPARE_LESS = 2
     COMPARE_NOT_EQUAL = 3
 
-    TARGET_VALUE = 0            # of a comparison
+    TARGET_VALUE = 0            # comparison targets
     TARGET_CREATE_REVISION = 100
     TARGET_MOD_REVISION = 101
 
-cdef struct Pair:               # of a KeyValue
+cdef struct Pair:               # a decoded KeyValue
     Slice key
     Slice value
-    uint64_t deadline_ms        # 0 for none
-    bint keeps_deadline         # the pair keeps the one that it has
-    uint64_t create_revision    # of a pair to renew; 0 for any
+    uint64_t deadline_ms        # expiry time; 0 for none
+    bint keeps_deadline         # keep the key's current expiry time
+    uint64_t create_revision    # a renewed key must have this revision; 0 matches any
 
-cdef struct Source:             # the source of a topic batch; the numbers may be negative
-    Slice topic                 # any bytes
+cdef struct Source:             # the origin of a Kafka batch; the numbers may be negative
+    Slice topic                 # arbitrary bytes
     int32_t partition
     int64_t previous
     int64_t next
     int64_t skipped
     Slice topic_id              # empty if unknown
-    int32_t leader_epoch        # of the last record; -1 if unknown
-    int64_t complete_ms         # when the table had all records; 0 if unknown
-    int64_t ttl_ms              # of the applied records, as in mvcc.proto; 0 if unknown
-    uint64_t applied            # records so far; only in a list of positions
+    int32_t leader_epoch        # epoch of the last record; -1 if unknown
+    int64_t complete_ms         # when the table last had all records; 0 if unknown
+    int64_t ttl_ms              # TTL of the applied records, as in mvcc.proto; 0 if unknown
+    uint64_t applied            # records applied so far; only set in a list of positions
 
-cdef struct Restore:            # a part of a restore
-    Slice id                    # of the restore
+cdef struct Restore:            # one part of a restore
+    Slice id                    # identifies the restore
     uint64_t previous
     uint64_t next
-    Slice incarnation           # the table's new one; only in the last part
+    Slice incarnation           # the table's new incarnation; only set in the last part
 
 cdef struct Command:
     int type                    # COMMAND_*
@@ -101,28 +101,28 @@ cdef struct Command:
     Slice range_end             # empty for none
     bint prev_kvs
     bint count
-    size_t pairs_max            # that one step of a range delete deletes; 0 for all
-    bint closes_table           # in format 6
+    size_t pairs_max            # maximum keys deleted by one step of a range delete; 0 for all
+    bint closes_table           # format 6 only
     Slice txn
     size_t answer_bytes_max     # limit for a transaction's responses; 0 for the default
-    uint64_t time_ms            # when times to live begin; the last deadline that expires
-    int64_t by                  # what is added to a number
+    uint64_t time_ms            # start time of TTLs; for EXPIRE, the latest expiry time to delete
+    int64_t by                  # amount to increment by
     bint has_source
     Source source               # zeroes, with leader_epoch -1, if there is none
     bint has_restore
     Restore restore             # zeroes if there is none
     Slice comparison            # encoded; NULL data for none
     uint64_t previous_revision  # the upstream revision that the table must have
-    uint64_t revision_floor     # later revisions are above it
+    uint64_t revision_floor     # later revisions must be greater than this
     TableMeta meta
 
-cdef struct Replicated:         # what another cluster tells of one of its log entries
+cdef struct Replicated:         # metadata that the upstream cluster sends with a log entry
     uint64_t revision
     uint32_t checksum
     Slice marks
     Slice deletions
 
-cdef struct Operation:          # of a transaction
+cdef struct Operation:          # one operation of a transaction
     int type                    # OP_*
     Slice key
     Slice range_end
@@ -132,16 +132,16 @@ cdef struct Operation:          # of a transaction
     bint count_only
     bint prev_kv
     bint count
-    uint64_t ttl_ms             # of a put; 0 for no deadline
+    uint64_t ttl_ms             # TTL of a put; 0 for none
     bint keeps_deadline
 
 cdef struct Comparison:
     int result                  # COMPARE_*
     int target                  # TARGET_*
-    int64_t revision            # to compare with, unless the target is the value
+    int64_t revision            # the operand, unless the target is the value
     Slice key
     Slice range_end
-    bint has_value              # without a value, it only checks whether the key exists
+    bint has_value              # if false, the comparison only checks that the key exists
     Slice value
 
 # All return -1 if the bytes are malformed. Use next_message for repeated fields.
@@ -151,27 +151,27 @@ cdef int replicated_decode(Slice message, Replicated *entry) noexcept nogil
 cdef int pair_decode(Slice message, Pair *pair) noexcept nogil
 cdef int operation_decode(Slice message, Operation *operation) noexcept nogil
 cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil
-# Return the value of a pair's field for the deadline.
+# Return the value to encode in a KeyValue's expiry time field.
 cdef inline uint64_t deadline_of(const Pair *pair) noexcept nogil:
     return <uint64_t>-1 if pair.keeps_deadline else pair.deadline_ms
 
 
-# Return the pair that a transaction puts, whose TTL begins at *time_ms*. A proposer that doesn't know
-# TTLs logs the client's field but no time: then the TTL is ignored, as it is on that node.
+# Return the key-value pair of a transaction's put; its TTL starts at *time_ms*. A proposer without
+# TTL support logs the client's field but no time. The TTL is then ignored, as it is on that node.
 cdef inline Pair pair_of(const Operation *operation, uint64_t time_ms) noexcept nogil:
     return Pair(operation.key, operation.value,
                 time_ms + operation.ttl_ms if operation.ttl_ms and time_ms else 0,
                 operation.keeps_deadline, 0)
 
 
-# Return whether commands of a type may change pairs.
+# Return whether commands of this type may change keys.
 cdef inline bint changes_pairs(int type) noexcept nogil:
     return (COMMAND_PUT <= type <= COMMAND_SEQUENCE and type != COMMAND_DUMMY
             or COMMAND_TOUCH <= type <= COMMAND_REPLICATED
             or type == COMMAND_INCREMENT_WITH_TTL or type == COMMAND_ADD_TTL)
 
 
-# Return whether this version can apply commands of a type.
+# Return whether this version can apply commands of this type.
 cdef inline bint is_known(int type) noexcept nogil:
     return (COMMAND_END_FOLLOWING <= type <= COMMAND_SEQUENCE
             or COMMAND_TOUCH <= type <= COMMAND_ADD_TTL)
@@ -179,9 +179,9 @@ cdef inline bint is_known(int type) noexcept nogil:
 
 # Return the revision in an encoded CommandResult of the entry *index*.
 cdef uint64_t result_revision(Slice result, uint64_t index) noexcept nogil
-# Remove the next Kafka position from *rest*, a command with a list of them. Returns False at the end.
+# Consume the next Kafka position from the encoded command *rest*. Returns False at the end.
 cdef bint next_position(Slice *rest, Source *position) noexcept nogil
-# Decode the metadata that comes with the last piece of a table's copy.
+# Decode the metadata that is sent with the last chunk of a snapshot transfer.
 cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil
-# Remove the next message in field *number* from *rest*. Returns 1, 0 at the end, -1 if malformed.
+# Consume the next message in field *number* of *rest*. Returns 1, 0 at the end, -1 if malformed.
 cdef int next_message(Slice *rest, uint32_t number, Slice *message) noexcept nogil

@@ -26,7 +26,7 @@ cdef int copied_meta_decode(Slice message, TableMeta *meta) noexcept nogil:
 
 
 cdef void _upgrade_sequence(Slice rest, TableMeta *meta) noexcept nogil:
-    """Add the state to *meta* that format 6 lists among the positions."""
+    """Merge into *meta* the table state that format 6 lists among the Kafka positions."""
     cdef Command command
     cdef Slice message
     while next_message(&rest, COMMAND_SEQUENCE_FIELD, &message) > 0:
@@ -213,7 +213,7 @@ cdef int operation_decode(Slice message, Operation *operation) noexcept nogil:
         code = field_next(&message, &field)
         if code <= 0:
             return code
-        # The last field of a oneof counts.
+        # The last field of a oneof wins.
         if field.kind == KIND_BYTES and OP_RANGE <= <int>field.number <= OP_DELETE:
             if operation.type != <int>field.number:
                 memset(operation, 0, sizeof(Operation))
@@ -276,7 +276,7 @@ cdef int comparison_decode(Slice message, Comparison *comparison) noexcept nogil
             elif field.number == 2:
                 comparison.target = <int>field.value
             elif field.number == TARGET_CREATE_REVISION or field.number == TARGET_MOD_REVISION:
-                # The fields of the revisions have the numbers of their targets.
+                # Each revision field has the same number as its target.
                 comparison.revision = <int64_t>field.value
         elif field.kind == KIND_BYTES:
             if field.number == 3:

@@ -11,11 +11,11 @@ from regatta.base.wire._table_meta cimport CLUSTER_ID_SIZE, ROLE_FOLLOWED, Upstr
 cdef enum:
     INCARNATION_SIZE = 16
     NUMBER_SIZE = 8
-    UPSTREAM_SIZE = CLUSTER_ID_SIZE + 6     # in place of a topic's id: the first fields of an Upstream
+    UPSTREAM_SIZE = CLUSTER_ID_SIZE + 6     # the start of an Upstream, stored as the topic id
 
-cdef const char *UPSTREAM_TOPIC = b"(leader)"       # its offset is the revision; 0 if not followed
-cdef const char *HOLD_TOPIC = b"(hold)"             # its offset is 1 while the table is held
-cdef const char *PROMOTION_TOPIC = b"(promoted)"    # its offset is the revision, its id the index
+cdef const char *UPSTREAM_TOPIC = b"(leader)"       # offset: the revision; 0 if not followed
+cdef const char *HOLD_TOPIC = b"(hold)"             # offset: 1 while the table is held
+cdef const char *PROMOTION_TOPIC = b"(promoted)"    # offset: the revision; topic id: the index
 
 
 cdef bint _is_of(const Source *source, const char *topic) noexcept nogil:

@@ -1,4 +1,4 @@
-"""Measures JSON texts, decodes base64, and encodes pairs as JSON, without the GIL."""
+"""Measures JSON texts, decodes base64, and encodes key-value pairs as JSON, without the GIL."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memset, strlen
@@ -10,10 +10,10 @@ cdef extern from "Python.h":
 
 cdef enum:
     BREAK = 64                  # in DIGITS: a line break, which is skipped
-    FOREIGN = 65                # in DIGITS: not a letter of base64
+    FOREIGN = 65                # in DIGITS: not a base64 character
     # Values in ESCAPES other than letters.
     PLAIN = 0
-    WIDE = 1                    # the first byte of a character beyond ASCII
+    WIDE = 1                    # the first byte of a non-ASCII character
     CONTROL = 2                 # not allowed in text
     # Field numbers of a KeyValue.
     KEY = 1
@@ -30,14 +30,14 @@ cdef enum:
 
 cdef const char *LETTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 cdef uint8_t[256] DIGITS
-cdef uint8_t[256] ESCAPES       # the letter behind a backslash for a byte in a JSON string
+cdef uint8_t[256] ESCAPES       # for each byte, the letter of its JSON escape sequence
 
 
 cdef struct Measures:
     size_t values
     size_t depth
-    size_t converted            # escapes, and bytes beyond ASCII
-    size_t number_bytes         # of the longest number or word
+    size_t converted            # number of escapes and non-ASCII bytes
+    size_t number_bytes         # length of the longest number or literal
 
 
 cdef int prepare() except -1:
@@ -95,7 +95,7 @@ cdef void body_measure(Slice rest, Measures *found) noexcept nogil:
 
 cdef const uint8_t *string_skip(const uint8_t *at, const uint8_t *end,
                                 size_t *converted) noexcept nogil:
-    """Return the address behind a string's end."""
+    """Return the address just past the string's closing quote."""
     cdef uint8_t byte
     while at < end:
         byte = at[0]
@@ -130,7 +130,7 @@ def base64_decode(str text not None):
 
 cdef uint8_t *letters_decode(const uint8_t *data, Py_ssize_t size, uint8_t *at,
                              Py_ssize_t *fault) noexcept nogil:
-    """Decode base64. Returns the end of the result, or NULL and the letters before a fault."""
+    """Decode base64. Returns the end of the output, or NULL with the error position in *fault*."""
     cdef uint32_t bits = 0
     cdef Py_ssize_t count = 0, padding = 0, index
     cdef uint8_t digit
@@ -141,7 +141,7 @@ cdef uint8_t *letters_decode(const uint8_t *data, Py_ssize_t size, uint8_t *at,
             continue
         if digit == FOREIGN:
             if data[index] != c"=":
-                padding = size      # an invalid number
+                padding = size      # an invalid padding length, which fails below
                 break
             padding += 1
             continue
@@ -177,7 +177,7 @@ def is_text(bytes data not None):
 
 
 cdef Py_ssize_t text_size(Slice data) noexcept nogil:
-    """Return the size of *data* in a JSON string, or -1 if is_text() is False for it."""
+    """Return the size of *data* as a JSON string, or -1 if it is not text (see is_text)."""
     cdef const uint8_t *at = data.data
     cdef const uint8_t *end = at + data.size
     cdef Py_ssize_t escapes = 0
@@ -197,7 +197,7 @@ cdef Py_ssize_t text_size(Slice data) noexcept nogil:
 
 
 cdef int character_size(const uint8_t *at, const uint8_t *end) noexcept nogil:
-    """Return the size of a character beyond ASCII, or 0 if it is not UTF-8."""
+    """Return the size of a non-ASCII character, or 0 if it is not valid UTF-8."""
     cdef uint8_t first = at[0]
     cdef int size = 4 if first >= 0xF0 else 3 if first >= 0xE0 else 2
     cdef int position
@@ -206,14 +206,14 @@ cdef int character_size(const uint8_t *at, const uint8_t *end) noexcept nogil:
     for position in range(1, size):
         if at[position] & 0xC0 != 0x80:
             return 0
-    # Overlong encodings, surrogates, and numbers above U+10FFFF.
+    # Overlong encodings, surrogates, and code points above U+10FFFF.
     if ((first == 0xE0 and at[1] < 0xA0) or (first == 0xED and at[1] > 0x9F)
             or (first == 0xF0 and at[1] < 0x90) or (first == 0xF4 and at[1] > 0x8F)):
         return 0
     return size
 
 
-# -- pairs ---------------------------------------------------------------------------------------
+# -- key-value pairs -----------------------------------------------------------------------------
 
 cdef struct Pair:
     Slice key
@@ -234,11 +234,11 @@ cdef struct Change:
 
 cdef struct Output:
     uint8_t *at                 # the end of the output
-    bint of_changes             # the list is one of changes, not of pairs
-    bint counts                 # only move *at*, and write nothing
-    bint as_text                # write bytes that are text as text
+    bint of_changes             # the list holds Changes, not KeyValues
+    bint counts                 # dry run: only advance *at*
+    bint as_text                # write valid text as a string, not as base64
     bint defaults               # also write default values
-    bint any_before             # the present object has members already
+    bint any_before             # the current object already has members
 
 
 def has_field(bytes message not None, uint32_t number):
@@ -289,7 +289,7 @@ cdef bytes list_encode(bytes head, bytes message, uint32_t number, bytes tail, b
     whole.data, whole.size = <const uint8_t *>PyBytes_AS_STRING(message), PyBytes_GET_SIZE(message)
     out.as_text, out.defaults, out.of_changes = as_text, defaults, of_changes
     with nogil:
-        out.counts, out.at = True, <uint8_t *>whole.data    # any address serves for counting
+        out.counts, out.at = True, <uint8_t *>whole.data    # the dry run can start at any address
         list_write(&out, whole, number)
         size = out.at - whole.data
     found = PyBytes_FromStringAndSize(NULL, head_size + size + tail_size)
@@ -398,7 +398,7 @@ cdef void name_write(Output *out, const char *name) noexcept nogil:
 
 
 cdef void bytes_write(Output *out, const char *name, Slice data) noexcept nogil:
-    """Write a member; *name* begins with a quotation mark, and has none at its end."""
+    """Write an object member. *name* includes the opening quote, but not the closing one."""
     cdef Py_ssize_t size = text_size(data) if out.as_text else -1
     if data.size == 0 and not out.defaults:
         return

@@ -68,7 +68,7 @@ def take_records(bytes records not None, size_t start, size_t size_max, bint all
     cdef int type = COMMAND_DUMMY
     cdef int code
     if start > <size_t>len(records):
-        raise ValueError("there are no such records")
+        raise ValueError("start offset is past the end of the records")
     rest.data, rest.size = <const uint8_t *><char *>records + start, len(records) - start
     try:
         with nogil:
@@ -87,7 +87,7 @@ def take_records(bytes records not None, size_t start, size_t size_max, bint all
 
 cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
                  Buffer *fields) noexcept nogil:
-    """Remove records from *rest* that fit into one command, up to the first incomplete one.
+    """Consume as many records of *rest* as fit into one command; stop at an incomplete record.
 
     Returns HAS_DEADLINE for a key with a TTL, unless *allows_ttl*.
     """
@@ -104,7 +104,7 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
             return MALFORMED
         if not allows_ttl and deadline_of(&command.kv):
             return HAS_DEADLINE
-        if command.type == COMMAND_DUMMY and command.revision_floor:    # it is returned alone
+        if command.type == COMMAND_DUMMY and command.revision_floor:    # returned on its own
             if type[0] != COMMAND_DUMMY:
                 return 0
             rest[0] = after
@@ -112,7 +112,7 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
         wanted = _type_for(&command)
         if wanted != COMMAND_DUMMY and type[0] != COMMAND_DUMMY and type[0] != wanted:
             return 0
-        # Some backups have records twice in a row, for readers that may lose one.
+        # Some backups repeat each record, for readers that may lose one.
         if wanted != COMMAND_DUMMY and not _is_same(before, message):
             type[0], before = wanted, message
             if _add_fields(fields, wanted, &command) < 0:
@@ -124,7 +124,7 @@ cdef int _gather(Slice *rest, size_t size_max, bint allows_ttl, int *type,
 
 
 cdef int _next(Slice *rest, Slice *message) noexcept nogil:
-    """Remove the next record from *rest*. Returns 1, 0 if it is incomplete, or MALFORMED."""
+    """Consume the next record of *rest*. Returns 1, 0 if it is incomplete, or MALFORMED."""
     cdef uint64_t size
     if rest.size < HEAD_SIZE:
         return 0
@@ -140,14 +140,14 @@ cdef int _next(Slice *rest, Slice *message) noexcept nogil:
 
 cdef bint _is_good(const Command *command) noexcept nogil:
     if command.type == COMMAND_DUMMY:
-        return True             # the last record of a snapshot for followers
+        return True             # the last record of a full copy for follower clusters
     return (command.type in (COMMAND_PUT, COMMAND_DELETE, COMMAND_TOUCH, COMMAND_ADD_TTL)
             and 1 <= command.kv.key.size <= key_size_max
             and command.kv.value.size <= value_size_max and command.range_end.size <= key_size_max)
 
 
 cdef int _type_for(const Command *command) noexcept nogil:
-    """Return the type of the command for a record: one for many records, if possible."""
+    """Return the command type for a record, preferring batch types."""
     if command.type == COMMAND_PUT:
         return COMMAND_PUT_BATCH
     if command.type == COMMAND_DELETE and command.range_end.size == 0:
@@ -158,7 +158,7 @@ cdef int _type_for(const Command *command) noexcept nogil:
 
 
 cdef inline bint _is_single(int type) noexcept nogil:
-    """Return whether a command of this type takes only one record."""
+    """Return whether a command of this type holds only one record."""
     return type == COMMAND_DELETE or type == COMMAND_TOUCH or type == COMMAND_ADD_TTL
 
 

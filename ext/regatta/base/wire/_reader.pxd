@@ -1,4 +1,4 @@
-"""Reads the fields of protobuf messages without copies."""
+"""Zero-copy reader for the fields of protobuf messages."""
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 from regatta.base.wire._varint cimport varint_read
@@ -7,12 +7,12 @@ cdef enum:
     KIND_VARINT = 0
     KIND_FIXED64 = 1
     KIND_BYTES = 2
-    KIND_GROUP = 3              # of proto2; skipped with its content
+    KIND_GROUP = 3              # proto2 only; skipped with its content
     KIND_GROUP_END = 4
     KIND_FIXED32 = 5
 
 cdef enum:
-    TAG_BYTES_MAX = 5           # protobuf refuses longer ones, even with small values
+    TAG_BYTES_MAX = 5           # protobuf rejects longer tags, even with small values
     GROUP_DEPTH_MAX = 100
 
 cdef struct Slice:              # borrowed bytes
@@ -27,7 +27,7 @@ cdef struct Field:
 
 
 cdef inline int field_next(Slice *rest, Field *field) noexcept nogil:
-    """Remove the next field from *rest*. Returns 1, 0 at the end, -1 if the bytes are malformed."""
+    """Consume the next field of *rest*. Returns 1, 0 at the end, -1 if the bytes are malformed."""
     if rest.size == 0:
         return 0
     if read_field(rest, field) < 0 or field.kind == KIND_GROUP_END or field.number == 0:

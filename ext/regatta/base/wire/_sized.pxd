@@ -1,7 +1,7 @@
-"""Writes protobuf fields into memory whose size was computed before.
+"""Writes protobuf fields into a buffer whose size was computed in advance.
 
-Only for field numbers up to 15, whose tags have one byte, unless the function's name says `far`. As
-in proto3, zero and empty values are omitted. The functions return the address behind the field.
+Only for field numbers up to 15, whose tags take one byte, except for the `far_` functions. As in
+proto3, zero and empty values are omitted. The functions return the address just past the field.
 """
 from libc.stddef cimport size_t
 from libc.stdint cimport uint8_t, uint64_t

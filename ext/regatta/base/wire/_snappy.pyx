@@ -1,7 +1,7 @@
 """A decoder for Snappy's framed format, which consists of chunks with checksums.
 
-Each chunk announces its decoded size. So the total size is known before anything is decoded, and
-decompression bombs are refused.
+Each chunk declares its decoded size, so the total is known before anything is decoded, and
+decompression bombs are rejected.
 """
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
@@ -11,7 +11,7 @@ from regatta.base.wire._checksum cimport crc32c
 from regatta.base.wire._varint cimport varint_read
 
 cdef enum:
-    CHUNK_HEAD_BYTES = 4            # kind, and size of the rest, little-endian
+    CHUNK_HEAD_BYTES = 4            # chunk type, and size of the rest (little-endian)
     CHECKSUM_BYTES = 4
     BLOCK_BYTES_MAX = 65536         # decoded size of a chunk
 
@@ -21,7 +21,7 @@ cdef enum:
     KIND_IDENTIFIER = 0xFF
 
     TAG_LITERAL = 0
-    TAG_COPY_1 = 1                  # number of bytes with the distance
+    TAG_COPY_1 = 1                  # the number is the size of the distance in bytes
     TAG_COPY_2 = 2
 
     WORD_BYTES = 8
@@ -30,9 +30,9 @@ cdef const char *IDENTIFIER = "sNaPpY"
 
 cdef struct Chunk:
     uint8_t kind
-    const uint8_t *data             # behind the checksum, if it has one
+    const uint8_t *data             # starts after the checksum, if there is one
     size_t size
-    uint32_t checksum               # of the decoded data, masked
+    uint32_t checksum               # masked checksum of the decoded data
     size_t unpacked_size            # 0 for chunks without data
 
 
@@ -45,7 +45,7 @@ cdef inline uint32_t little_endian(const uint8_t *at, int size) noexcept nogil:
 
 
 cdef int chunk_next(const uint8_t **at, const uint8_t *end, Chunk *chunk) noexcept nogil:
-    """Read a chunk's head, and skip the chunk. Returns 1, 0 at the end, or -1 if it is invalid."""
+    """Read a chunk header and skip the chunk. Returns 1, 0 at the end, or -1 if it is invalid."""
     cdef const uint8_t *start = at[0]
     cdef uint64_t unpacked
     if start == end:
@@ -78,7 +78,7 @@ cdef int chunk_next(const uint8_t **at, const uint8_t *end, Chunk *chunk) noexce
 
 
 cdef int announced_size(const uint8_t *data, size_t size, size_t *total) noexcept nogil:
-    """Add up the announced sizes. Returns -1 if a chunk's head is invalid, else 0."""
+    """Sum the declared sizes. Returns -1 if a chunk header is invalid, else 0."""
     cdef const uint8_t *at = data
     cdef Chunk chunk
     cdef int code

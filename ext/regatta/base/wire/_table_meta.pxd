@@ -27,7 +27,7 @@ cdef struct TableOptions:
     uint64_t history_retention_ms
     uint64_t quota_bytes
 
-cdef struct TableMeta:          # stored as it is, little-endian; it has no padding
+cdef struct TableMeta:          # stored verbatim, little-endian; has no padding
     uint32_t role               # ROLE_*
     uint32_t unused
     Upstream upstream
@@ -35,7 +35,7 @@ cdef struct TableMeta:          # stored as it is, little-endian; it has no padd
     uint64_t revision_offset
     TableOptions options
 
-# Return whether a followed table still lacks its first copy, so that it can't be read.
+# Return whether a followed table still lacks its initial copy, and so cannot be read.
 cdef inline bint is_awaited(const TableMeta *meta) noexcept nogil:
     return meta.role == ROLE_FOLLOWED and meta.upstream.revision == 0
 

@@ -44,7 +44,7 @@ cdef int _upstream_merge(Slice message, Upstream *upstream) noexcept nogil:
 
 
 cdef int _numbers_merge(Slice message, uint64_t *numbers, uint32_t count) noexcept nogil:
-    """Merge a message of *count* integers into a struct that has them in the same order."""
+    """Merge a message of *count* integers into a struct with the same field order."""
     cdef Field field
     cdef int code = field_next(&message, &field)
     while code > 0:

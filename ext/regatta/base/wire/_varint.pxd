@@ -4,7 +4,7 @@ from libc.stdint cimport uint8_t, uint64_t
 
 cdef inline const uint8_t *varint_read(
         const uint8_t *at, const uint8_t *end, uint64_t *value) noexcept nogil:
-    """Read a varint. Returns the address behind it, or NULL if it is incomplete or too long."""
+    """Read a varint. Returns the address past it, or NULL if it is truncated or too long."""
     cdef uint64_t result = 0
     cdef int shift = 0
     cdef uint8_t byte
