@@ -1,4 +1,4 @@
-"""The settings of the ports, and the bounds on what clients may do."""
+"""Validates the settings of the API and admin ports, and the limits on clients."""
 
 import os
 from pathlib import Path
@@ -17,39 +17,39 @@ from regatta.config.settings import (
 from regatta.config.token import token_of
 from regatta.config.usage import required, usage_error
 
-socket_path_bytes_max = 107  # what the system takes
+socket_path_bytes_max = 107  # the operating system's limit
 workers_max = 256
 drain_s_max = 600.0
-pod_drain_s = 5.0  # until all of a cluster's machines know that a pod stops
+pod_drain_s = 5.0  # time for all machines of a Kubernetes cluster to learn that a pod is stopping
 
 
 def api_settings(values: Values) -> ApiSettings:
-    """Return the checked api.* flags; the certificate may only be empty where there is no TLS."""
+    """Return the validated api.* flags. The certificate is required only with TLS."""
     address: Endpoint = required(values, "api.address")
     if isinstance(address.where, Path) and len(os.fsencode(address.where)) > socket_path_bytes_max:
         place = values.place("api.address")
-        problem = f"{place}: the path of a Unix socket has at most {socket_path_bytes_max} bytes"
-        raise usage_error(problem, "Choose a shorter one, such as unix:///run/regatta.sock.")
+        problem = f"{place}: a Unix socket path must be at most {socket_path_bytes_max} bytes long"
+        raise usage_error(problem, "Use a shorter path, such as unix:///run/regatta.sock.")
     if address.encrypted:
         required(values, "api.cert-filename")
         required(values, "api.key-filename")
     check_client_certificates(values, encrypted=address.encrypted)
     if values["api.max-connection-age"] < 0:
         problem = f"{values.place('api.max-connection-age')} must not be negative"
-        raise usage_error(problem, "Write it like 30m, or 0s for no limit.")
+        raise usage_error(problem, "Use a duration such as 30m, or 0s for no limit.")
     if not 0 <= values["api.drain"] <= drain_s_max:
         problem = f"{values.place('api.drain')} must be from 0s to {drain_s_max:.0f}s"
-        raise usage_error(problem, "Load balancers learn within some seconds that a node stops.")
+        raise usage_error(problem, "Load balancers notice a stopping node within a few seconds.")
     if values["api.max-read-age"] < 0:
         problem = f"{values.place('api.max-read-age')} must not be negative"
-        raise usage_error(problem, "Write it like 10s, or 0s for any age.")
+        raise usage_error(problem, "Use a duration such as 10s, or 0s for no limit.")
     if values["api.workers"] > workers_max:
         problem = f"{values.place('api.workers')} must be at most {workers_max}"
-        raise usage_error(problem, "One for each core that is free for reads is enough.")
+        raise usage_error(problem, "Use one worker for each core that is free to serve reads.")
     if values["api.max-concurrent-streams"] > limits.streams_flag_max:
         place = values.place("api.max-concurrent-streams")
         problem = f"{place} must be at most {limits.streams_flag_max}"
-        raise usage_error(problem, "More clients can open more connections.")
+        raise usage_error(problem, "Clients that need more streams can open more connections.")
     return ApiSettings(
         address=address,
         advertise_address=values["api.advertise-address"],
@@ -71,7 +71,7 @@ def api_settings(values: Values) -> ApiSettings:
 
 
 def drain_s(values: Values) -> float:
-    """Return how long a node that stops goes on to serve, for which pods have another default."""
+    """Return how long a stopping node keeps serving. Kubernetes pods have a different default."""
     is_in_pod = "KUBERNETES_SERVICE_HOST" in os.environ
     if is_in_pod and not values.is_given("api.drain"):
         return pod_drain_s
@@ -79,38 +79,40 @@ def drain_s(values: Values) -> float:
 
 
 def check_client_certificates(values: Values, *, encrypted: bool) -> None:
-    """Raise StartError where clients would get in that the flags are to keep out."""
+    """Raise StartError if the client certificate flags conflict or cannot be enforced."""
     needy = ("api.client-cert-auth", "api.allowed-cn", "api.allowed-hostname")
     for name in needy:
         if values[name] and not values["api.ca-filename"]:
-            problem = f"{values.place(name)} needs --api.ca-filename"
-            raise usage_error(problem, "Name the CA that has signed the clients' certificates.")
+            problem = f"{values.place(name)} requires --api.ca-filename"
+            raise usage_error(problem, "Specify the CA certificate used to verify clients.")
     if values["api.allowed-cn"] and values["api.allowed-hostname"]:
-        problem = f"{values.place('api.allowed-hostname')} can't be given with api.allowed-cn"
-        raise usage_error(problem, "Leave one of the two out.")
+        problem = f"{values.place('api.allowed-hostname')} cannot be combined with api.allowed-cn"
+        raise usage_error(problem, "Remove one of them.")
     if values["api.ca-filename"] and not encrypted:
-        problem = f"{values.place('api.ca-filename')} needs TLS, which api.address leaves out"
-        raise usage_error(problem, "Write the address with https:// or unixs://.")
+        problem = f"{values.place('api.ca-filename')} requires TLS, but api.address does not use it"
+        raise usage_error(problem, "Use an https:// or unixs:// address.")
 
 
 def given_path(values: Values, name: str) -> Path | None:
-    """Return the flag's path, None if it is empty."""
+    """Return the flag's path, or None if it is empty."""
     return Path(values[name]) if values[name] else None
 
 
 def operators_settings(values: Values) -> OperatorsSettings:
-    """Return the checked rest.* flags."""
+    """Return the validated rest.* flags."""
     endpoint: Endpoint | None = values["rest.address"]
     encrypted = endpoint is not None and endpoint.encrypted
     if encrypted:
         required(values, "api.cert-filename")
         required(values, "api.key-filename")
     elif values["rest.ca-filename"]:
-        problem = f"{values.place('rest.ca-filename')} needs TLS, which rest.address leaves out"
-        raise usage_error(problem, "Write the address with https://.")
+        problem = (
+            f"{values.place('rest.ca-filename')} requires TLS, but rest.address does not use it"
+        )
+        raise usage_error(problem, "Use an https:// address.")
     if values["rest.read-timeout"] <= 0:
         place = values.place("rest.read-timeout")
-        raise usage_error(f"{place} must be longer than nothing", "Write it like 5s.")
+        raise usage_error(f"{place} must be positive", "Use a duration such as 5s.")
     return OperatorsSettings(
         address=endpoint.where if endpoint and isinstance(endpoint.where, Address) else None,
         encrypted=encrypted,
@@ -121,16 +123,17 @@ def operators_settings(values: Values) -> OperatorsSettings:
 
 
 def tables_settings(values: Values) -> TablesSettings:
-    """Return the checked tables.* flags."""
+    """Return the validated tables.* flags."""
     if values["tables.max-made-per-second"] == 0:
         place = values.place("tables.max-made-per-second")
-        raise usage_error(f"{place} must not be 0", "Give --tables.max=0 to have no new tables.")
+        raise usage_error(f"{place} must not be 0", "To prevent new tables, use --tables.max=0.")
     kept = {*values["tables.names"], *values["kafka.topics"]}
     if both := sorted(kept.intersection(values["tables.delete"])):
         problem = (
-            f"{values.place('tables.delete')}: {quoted(both[0])} is a table that is to be there"
+            f"{values.place('tables.delete')}: table {quoted(both[0])} is also listed in "
+            "tables.names or kafka.topics"
         )
-        raise usage_error(problem, "Take it out of tables.delete, or of tables.names or topics.")
+        raise usage_error(problem, "Remove it from one of the lists.")
     return TablesSettings(
         auto_create=values["tables.auto-create"],
         max=values["tables.max"],
@@ -143,22 +146,22 @@ def tables_settings(values: Values) -> TablesSettings:
 
 
 def maintenance_settings(values: Values) -> MaintenanceSettings:
-    """Return the checked maintenance.* flags."""
+    """Return the validated maintenance.* flags."""
     return MaintenanceSettings(values["maintenance.enabled"], token_of(values, "maintenance"))
 
 
 def txn_settings(values: Values) -> TxnSettings:
-    """Return the checked txn.* flags."""
+    """Return the validated txn.* flags."""
     if values["txn.max-operations"] == 0:
         place = values.place("txn.max-operations")
-        raise usage_error(f"{place} must not be 0", "Leave it out to have the default.")
+        raise usage_error(f"{place} must not be 0", "Omit it to use the default.")
     return TxnSettings(values["txn.max-operations"])
 
 
 def memory_settings(values: Values) -> MemorySettings:
-    """Return the checked memory.* flags."""
+    """Return the validated memory.* flags."""
     max_bytes = values["memory.max-bytes"]
     if max_bytes and max_bytes < limits.memory_bytes_min:
         problem = f"{values.place('memory.max-bytes')} must be at least {limits.memory_bytes_min}"
-        raise usage_error(problem, "Leave it out to have a quarter of what there is.")
+        raise usage_error(problem, "Omit it to use a quarter of the available memory.")
     return MemorySettings(max_bytes)

@@ -1,7 +1,7 @@
-"""The configuration file: where it is looked for, and the settings that it gives.
+"""Finds the configuration file and reads its settings.
 
-Keys nest at the dots of the flags' names and may be written in any case. Empty values count as not
-given. What a key of ours can't be is an error that names file and key; an unknown key is warned of.
+Keys nest at the dots in flag names and are case-insensitive. Empty values count as unset. An
+invalid value is an error that names the file and the key; an unknown key causes a warning.
 """
 
 import os
@@ -17,9 +17,9 @@ from regatta.config.flags import Flag, Flags, Given, Source, nearest, quoted
 from regatta.config.stray_characters import slip_on
 from regatta.config.usage import usage_error
 
-# In this order; HCL is only looked for to report that it is not supported.
+# In search order. HCL files are searched for only to report that they are not supported.
 extensions = ("yaml", "yml", "json", "toml", "hcl", "properties", "ini", "env")
-# Only an administrator can put a file there.
+# Only an administrator can create files in these directories.
 administrators_directories = (Path("/etc/regatta"), Path("/config"))
 readable = "yaml, yml, json, toml, properties, ini or env"
 file_bytes_max = 1 << 20
@@ -27,7 +27,7 @@ unknown_keys_shown = 10
 
 
 def searched(environment: Mapping[str, str]) -> list[Path]:
-    """Return where a configuration file is looked for; the first one that is there counts."""
+    """Return the search path for the configuration file. The first existing file is used."""
     home = environment.get("HOME")
     own_directories = [*([Path(home, ".regatta")] if home else []), Path()]
     directories = [*administrators_directories, *own_directories]
@@ -35,30 +35,30 @@ def searched(environment: Mapping[str, str]) -> list[Path]:
 
 
 def find_files(environment: Mapping[str, str]) -> list[Path]:
-    """Return the files that are there, in this order.
+    """Return the existing configuration files, in search order.
 
-    A directory that this user may not look into counts as empty.
+    A directory that the current user cannot access counts as empty.
     """
     return [path for path in searched(environment) if os.path.isfile(path)]
 
 
 def read_file(flags: Flags, path: Path, *, is_named: bool = True) -> tuple[Source, list[str]]:
-    """Return what the file at *path* gives, and a warning for each unknown key.
+    """Return the settings in the file at *path*, and a warning for each unknown key.
 
-    Raises StartError, marked as wrong usage, when it can't be read, a value has the wrong shape, or
-    nobody has named the file and others may have written it.
+    Raises StartError (a usage error) if the file cannot be read, if a value has the wrong type, or
+    if the file was found by searching and other users can write to it.
     """
-    # Imported here: a node without a file need not wait for YAML.
+    # Imported here so that a node without a configuration file does not load YAML.
     from regatta.config import file_formats
 
     form = path.suffix.removeprefix(".").lower()
     if form not in file_formats.PARSERS:
-        raise usage_error(f"{path}: this form of file is not read", f"Write it as {readable}.")
+        raise usage_error(f"{path}: unsupported file format", f"Use {readable}.")
     try:
         tree = file_formats.parse(form, read_text(path, is_named=is_named))
     except file_formats.FormatError as error:
-        what_to_do = f"Mend it, or name another file with --config ({readable})."
-        raise usage_error(f"{path} is not {form}: {error}", what_to_do) from None
+        what_to_do = f"Fix the file, or specify another one with --config ({readable})."
+        raise usage_error(f"{path} is not valid {form}: {error}", what_to_do) from None
     if form == "env":
         return settings_of_variables(flags, tree, path)
     return settings_of_tree(flags, tree, path)
@@ -72,31 +72,31 @@ def read_text(path: Path, *, is_named: bool) -> str:
                 check_writers(path, os.fstat(file.fileno()))
             data = file.read(file_bytes_max + 1)
         if len(data) > file_bytes_max:
-            raise usage_error(f"{path} is larger than 1 MiB", "Name a configuration file.")
+            raise usage_error(f"{path} is larger than 1 MiB", "Specify a configuration file.")
         return decode(data)
     except OSError as error:
         hint = hint_on_missing(path)
-        problem = f"can't read the configuration file {path}: {error.strerror}{hint}"
-        remedy = "Name one that can be read with --config."
+        problem = f"cannot read the configuration file {path}: {error.strerror}{hint}"
+        remedy = "Specify a readable file with --config."
         raise usage_error(problem, remedy) from None
     except NotText as error:
-        raise usage_error(f"{path} can't be read: {error}", "Or name another file.") from None
+        raise usage_error(f"cannot read {path}: {error}", "Or specify another file.") from None
 
 
 def check_writers(path: Path, found: os.stat_result) -> None:
-    """Refuse a file that was found where others may have put it: settings can name code to load."""
+    """Reject a discovered file that other users may have written: settings can load code."""
     if path.parent in administrators_directories:
         return
     if is_foreign(found) or is_open_to_others(found):
-        problem = f"{path.absolute()} was found, and another user can write to it"
-        remedy = f"Start in another directory, or, if it is meant, name it: --config={path}"
+        problem = f"the configuration file {path.absolute()} is writable by another user"
+        remedy = f"Start in another directory or, if you trust the file, pass --config={path}"
         raise usage_error(problem, remedy)
 
 
 def settings_of_variables(
     flags: Flags, variables: Mapping[str, str], path: Path
 ) -> tuple[Source, list[str]]:
-    """Return the settings of a file of environment variables, whose names have any case."""
+    """Return the settings in an env file. Variable names are case-insensitive."""
     capitals = {name.upper(): text for name, text in variables.items()}
     known = [name for flag in known_flags(flags).values() for name in names_of(flag)]
     unknown = [name for name in capitals if name not in known]
@@ -113,7 +113,7 @@ def settings_of_tree(flags: Flags, tree: Mapping[str, Any], path: Path) -> tuple
     seen: set[str] = set()
     for key, value in leaves(tree):
         if key in seen:
-            raise usage_error(f"{quoted(key)} is there twice in {path}", "Keep one of the two.")
+            raise usage_error(f"duplicate key {quoted(key)} in {path}", "Remove one of them.")
         seen.add(key)
         flag = owner(known, key)
         if flag is None and any(name.startswith(f"{key}.") for name in known):
@@ -130,20 +130,20 @@ def settings_of_tree(flags: Flags, tree: Mapping[str, Any], path: Path) -> tuple
 
 
 def shape_of(value: Any) -> str:
-    """Return what stands where the settings of a group should be, and why."""
+    """Describe a value that appears in place of a group of settings, with the likely cause."""
     if isinstance(value, list):
-        return "a list where its settings should be: leave out the hyphens"
+        return "a list instead of nested settings: remove the hyphens"
     reason = slip_on(text_of(value))
-    return "a text where its settings should be" + (f": {reason}" if reason else "")
+    return "a string instead of nested settings" + (f": {reason}" if reason else "")
 
 
 def known_flags(flags: Flags) -> dict[str, Flag]:
-    """Return the flags that a file may set: all but the one that names the file."""
+    """Return the flags that a file may set: all except --config."""
     return {name: flag for name, flag in flags.by_name.items() if name != "config"}
 
 
 def leaves(tree: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield what has a value: the key, with those above it and dots between, and the value."""
+    """Yield the full dotted key and the value of each non-null leaf."""
     for key, value in tree.items():
         name = f"{above}{key}".lower()
         if isinstance(value, Mapping):
@@ -153,14 +153,14 @@ def leaves(tree: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]
 
 
 def owner(known: Mapping[str, Flag], key: str) -> Flag | None:
-    """Return the flag that *key* sets, or sets an entry of; None if there is none."""
+    """Return the flag that *key* sets, in whole or as a map entry; None if there is none."""
     if key in known:
         return known[key]
     return next((flag for name, flag in known.items() if key.startswith(f"{name}.")), None)
 
 
 def texts_of(flag: Flag, entry: str, value: Any, path: Path) -> list[str]:
-    """Return the texts that a value comes to; *entry* is its key where it is one of a map."""
+    """Convert a value to flag strings. *entry* is its key if the value is part of a map."""
     kind = flag.kind
     if entry and not kind.is_map:
         raise wrong_shape(flag, "a map", path)
@@ -177,20 +177,20 @@ def texts_of(flag: Flag, entry: str, value: Any, path: Path) -> list[str]:
 
 
 def text_of(value: Any) -> str:
-    """Return a single value as one would type it."""
+    """Return a scalar as it would be typed on the command line."""
     if isinstance(value, bool):
         return "true" if value else "false"
     return "" if value is None else str(value)
 
 
 def wrong_shape(flag: Flag, shape: str, path: Path) -> StartError:
-    """Return the error of a value that has the wrong shape for *flag*."""
-    problem = f"{flag.name} in {path}: {shape} is not {flag.kind.noun}"
-    return usage_error(problem, f"Write it like {flag.kind.example}.")
+    """Return the error for a value of the wrong type for *flag*."""
+    problem = f"{flag.name} in {path}: expected {flag.kind.noun}, found {shape}"
+    return usage_error(problem, f"Use a value such as {flag.kind.example}.")
 
 
 def unknown_warnings(unknown: list[str], known: Iterable[str], path: Path) -> list[str]:
-    """Return a warning for each unknown key, and one for all that are more than a few."""
+    """Return a warning for each of the first unknown keys, and one that counts the rest."""
     warnings = []
     for key in unknown[:unknown_keys_shown]:
         near = nearest(key, known)

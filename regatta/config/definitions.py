@@ -33,7 +33,7 @@ default_cert_filename = "hack/server.crt"
 default_key_filename = "hack/server.key"
 single_node_address = Address("127.0.0.1", 5012)
 
-# What people write, and the level that it is here.
+# Accepted spellings, and the level that each selects.
 log_levels = {
     "DEBUG": "DEBUG",
     "INFO": "INFO",
@@ -48,14 +48,14 @@ log_levels = {
 
 
 def parse_log_level(text: str) -> str:
-    """Return the level in capitals; ValueError if there is none of that name."""
+    """Return the level in upper case. Raises ValueError for an unknown level."""
     if text.upper() not in log_levels:
         raise ValueError(text)
     return log_levels[text.upper()]
 
 
 def parse_name(text: str) -> str:
-    """Return what a node or a cluster may be called; ValueError for what is no name."""
+    """Return a valid node or cluster name. Raises ValueError."""
     if len(text) > limits.member_name_max or not text.isprintable():
         raise ValueError(text)
     return text
@@ -66,30 +66,28 @@ LOG_LEVEL = Kind("level", "a log level", parse_log_level, "DEBUG, INFO, WARN or 
 
 FLAGS = Flags(
     [
-        Flag("config", PATH, "", "configuration file; without it the node searches for one"),
-        Flag("dev-mode", BOOL, "false", "for development: readable logs, a certificate is made"),
+        Flag("config", PATH, "", "configuration file; if unset, the node searches for one"),
+        Flag("dev-mode", BOOL, "false", "for development: readable logs, a generated certificate"),
         Flag(
             "core-dumps",
             BOOL,
             "false",
-            "leave a core dump after a crash; it holds the private key and stored data",
+            "allow a core dump after a crash; it contains the private key and stored data",
         ),
-        Flag(
-            "log-level", LOG_LEVEL, "DEBUG", "lowest level that is logged: DEBUG, INFO, WARN, ERROR"
-        ),
+        Flag("log-level", LOG_LEVEL, "DEBUG", "minimum log level: DEBUG, INFO, WARN or ERROR"),
         Flag(
             "api.address",
             ENDPOINT,
             "localhost:8443",
-            "where gRPC and REST listen: host:port or https://host:port with TLS, http://host:port "
-            "without, unix:///path, or unixs:///path with TLS; an empty host is all interfaces",
+            "listen address for gRPC and REST: host:port, https://host:port or unixs:///path with "
+            "TLS, http://host:port or unix:///path without; an empty host means all interfaces",
         ),
         Flag(
             "api.advertise-address",
             ENDPOINT,
             "",
-            "address that clients are told for this node; if empty, api.address, or for all "
-            "interfaces the host of raft.address",
+            "address of this node advertised to clients; defaults to api.address, with the host of "
+            "raft.address if it listens on all interfaces",
         ),
         Flag(
             "api.cert-filename",
@@ -97,341 +95,359 @@ FLAGS = Flags(
             default_cert_filename,
             "server certificate (PEM); only needed for TLS",
         ),
-        Flag("api.key-filename", PATH, default_key_filename, "its private key (PEM)"),
+        Flag("api.key-filename", PATH, default_key_filename, "server private key (PEM)"),
         Flag(
             "api.ca-filename",
             PATH,
             "",
-            "CA of the clients' certificates (PEM); with it, clients that show none are refused",
+            "CA certificate used to verify clients (PEM); if set, client certificates are required",
         ),
         Flag(
             "api.client-cert-auth",
             BOOL,
             "false",
-            "refuse clients without a certificate, as api.ca-filename does, which this needs",
+            "require client certificates; needs api.ca-filename, which has the same effect",
         ),
-        Flag(
-            "api.allowed-cn", STRING, "", "common name that the certificates of clients must have"
-        ),
+        Flag("api.allowed-cn", STRING, "", "common name required in client certificates"),
         Flag(
             "api.allowed-hostname",
             STRING,
             "",
-            "host name or address that they must have; only one of the two",
+            "host name or IP address required in client certificates; conflicts with "
+            "api.allowed-cn",
         ),
         Flag(
             "api.max-connection-age",
             DURATION,
             "0s",
-            "close connections after this time, varied by up to 10 %, once their calls have "
-            "finished; 0s is never",
+            "close connections after this time (with up to 10% jitter), once their requests have "
+            "finished; 0s means never",
         ),
         Flag(
             "api.drain",
             DURATION,
             "0s",
-            "serve clients for this time after SIGTERM, while /readyz says that the node stops, so "
-            "that load balancers send no new ones; in a pod of Kubernetes 5s",
+            "keep serving for this long after SIGTERM while /readyz fails, so that load balancers "
+            "stop sending new clients; defaults to 5s in a Kubernetes pod",
         ),
         Flag(
             "api.max-concurrent-connections",
             UINT,
             "0",
-            "connections at once; at the limit the address with most of them loses one, idle ones "
-            "first; 0 is what an eighth of the memory allows, 10,000 at most",
+            "maximum number of connections; at the limit, the address with the most connections "
+            "loses one, idle ones first; 0 means as many as fit in 1/8 of memory, up to 10,000",
         ),
         Flag(
             "api.max-concurrent-streams",
             UINT,
             "0",
-            f"calls that one HTTP/2 connection may have open at once; 0 is {limits.streams_max:,}",
+            f"maximum concurrent requests per HTTP/2 connection; 0 means {limits.streams_max:,}",
         ),
         Flag(
             "api.allowed-hosts",
             STRINGS,
             "",
-            "extra host names accepted on loopback, beside localhost, addresses and the names in "
-            "the certificate",
+            "host names accepted on loopback in addition to localhost, IP addresses and the names "
+            "in the certificate",
         ),
         Flag(
             "api.access-filename",
             PATH,
             "",
-            "file of rights (YAML), read again when it changes; without it everybody who reaches "
-            "the port may do everything",
+            "ACL file (YAML), reloaded when it changes; without it, every client that can connect "
+            "has full access",
         ),
         Flag(
             "api.max-read-age",
             DURATION,
             "0s",
-            "how old the data may be that a read gets from this node's own copy; if it may be "
-            "older, the node asks the leader first; 0s is any age",
+            "maximum staleness of reads from the local replica; if the data may be older, the node "
+            "contacts the leader first; 0s means no limit",
         ),
         Flag(
             "api.workers",
             UINT,
             "0",
-            "reader processes beside the node, each serving reads on a core of its own",
+            "number of additional reader processes, each serving reads on its own core",
         ),
         Flag(
             "api.reflection-api",
             BOOL,
             "false",
-            "serve gRPC reflection: tools such as grpcurl can then list services and types",
+            "enable gRPC reflection, so that tools such as grpcurl can list services and types",
         ),
         Flag(
             "rest.address",
             HTTP_URL,
             "http://127.0.0.1:8079",
-            "where metrics and health are served; with https://, the certificate is that of the "
-            "API; empty switches them off",
+            "listen address of the admin port (metrics and health); https:// uses the API "
+            "certificate; empty disables the port",
         ),
         Flag(
             "rest.ca-filename",
             PATH,
             "",
-            "CA of the certificates (PEM) that callers must show there; needs https://",
+            "CA certificate used to verify clients of the admin port (PEM); requires https://",
         ),
-        Flag("rest.read-timeout", DURATION, "5s", "time limit for reading a request there"),
-        Flag("console.write", BOOL, "false", "allow changes of data in the console"),
+        Flag(
+            "rest.read-timeout", DURATION, "5s", "timeout for reading a request on the admin port"
+        ),
+        Flag("console.write", BOOL, "false", "allow the console to modify data"),
         Flag(
             "tables.auto-create",
             BOOL,
             "true",
-            "a put to a new table makes it; else only regatta.v1.Tables/Create and topics do",
+            "create a missing table on the first put; if false, only regatta.v1.Tables/Create and "
+            "Kafka topics create tables",
         ),
         Flag(
             "tables.max",
             UINT,
             str(limits.tables_max),
-            "number of tables at which a write to a new one is refused; topics still make theirs",
+            "number of tables at which writes to new tables are rejected; Kafka topics are exempt",
         ),
         Flag(
             "tables.max-made-per-second",
             UINT,
             str(limits.tables_made_per_second_max),
-            "new tables that clients may make in a second; ten times as many in a burst",
+            "maximum tables that clients may create per second; bursts may be ten times as large",
         ),
-        Flag("tables.enabled", BOOL, "true", "serve regatta.v1.Tables"),
-        Flag("tables.names", NAMES, "", "tables that are made at the start if they are missing"),
-        Flag("tables.delete", NAMES, "", "tables that are deleted at each start"),
+        Flag("tables.enabled", BOOL, "true", "enable the regatta.v1.Tables service"),
+        Flag("tables.names", NAMES, "", "tables to create at startup if they do not exist"),
+        Flag("tables.delete", NAMES, "", "tables to delete at every startup"),
         Flag(
             "tables.token",
             SECRET,
             "",
-            "token that calls of regatta.v1.Tables must have; empty for none",
+            "token required for regatta.v1.Tables requests; empty means no token",
         ),
         Flag(
             "tables.token-filename",
             PATH,
             "",
-            "file with that token, so that no list of processes shows it",
+            "file containing tables.token, which keeps the token out of the process list",
         ),
-        Flag("maintenance.enabled", BOOL, "true", "serve regatta.v1.Maintenance"),
+        Flag("maintenance.enabled", BOOL, "true", "enable the regatta.v1.Maintenance service"),
         Flag(
             "maintenance.token",
             SECRET,
             "",
-            "token that calls of Maintenance and regatta.v1.Members must have; empty for none",
+            "token required for Maintenance and regatta.v1.Members requests; empty means no token",
         ),
-        Flag("maintenance.token-filename", PATH, "", "file with that token"),
+        Flag("maintenance.token-filename", PATH, "", "file containing maintenance.token"),
         Flag(
             "txn.max-operations",
             UINT,
             str(limits.txn_operations_max),
-            "comparisons and operations of a transaction; many of them block other calls",
+            "maximum comparisons and operations per transaction; large transactions block other "
+            "requests",
         ),
         Flag(
             "memory.max-bytes",
             SIZE,
             "0",
-            "memory for the requests and answers of all connections; at the limit those that hold "
-            "most and progress least are closed; 0 is a quarter of the memory available",
+            "memory limit for the requests and responses of all connections; at the limit, the "
+            "connections that hold the most memory and make the least progress are closed; 0 means "
+            "a quarter of the available memory",
         ),
         Flag(
             "scrub.max-bytes-per-second",
             SIZE,
             str(limits.scrub_bytes_per_second),
-            "bytes of its data that a running node verifies each second; 0 disables that",
+            "rate at which a running node verifies its stored data; 0 disables scrubbing",
         ),
-        Flag("kafka.brokers", STRINGS, "localhost:9092", "addresses of the brokers"),
-        Flag("kafka.timeout", DURATION, "10s", "time limit for connecting to a broker"),
+        Flag("kafka.brokers", STRINGS, "localhost:9092", "broker addresses"),
+        Flag("kafka.timeout", DURATION, "10s", "timeout for connecting to a broker"),
         Flag("kafka.group-id", STRING, "regatta-local", "consumer group"),
-        Flag("kafka.topics", STRINGS, "", "topics to consume, each into the table of its name"),
+        Flag("kafka.topics", STRINGS, "", "topics to consume, each into a table of the same name"),
         Flag(
             "kafka.check-topics",
             BOOL,
             "false",
-            "wait at the start, before serving, until every topic has a partition",
+            "at startup, wait until every topic has a partition before serving",
         ),
-        Flag("kafka.ttl", TTLS, "", "times to live of records, from their timestamps on"),
-        Flag("kafka.tls", BOOL, "false", "talk TLS to the brokers"),
-        Flag("kafka.server-cert-filename", PATH, "", "CA that signed the brokers' certificates"),
-        Flag("kafka.client-cert-filename", PATH, "", "own certificate for the brokers"),
-        Flag("kafka.client-key-filename", PATH, "", "its private key"),
+        Flag("kafka.ttl", TTLS, "", "TTL per topic, counted from each record's timestamp"),
+        Flag("kafka.tls", BOOL, "false", "connect to the brokers with TLS"),
+        Flag("kafka.server-cert-filename", PATH, "", "CA certificate used to verify the brokers"),
+        Flag("kafka.client-cert-filename", PATH, "", "client certificate presented to the brokers"),
+        Flag("kafka.client-key-filename", PATH, "", "private key of the client certificate"),
         Flag(
             "kafka.property",
             PROPERTIES,
             "",
-            "property of librdkafka, the Kafka client; repeat the flag for more",
+            "property for librdkafka, the Kafka client library; may be repeated",
         ),
         Flag(
             "raft.address",
             ADDRESS,
             "",
-            "address of this node for others, which also identifies it; a single node without it "
-            f"takes {single_node_address}",
+            "address at which other nodes reach and identify this node; a single node defaults to "
+            f"{single_node_address}",
         ),
         Flag(
             "raft.listen-address",
             ADDRESS,
             "",
-            "where Raft listens, if not on raft.address; the host 0.0.0.0 is all interfaces",
+            "Raft listen address, if different from raft.address; 0.0.0.0 means all interfaces",
         ),
         Flag(
             "raft.initial-members",
             MEMBERS,
             "",
-            "first members of the cluster; a node that is not among them joins it, and without the "
-            "flag it is alone",
+            "initial members of the cluster; a node that is not listed joins the cluster; if "
+            "unset, the node runs alone",
         ),
         Flag(
             "memberlist.cluster-name",
             NAME,
             "default",
-            "name of the cluster in Cluster/MemberList; the same on all nodes",
+            "cluster name reported by Cluster/MemberList; must be the same on all nodes",
         ),
         Flag(
             "memberlist.node-name",
             NAME,
             "",
-            "name of this node there; node- and its id if empty",
+            "node name reported by Cluster/MemberList; defaults to node- followed by the node id",
         ),
         Flag("raft.cluster-id", UINT, "1", "id of the cluster"),
-        Flag("raft.node-id", UINT, "1", "id of this node, from 1"),
-        Flag("raft.rtt", DURATION, "50ms", "a tick of the Raft clock"),
+        Flag("raft.node-id", UINT, "1", "id of this node, 1 or greater"),
+        Flag("raft.rtt", DURATION, "50ms", "length of a Raft tick"),
         Flag("raft.heartbeat-rtt", UINT, "1", "ticks between a leader's heartbeats"),
         Flag(
             "raft.election-rtt",
             UINT,
             "20",
-            "ticks without a leader until an election; up to twice as many, at random",
+            "election timeout in ticks; randomized to up to twice this value",
         ),
         Flag(
             "raft.compare-interval",
             DURATION,
             "1h",
-            "time between two comparisons of a table's copies on all nodes; 0s is none",
+            "interval between comparisons of a table's replicas; 0s disables them",
         ),
-        Flag("raft.tls.cert-filename", PATH, "", "own certificate for other nodes (PEM)"),
-        Flag("raft.tls.key-filename", PATH, "", "its private key (PEM)"),
+        Flag("raft.tls.cert-filename", PATH, "", "certificate presented to other nodes (PEM)"),
+        Flag("raft.tls.key-filename", PATH, "", "private key of the node certificate (PEM)"),
         Flag(
             "raft.tls.ca-filename",
             PATH,
             "",
-            "CA of all nodes' certificates; any certificate that it signed is accepted",
+            "CA certificate used to verify other nodes; any certificate it signed is accepted",
         ),
         Flag(
             "raft.max-send-queue-size",
             SIZE,
             "0",
-            f"bytes that may wait for each other node; 0 is {limits.peer_queue_bytes_max:,}",
+            f"maximum bytes queued for each other node; 0 means {limits.peer_queue_bytes_max:,}",
         ),
-        Flag("raft.max-recv-queue-size", SIZE, "0", f"{no_effect}: what comes in never waits"),
+        Flag(
+            "raft.max-recv-queue-size", SIZE, "0", f"{no_effect}: incoming messages are not queued"
+        ),
         Flag(
             "raft.max-in-mem-log-size",
             SIZE,
             "6291456",
-            f"{no_effect}: writes that wait have a bound for the whole node",
+            f"{no_effect}: pending writes have a node-wide limit",
         ),
-        Flag("raft.logdb", STRING, "tan", f"{no_effect}: there is one kind of log"),
+        Flag("raft.logdb", STRING, "tan", f"{no_effect}: there is only one log implementation"),
         Flag(
             "raft.snapshot-recovery-type",
             STRING,
             "",
-            f"{no_effect}: there is one way to bring a table up to date",
+            f"{no_effect}: there is only one snapshot format",
         ),
         Flag("raft.node-host-dir", PATH, "/tmp/regatta/raft", "directory of the Raft log"),
         Flag(
             "raft.wal-dir",
             PATH,
             "",
-            "another place for the Raft log, such as a fast disk that survives a power cut",
+            "alternative directory for the Raft log, such as on a fast, power-safe disk",
         ),
         Flag(
             "raft.state-machine-dir",
             PATH,
             "/tmp/regatta/state-machine",
-            "the data; the directory made is <path>-<cluster id>-<node id>",
+            "prefix of the data directory, which is named <path>-<cluster id>-<node id>",
         ),
         Flag(
             "raft.state-machine-wal-dir",
             PATH,
             "",
-            f"{no_effect}: the Raft log is the data's log, and raft.wal-dir places it",
+            f"{no_effect}: the Raft log is the only write-ahead log; see raft.wal-dir",
         ),
         Flag(
             "raft.log-kept-bytes",
             SIZE,
             str(limits.log_kept_bytes),
-            "bytes of the log, of all tables together, that are kept for nodes that are behind; at "
-            "most 1/16 of the disk",
+            "bytes of log retained for lagging nodes, across all tables; at most 1/16 of the disk",
         ),
         Flag(
             "raft.snapshot-entries",
             UINT,
             str(limits.log_entries_min),
-            "entries that a table has in the log before its oldest are removed; 0 for as many as "
-            "there is room for",
+            "number of log entries per table before the oldest are removed; 0 keeps as many as "
+            "space allows",
         ),
         Flag(
             "raft.compaction-overhead",
             UINT,
             str(limits.log_entries_kept),
-            "entries of a table that are kept when older ones are removed",
+            "number of log entries per table that are retained after compaction",
         ),
         Flag(
             "raft.log-max-bytes",
             SIZE,
             str(limits.log_bytes_max),
-            "size of the log from which on fewer entries are kept; at most 1/4 of the disk",
+            "log size above which fewer entries are retained; at most 1/4 of the disk",
         ),
         Flag(
             "replication.leader-address",
             STRINGS,
             "",
-            "follow another cluster: the clients' ports of its nodes, or of its followers",
+            "API addresses of the leader cluster to follow, or of its follower clusters",
         ),
         Flag(
             "replication.ca-filename",
             PATH,
             "",
-            "who has signed their certificates; without it, those that the system trusts",
+            "CA certificate used to verify the leader cluster; defaults to the system's CAs",
         ),
-        Flag("replication.cert-filename", PATH, "", "certificate that is shown to them"),
-        Flag("replication.key-filename", PATH, "", "its private key"),
-        Flag("replication.token", SECRET, "", "token that is sent to them"),
-        Flag("replication.token-filename", PATH, "", "file with that token"),
+        Flag("replication.cert-filename", PATH, "", "client certificate for the leader cluster"),
+        Flag("replication.key-filename", PATH, "", "private key of the client certificate"),
+        Flag("replication.token", SECRET, "", "token sent to the leader cluster"),
+        Flag("replication.token-filename", PATH, "", "file containing replication.token"),
         Flag(
             "replication.server-name",
             STRING,
             "",
-            "name that their certificates have, if it is not that in the address",
+            "name expected in the leader cluster's certificates; defaults to the address's host",
         ),
-        Flag("replication.insecure-skip-verify", BOOL, "false", "accept any certificate of theirs"),
-        Flag("replication.local-tables", NAMES, "", "tables that only this cluster has and writes"),
-        Flag("replication.max-recovery-in-flight", UINT, "2", "tables that a node copies at once"),
+        Flag(
+            "replication.insecure-skip-verify",
+            BOOL,
+            "false",
+            "do not verify the leader cluster's certificates",
+        ),
+        Flag(
+            "replication.local-tables", NAMES, "", "writable tables that exist only in this cluster"
+        ),
+        Flag(
+            "replication.max-recovery-in-flight",
+            UINT,
+            "2",
+            "maximum concurrent full table copies per node",
+        ),
         Flag(
             "replication.max-snapshot-recv-bytes-per-second",
             SIZE,
             "0",
-            "of those copies together; 0 for no limit",
+            "combined receive rate limit for full table copies; 0 means no limit",
         ),
         Flag(
             "replication.max-send-bytes-per-second",
             SIZE,
             "0",
-            "to all followers of this node, changes before copies; 0 for no limit",
+            "combined send rate limit from this node to all follower clusters; changes have "
+            "priority over full copies; 0 means no limit",
         ),
         *ACCEPTED,
     ],
@@ -444,11 +460,11 @@ FLAGS = Flags(
         "maintenance": "Maintenance",
         "txn": "Transactions",
         "memory": "Memory",
-        "scrub": "Damage",
+        "scrub": "Scrubbing",
         "kafka": "Kafka",
-        "memberlist": "Names of cluster and node",
+        "memberlist": "Cluster and node names",
         "raft": "Raft and storage",
-        "raft.tls": "Certificates between nodes",
+        "raft.tls": "TLS between nodes",
         "storage": "Caches",
         "replication": "Following another cluster",
     },
@@ -469,7 +485,7 @@ FLAGS = Flags(
     },
 )
 
-# Where `regatta leader` differs from `regatta`: the source of its settings that comes last.
+# Defaults in which `regatta leader` differs from `regatta`; the source with the lowest precedence.
 LEADER_DEFAULTS: Source = {
     name: Given([text], f"--{name}")
     for name, text in {

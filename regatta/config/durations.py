@@ -1,4 +1,4 @@
-"""Durations as Go writes them: 300ms, 1m30s, 1.5h."""
+"""Parses Go-style durations: 300ms, 1m30s, 1.5h."""
 
 import re
 from fractions import Fraction
@@ -14,14 +14,14 @@ SECONDS = {
     "h": Fraction(3600),
 }
 NUMBER_AND_UNIT = re.compile(rf"([0-9]+\.?[0-9]*|\.[0-9]+)({'|'.join(SECONDS)})")
-seconds_max = Fraction(2**63 - 1, 10**9)  # what Go's int64 of nanoseconds holds
-text_length_max = 100  # far above any honest duration; keeps the arithmetic small
+seconds_max = Fraction(2**63 - 1, 10**9)  # the range of Go's int64 nanoseconds
+text_length_max = 100  # far above any realistic duration; keeps the arithmetic small
 
 
 def parse_duration(text: str) -> float:
     """Return *text* in seconds; it may have a sign, and "0" needs no unit.
 
-    Raises ValueError for anything that Go would not read.
+    Raises ValueError for anything that Go would reject.
     """
     sign, digits = (-1, text[1:]) if text.startswith("-") else (1, text.removeprefix("+"))
     if digits == "0":

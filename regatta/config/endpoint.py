@@ -1,4 +1,4 @@
-"""Where a port is: host and port or the path of a Unix socket, and whether TLS is spoken there."""
+"""Network endpoints: a host and port or a Unix socket path, with or without TLS."""
 
 import re
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ URL = re.compile(r"(?P<scheme>https?|unixs?):(?P<rest>[/~$].*)", re.IGNORECASE |
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A place to listen on or to connect to; str() is its URL."""
+    """An address to listen on or connect to; str() returns its URL."""
 
     where: Address | Path
     encrypted: bool
@@ -28,9 +28,9 @@ class Endpoint:
 
 
 def parse_endpoint(text: str) -> Endpoint:
-    """Return the endpoint that a URL names, or that host:port does, which stands for https.
+    """Parse a URL, or host:port, which implies https.
 
-    Raises ValueError for other schemes, without a port, and for a path where there can be none.
+    Raises ValueError for an unknown scheme, a missing port, or a path in an http(s) URL.
     """
     url = URL.fullmatch(text)
     if url is None:
@@ -44,9 +44,9 @@ def parse_endpoint(text: str) -> Endpoint:
 
 
 def parse_http_url(text: str) -> Endpoint:
-    """Return the endpoint of an http:// or https:// URL, or of host:port, which stands for http.
+    """Parse an http:// or https:// URL, or host:port, which implies http.
 
-    Raises ValueError for all else.
+    Raises ValueError for anything else.
     """
     if "/" not in text:
         return Endpoint(parse_address(text), encrypted=False)
@@ -60,7 +60,7 @@ def parse_socket_path(text: str) -> Path:
     if text.startswith("//"):
         text = text[2:]
     path = Path(parse_path(text))
-    # A host, as in unix://run/regatta.sock, is most likely a slash too few.
+    # A host, as in unix://run/regatta.sock, most likely means that a slash is missing.
     if not path.is_absolute() or not path.name or text.endswith("/"):
         raise ValueError(text)
     return path

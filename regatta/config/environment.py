@@ -1,7 +1,7 @@
 """Settings from environment variables: REGATTA_RAFT_ADDRESS, RAFT_ADDRESS or RAFT.ADDRESS.
 
-Empty variables count as not set. Lists are separated by commas or white space; key=value pairs
-stand one a line, or are separated by white space where there is no line break.
+Empty variables count as unset. Lists are separated by commas or whitespace. key=value pairs are
+written one per line, or separated by whitespace if the value has no line break.
 """
 
 from collections.abc import Iterator, Mapping
@@ -9,25 +9,25 @@ from collections.abc import Iterator, Mapping
 from regatta.config.flags import Flag, Flags, Given, Source, nearest
 
 prefix = "REGATTA_"
-clients_prefix = "REGATTA_CLIENT_"  # of variables for commands that ask a node
-# Other programs read a variable of this name too, so that only the long form is ours.
+clients_prefix = "REGATTA_CLIENT_"  # prefix of the variables for client commands
+# Other programs use these names too, so only the prefixed form is read.
 common_names = ("CONFIG",)
-# They read these as well, so that what is wrong there may not be meant for us.
+# These are read, but an invalid value may be intended for another program.
 shared_names = ("LOG_LEVEL", "DEV_MODE", "CORE_DUMPS")
-# How near a variable with our prefix must come to be taken for a typo. Container
-# platforms set others with that prefix, such as REGATTA_SERVICE_HOST for a service named so.
+# Minimum similarity for an unknown REGATTA_ variable to count as a typo. Container platforms also
+# set variables with this prefix, such as REGATTA_SERVICE_HOST for a service named regatta.
 typo_cutoff = 0.85
 
 
 def read_environment(flags: Flags, environment: Mapping[str, str]) -> tuple[Source, list[str]]:
-    """Return what *environment* gives, and a warning for each name that looks misspelt."""
+    """Return the settings in *environment*, and a warning for each name that looks misspelt."""
     source = source_of(flags, environment, "the environment")
     names = {name for flag in flags.by_name.values() for name in names_of(flag)}
     warnings = [*doubles(flags, environment, "the environment")]
     for name in sorted(environment):
         if name.startswith("\ufeff") and name[1:] in names:
-            warnings.append(f"{name[1:]} in the environment does not count: a byte-order mark is "
-                            "before it, from the file that it was read from")  # fmt: skip
+            warnings.append(f"{name[1:]} in the environment is ignored: its name starts with a "
+                            "byte-order mark from the file it was loaded from")  # fmt: skip
         if name.startswith(prefix) and name not in names and not name.startswith(clients_prefix):
             near = nearest(name, names, cutoff=typo_cutoff)
             if near:
@@ -36,7 +36,7 @@ def read_environment(flags: Flags, environment: Mapping[str, str]) -> tuple[Sour
 
 
 def source_of(flags: Flags, variables: Mapping[str, str], place: str) -> Source:
-    """Return what *variables* give; *place* names them in errors."""
+    """Return the settings in *variables*. *place* names their source in errors."""
     source: dict[str, Given] = {}
     for flag in flags.by_name.values():
         for name in names_of(flag):
@@ -49,25 +49,25 @@ def source_of(flags: Flags, variables: Mapping[str, str], place: str) -> Source:
 
 
 def doubles(flags: Flags, variables: Mapping[str, str], place: str) -> Iterator[str]:
-    """Yield a warning for each variable that another one of the same setting overrules."""
+    """Yield a warning for each variable that another variable for the same setting overrides."""
     for flag in flags.by_name.values():
         first, *others = [name for name in names_of(flag) if variables.get(name, "").strip()] or [
             ""
         ]
         for name in others:
             if variables[name].strip() != variables[first].strip() and name not in shared_names:
-                yield f"{name} in {place} does not count: {first} says otherwise"
+                yield f"{name} in {place} is ignored: {first} overrides it"
 
 
 def advice_on(name: str) -> str:
-    """Return how to be free of a variable that is meant for another program."""
+    """Return advice on overriding a variable that may be intended for another program."""
     if name not in shared_names:
         return ""
-    return f"If it is another program's, set {prefix}{name}, which counts more."
+    return f"If it is intended for another program, set {prefix}{name}, which takes precedence."
 
 
 def names_of(flag: Flag) -> list[str]:
-    """Return the names of a flag's variable, in their order of precedence."""
+    """Return the variable names for a flag, in order of precedence."""
     dotted = flag.name.upper()
     plain = dotted.replace(".", "_").replace("-", "_")
     shorter = [] if plain in common_names else [plain, dotted]

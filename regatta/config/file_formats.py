@@ -1,7 +1,7 @@
-"""The formats of a configuration file: each parser turns text into keys and values, maybe nested.
+"""Parsers for the configuration file formats. Each returns keys and values, possibly nested.
 
-Numbers come out as they are written wherever the format allows it: what 010 or 1:30 means depends
-on the setting, not on the format. Duplicate keys are refused.
+Numbers are returned as written wherever the format allows it, because the meaning of 010 or 1:30
+depends on the setting, not on the format. Duplicate keys are rejected.
 """
 
 import json
@@ -16,15 +16,15 @@ from regatta.config.stray_characters import slip_on
 
 COMMENT = {"ini": re.compile(r"(?:^|\s)[#;].*"), "env": re.compile(r"(?:^|\s)#.*")}
 NULL = "tag:yaml.org,2002:null"
-# Up to the first quote that only a comment may follow.
+# Matches up to the first closing quote that is followed by nothing but a comment.
 IN_QUOTES = {
     "ini": re.compile(r"""(['"])(.*?)\1(?:\s+[#;].*)?"""),
     "env": re.compile(r"""(['"])(.*?)\1(?:\s+#.*)?"""),
 }
 YAML_REASONS = {
-    "mapping values are not allowed here": ": it begins too far to the right, or has a colon in a "
-    "text without quotes",
-    "found character '\\t' that cannot start any token": ": begin it with spaces, not with a tab",
+    "mapping values are not allowed here": ": the line is indented too far, or has a colon in an "
+    "unquoted string",
+    "found character '\\t' that cannot start any token": ": indent with spaces, not tabs",
 }
 LINE = re.compile(r"\bline ([0-9]+)")
 INI_PAIR = re.compile(r"([^=:\s][^=:]*?)\s*[=:]\s*(.*)")
@@ -36,7 +36,7 @@ problem_length_max = 300
 
 
 class FormatError(ValueError):
-    """The text can't be parsed; str() is the reason and the place, in one line."""
+    """A parse error; str() returns the reason and the location on one line."""
 
     def __init__(self, problem: str) -> None:
         super().__init__(" ".join(problem.split())[:problem_length_max])
@@ -47,7 +47,7 @@ def parse(form: str, text: str) -> Mapping[str, Any]:
     try:
         found = PARSERS[form](text)
     except RecursionError:
-        raise FormatError("it is nested too deeply") from None
+        raise FormatError("nesting is too deep") from None
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
         first = error.context_mark.line + 1 if error.context_mark else line
@@ -59,12 +59,12 @@ def parse(form: str, text: str) -> Mapping[str, Any]:
     if found is None:
         return {}  # an empty YAML file
     if not isinstance(found, Mapping):
-        raise FormatError(f"it holds no keys{reason_on(text, 1)}")
+        raise FormatError(f"it contains no keys{reason_on(text, 1)}")
     return found
 
 
 def reason_on(text: str, *numbers: int) -> str:
-    """Return what may be wrong on these lines of *text*, or before them, if it shows."""
+    """Return the likely cause of an error on these lines or the preceding ones, if detectable."""
     lines = text.split("\n")
     near = [number - back for back in (0, 1) for number in numbers]
     reasons = (slip_on(lines[number - 1]) for number in near if 0 < number <= len(lines))
@@ -72,34 +72,36 @@ def reason_on(text: str, *numbers: int) -> str:
 
 
 class TextLoader(yaml.BaseLoader):
-    """Reads YAML with every scalar as text, null excepted, and refuses double keys."""
+    """Loads YAML with every scalar except null as a string, and rejects duplicate keys."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
-        """Return the map of *node*."""
+        """Return the mapping for *node*."""
         seen: set[str] = set()
         for key, _ in node.value:
             if not isinstance(key, yaml.ScalarNode):
-                raise yaml.MarkedYAMLError(problem="a key is no text", problem_mark=key.start_mark)
+                raise yaml.MarkedYAMLError(
+                    problem="a key is not a string", problem_mark=key.start_mark
+                )
             if key.value in seen:
-                problem = f"the key {key.value} is there twice"
+                problem = f"duplicate key {key.value}"
                 raise yaml.MarkedYAMLError(problem=problem, problem_mark=key.start_mark)
             seen.add(key.value)
         return super().construct_mapping(node, deep)
 
 
-# A text is None only where it is a plain null or nothing at all. What else YAML makes of plain
-# scalars, 8 of 010, 90 of 1:30 and false of no, is not meant in a configuration.
+# Only a plain null or an empty scalar becomes None. YAML's other implicit conversions (010 to 8,
+# 1:30 to 90, no to false) are not what the author of a configuration file intends.
 TextLoader.add_implicit_resolver(NULL, re.compile(r"(?:~|null|Null|NULL|)\Z"), ["~", "n", "N", ""])
 TextLoader.add_constructor(NULL, lambda loader, node: None)
 
 
 def parse_yaml(text: str) -> Any:
-    """Return what a YAML document holds."""
+    """Parse a YAML document."""
     return yaml.load(text, TextLoader)
 
 
 def parse_json(text: str) -> Any:
-    """Return what a JSON text holds."""
+    """Parse a JSON document."""
     try:
         return json.loads(
             text, parse_int=str, parse_float=str, parse_constant=str, object_pairs_hook=unique
@@ -107,18 +109,18 @@ def parse_json(text: str) -> Any:
     except json.JSONDecodeError as error:
         if text[: error.pos].rstrip().endswith(",") and text[error.pos : error.pos + 1] in "}]":
             line = text.count("\n", 0, error.pos) + 1
-            raise FormatError(f"a comma stands before a closing bracket (line {line})") from None
+            raise FormatError(f"trailing comma before a closing bracket (line {line})") from None
         raise
 
 
 def parse_ini(text: str) -> dict[str, str]:
-    """Return the keys, each with its section and a dot before it."""
+    """Parse an INI file. Each key is prefixed with its section and a dot."""
     pairs, section = [], ""
     for number, line in lines_of(text, "#;"):
         if line.startswith("["):
             name = COMMENT["ini"].sub("", line).rstrip()
             if not name.endswith("]"):
-                raise FormatError(f"a section's name ends with ] (line {number})")
+                raise FormatError(f"missing ] after the section name (line {number})")
             section = name[1:-1].strip()
             continue
         key, value = match_pair(INI_PAIR, line, number)
@@ -127,7 +129,7 @@ def parse_ini(text: str) -> dict[str, str]:
 
 
 def parse_env(text: str) -> dict[str, str]:
-    """Return the variables of a file such as shells read."""
+    """Parse a file of shell-style variable assignments."""
     pairs = []
     for number, line in lines_of(text, "#"):
         name, value = match_pair(ENV_PAIR, line, number)
@@ -136,7 +138,7 @@ def parse_env(text: str) -> dict[str, str]:
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """Return the keys of a Java properties file."""
+    """Parse a Java properties file."""
     pairs = []
     for number, line in joined(lines_of(text, "#!")):
         key, value = match_pair(PROPERTY, line, number)
@@ -164,7 +166,7 @@ def lines_of(text: str, comment_marks: str) -> Iterator[tuple[int, str]]:
 
 
 def joined(lines: Iterable[tuple[int, str]]) -> Iterator[tuple[int, str]]:
-    """Yield the lines with those put together that end in a backslash."""
+    """Yield the lines, joining each line that ends in a backslash with the next."""
     waiting = iter(lines)
     for number, line in waiting:
         while CONTINUED.search(line):
@@ -176,7 +178,7 @@ def match_pair(pattern: re.Pattern[str], line: str, number: int) -> tuple[str, s
     """Return the key and the value on a line."""
     found = pattern.fullmatch(line)
     if found is None:
-        raise FormatError(f"this is no key with a value (line {number})")
+        raise FormatError(f"expected a key and a value (line {number})")
     return found[1], found[2]
 
 
@@ -186,11 +188,11 @@ def unquoted(value: str, form: str, number: int) -> str:
         return COMMENT[form].sub("", value).rstrip()
     if found := IN_QUOTES[form].fullmatch(value):
         return found[2]
-    raise FormatError(f"a quote is not closed (line {number})")
+    raise FormatError(f"unterminated quote (line {number})")
 
 
 def unescaped(text: str) -> str:
-    """Return a part of a property with its backslashes resolved."""
+    """Return a property key or value with its backslash escapes resolved."""
 
     def character(found: re.Match[str]) -> str:
         escape = found[1]
@@ -202,10 +204,10 @@ def unescaped(text: str) -> str:
 
 
 def unique(pairs: Iterable[tuple[str, Any]]) -> dict[str, Any]:
-    """Return the pairs as a dictionary; FormatError for a duplicate key."""
+    """Return the pairs as a dictionary. Raises FormatError for a duplicate key."""
     found: dict[str, Any] = {}
     for key, value in pairs:
         if key in found:
-            raise FormatError(f"the key {key} is there twice")
+            raise FormatError(f"duplicate key {key}")
         found[key] = value
     return found

@@ -1,11 +1,9 @@
-"""Flags in the manner of Go's pflag: what one is, how a line of them is read, how help shows them.
+"""Node flags with the syntax of Go's pflag: types, command-line parsing and help output.
 
-A source of settings (the command line, the environment, a file) gives texts by flag name, each with
-the place where it stands; `resolve` picks the first source that has a flag and turns its texts into
-a value.
+A source of settings (the command line, the environment or a file) maps flag names to raw strings
+and their location. `resolve` picks the first source that sets a flag and parses its strings.
 """
 
-import difflib
 import json
 import re
 import textwrap
@@ -15,6 +13,7 @@ from ipaddress import ip_address
 from typing import Any, NamedTuple
 
 from regatta.base.errors import StartError
+from regatta.base.suggestions import closest
 from regatta.config.durations import parse_duration
 from regatta.config.numbers import parse_size, parse_uint
 from regatta.config.paths import parse_path
@@ -22,11 +21,11 @@ from regatta.config.stray_characters import DASH, quotes_around, reason_for, sli
 
 
 class Given(NamedTuple):
-    """The texts that a source gives for a flag, in their order, and their place for errors."""
+    """The raw strings that a source sets for a flag, in order, and their location for errors."""
 
     texts: Sequence[str]
     place: str  # such as --raft.node-id, or raft.node-id in config.yaml
-    advice: str = ""  # a second remedy for a wrong text
+    advice: str = ""  # an additional remedy for an invalid value
 
 
 Source = Mapping[str, Given]  # by flag name
@@ -41,11 +40,11 @@ HELP_AND_VERSION = {
     "-V": "version",
     "--version": "version",
 }
-# Labels of up to 63 characters (RFC 1035, 2.3.4); some have underscores all the same.
+# Labels of up to 63 characters (RFC 1035, 2.3.4). Underscores are allowed: real names have them.
 HOST_NAME = re.compile(r"(?=.{1,253}$)[A-Za-z0-9_][A-Za-z0-9_-]{0,62}(\.[A-Za-z0-9_-]{1,63})*\.?")
-quoted_length_max = 200  # of a wrong text in an error
+quoted_length_max = 200  # characters of an invalid value shown in an error
 help_width = 100  # columns
-help_indent = 38  # where the explanations begin
+help_indent = 38  # column at which descriptions start
 
 
 class Address(NamedTuple):
@@ -61,26 +60,26 @@ class Address(NamedTuple):
 
 @dataclass(frozen=True)
 class Kind:
-    """A type of flag: how help calls it, how an error does, its parser (ValueError refuses)."""
+    """A flag type: its name in help, its noun in errors, and a parser that raises ValueError."""
 
     name: str
     noun: str
     parse: Callable[[str], Any]
     example: str = ""
-    # Whether an empty text stands for a value of its own, *empty*, rather than going to the parser.
+    # Whether an empty string yields the value *empty* instead of being parsed.
     has_empty: bool = False
     empty: Any = None
-    # Whether the texts of a repeated flag add up, rather than the last one winning.
+    # Whether the values of a repeated flag accumulate; otherwise the last one wins.
     repeatable: bool = False
-    # Whether the texts are key=value, so that a file may write them as a map.
+    # Whether the values are key=value pairs, which a file may write as a map.
     is_map: bool = False
-    # Whether each text of a repeated flag is parsed by itself, rather than all joined by commas.
+    # Whether each value of a repeated flag is parsed separately, instead of joined by commas.
     one_by_one: bool = False
-    # Whether a wrong text may hold a secret, so that its error must not show it.
+    # Whether the value may contain a secret, which errors must not show.
     secret: bool = False
 
     def split(self, text: str) -> list[str]:
-        """Return the texts of a repeated flag that stand in one, outside of the command line."""
+        """Split a string from the environment or a file into the values of a repeated flag."""
         if not self.one_by_one:
             return split_list(text)
         lines = text.split("\n") if "\n" in text else text.split()
@@ -89,7 +88,7 @@ class Kind:
 
 @dataclass(frozen=True)
 class Flag:
-    """One flag; *name* without its dashes, *default* as one would type it."""
+    """A flag definition. *name* has no leading dashes; *default* is in command-line syntax."""
 
     name: str
     kind: Kind
@@ -98,15 +97,15 @@ class Flag:
 
 
 class Values(dict[str, Any]):
-    """The value of every flag by its name, and the place that each is from."""
+    """The value of every flag by name, and the location where each was set."""
 
     def __init__(self, flags: Iterable[Flag], sources: Sequence[Source]) -> None:
         """Take each flag from the first of *sources* that has it, else from its default."""
         super().__init__()
         self._places: dict[str, str] = {}
-        self.shown: dict[str, str] = {}  # as text, without secrets
-        self.given: dict[str, str] = {}  # the places of those that are from a source
-        self.warnings: list[str] = []  # of values that are most likely not meant so
+        self.shown: dict[str, str] = {}  # values as strings, with secrets masked
+        self.given: dict[str, str] = {}  # locations of the flags that a source sets
+        self.warnings: list[str] = []  # about values that are probably mistakes
         self._defaults: dict[str, str] = {}
         for flag in flags:
             self._defaults[flag.name] = flag.default
@@ -119,38 +118,38 @@ class Values(dict[str, Any]):
             text = whole_text(flag.kind, given)
             self.shown[flag.name] = starred if flag.kind.secret and text else text
             if odd := oddity(flag.kind, text, self[flag.name]):
-                shown = "what is given" if flag.kind.secret else quoted(text)
-                self.warnings.append(f"{given.place}: {shown} is taken as it is, and has {odd}")
+                shown = "the value" if flag.kind.secret else quoted(text)
+                self.warnings.append(f"{given.place}: {shown} is used literally but contains {odd}")
 
     def place(self, name: str) -> str:
-        """Return how an error calls the place that the flag's value is from."""
+        """Return the location where the flag was set, for error messages."""
         return self._places[name]
 
     def is_given(self, name: str) -> bool:
-        """Return whether the flag's value is from a source, rather than its default."""
+        """Return whether a source sets the flag."""
         return name in self.given
 
     def is_changed(self, name: str) -> bool:
-        """Return whether the flag is given, and has another value than by default."""
+        """Return whether a source sets the flag to a non-default value."""
         return self.is_given(name) and self.shown[name] != self._defaults[name]
 
 
 def parse_secret(text: str) -> str:
-    """Return a text that an HTTP header can carry as it is."""
+    """Return *text* if it can be sent unchanged in an HTTP header. Raises ValueError."""
     if not (text.isascii() and text.isprintable() and text == text.strip()):
         raise ValueError(text)
     return text
 
 
 def parse_bool(text: str) -> bool:
-    """Return the truth that *text* names; ValueError for other words than Go takes."""
+    """Parse a boolean. Raises ValueError for any spelling that Go does not accept."""
     if text not in TRUE + FALSE:
         raise ValueError(text)
     return text in TRUE
 
 
 def parse_address(text: str) -> Address:
-    """Return host and port; an IPv6 host stands in brackets."""
+    """Parse host:port. An IPv6 host must be in brackets."""
     host, colon, port = text.rpartition(":")
     if not colon or not re.fullmatch(r"[0-9]{1,5}", port) or int(port) > 65535:
         raise ValueError(text)
@@ -164,17 +163,17 @@ def parse_address(text: str) -> Address:
 
 
 def parse_strings(text: str) -> tuple[str, ...]:
-    """Return what stands between commas or white space."""
+    """Parse a list separated by commas or whitespace."""
     return without_comment(split_list(text))
 
 
 def parse_names(text: str) -> tuple[str, ...]:
-    """Return what stands between commas; the space around it does not count."""
+    """Parse a comma-separated list, ignoring whitespace around the items."""
     return without_comment(part.strip() for part in text.split(",") if part.strip())
 
 
 def without_comment(parts: Iterable[str]) -> tuple[str, ...]:
-    """Return the parts of a list; ValueError if one is a #: the words behind it are no names."""
+    """Return the items of a list. Raises ValueError if a # seems to start a comment in it."""
     found = tuple(parts)
     if any(part == "#" or part.startswith("# ") or " # " in part for part in found):
         raise ValueError(found)
@@ -194,28 +193,28 @@ def parse_ttls(text: str) -> tuple[tuple[str, float], ...]:
 
 
 def parse_property(text: str) -> tuple[str, str]:
-    """Return the key and the value of key=value; the value may be empty or hold anything."""
+    """Parse key=value. The value may be empty or contain any character."""
     key, equals, value = text.partition("=")
     if not key.strip(" \"'") or key[0] in "\"'" or not equals or "\0" in text:
         raise ValueError(text)
-    text.encode()  # what is not UTF-8 has become what can't be encoded, a ValueError as well
+    text.encode()  # invalid UTF-8 was decoded to surrogates, so this raises a ValueError
     return key.strip(), value
 
 
-starred = "*" * 10  # in the place of a secret
+starred = "*" * 10  # shown instead of a secret
 
-STRING = Kind("string", "a text", str)
-SECRET = Kind("string", "a text of printable ASCII", parse_secret, "YFsOsHSMm4PvNLIV", secret=True)
+STRING = Kind("string", "a string", str)
+SECRET = Kind("string", "a printable ASCII string", parse_secret, "YFsOsHSMm4PvNLIV", secret=True)
 PATH = Kind("path", "a path", parse_path, "/var/lib/regatta")
 BOOL = Kind("bool", "true or false", parse_bool, "true or false")
-UINT = Kind("uint", "a whole number below 2^64", parse_uint, "1")
+UINT = Kind("uint", "an unsigned 64-bit integer", parse_uint, "1")
 SIZE = Kind("uint", "a size in bytes", parse_size, "512MiB")
 DURATION = Kind("duration", "a duration", parse_duration, "300ms, 10s or 1m30s")
 ADDRESS = Kind("host:port", "host:port", parse_address, "10.0.0.1:5012", has_empty=True, empty=None)
 STRINGS = Kind(
     "strings", "a list", parse_strings, "one,two", has_empty=True, empty=(), repeatable=True
 )
-# Of tables, which may have a space in them.
+# For table names, which may contain spaces.
 NAMES = Kind("strings", "a list", parse_names, "one,two", has_empty=True, empty=(), repeatable=True)
 MEMBERS = Kind(
     "id=host:port,…",
@@ -250,7 +249,7 @@ PROPERTIES = Kind(
 
 
 class Flags:
-    """A table of flags, by name and in the order in which help lists them."""
+    """A set of flags, indexed by name and ordered as in the help output."""
 
     def __init__(
         self, flags: Iterable[Flag], titles: Mapping[str, str], suggestions: Mapping[str, str]
@@ -258,19 +257,19 @@ class Flags:
         self.by_name: dict[str, Flag] = {}
         for flag in flags:
             if flag.name in self.by_name:
-                raise ValueError(f"there are two flags --{flag.name}")
+                raise ValueError(f"duplicate flag --{flag.name}")
             self.by_name[flag.name] = flag
-        # Names that other programs have for the same flags: an unknown flag's error suggests ours.
+        # Maps flag names used by other programs to ours, for the hint on an unknown flag.
         self.suggestions = suggestions
-        # What help writes above a group, by the part of the names before the dot.
+        # Group headings in the help output, by the part of the flag name before the last dot.
         self.titles = titles
 
     def read(self, arguments: Sequence[str]) -> tuple[Source, list[str]]:
-        """Return the command line as a source, and the arguments that belong to no flag.
+        """Return the command line as a source, and the positional arguments.
 
-        The source has "help" or "version" when that is asked for.
+        The source contains "help" or "version" if either was requested.
 
-        Raises StartError for an unknown flag or a missing text.
+        Raises StartError for an unknown flag or a missing value.
         """
         texts: dict[str, list[str]] = {}
         rest: list[str] = []
@@ -284,8 +283,8 @@ class Flags:
                 if DASH.match(argument):
                     shown = quoted(argument.partition("=")[0])
                     raise StartError(
-                        f"{shown} begins with a dash that is no hyphen",
-                        "Word processors make it of two hyphens: type them anew.",
+                        f"{shown} starts with a typographic dash",
+                        "Word processors turn two hyphens into a dash. Retype it as --.",
                         usage=True,
                     )
                 rest.append(argument)
@@ -298,7 +297,7 @@ class Flags:
         return {name: Given(texts[name], f"--{name}") for name in texts}, rest
 
     def find(self, argument: str, name: str) -> Flag:
-        """Return the flag called *name*; StartError that suggests the nearest one if none is."""
+        """Return the flag called *name*, or raise StartError with the closest match."""
         if argument.startswith("--") and name in self.by_name:
             return self.by_name[name]
         shown = argument.partition("=")[0]
@@ -312,7 +311,7 @@ class Flags:
         return Values(self.by_name.values(), sources)
 
     def help(self) -> str:
-        """Return the flags as text, in groups by the part of the name before the first dot."""
+        """Return the help text, grouped by the part of each name before the last dot."""
         lines: list[str] = []
         for group, flags in self.groups().items():
             lines += ["", f"{self.titles[group]}:"]
@@ -321,7 +320,7 @@ class Flags:
         return "\n".join(lines[1:])
 
     def groups(self) -> dict[str, list[Flag]]:
-        """Return the flags by the part of the name before the first dot, "" where there is none."""
+        """Return the flags grouped by the part of the name before the last dot ("" if none)."""
         groups: dict[str, list[Flag]] = {}
         for flag in self.by_name.values():
             groups.setdefault(flag.name.rpartition(".")[0], []).append(flag)
@@ -329,16 +328,16 @@ class Flags:
 
 
 def next_text(waiting: Iterator[str], flag: Flag) -> str:
-    """Return the argument after *flag*; StartError if there is none."""
+    """Return the argument after *flag*. Raises StartError if there is none."""
     text = next(waiting, None)
     if text is None:
-        remedy = f"Write --{flag.name}=<{flag.kind.name}>."
+        remedy = f"Use --{flag.name}=<{flag.kind.name}>."
         raise StartError(f"--{flag.name} needs a value", remedy, usage=True)
     return text
 
 
 def resolve_flag(flag: Flag, given: Given) -> Any:
-    """Return one flag's value; StartError names the place and the text that could not be read."""
+    """Return a flag's parsed value. Raises StartError naming the location and the invalid value."""
     kind = flag.kind
     if kind.one_by_one:
         return tuple(parsed(flag, text, given) for text in given.texts if text)
@@ -347,46 +346,46 @@ def resolve_flag(flag: Flag, given: Given) -> Any:
 
 
 def whole_text(kind: Kind, given: Given) -> str:
-    """Return the text that counts, without the space around it, such as a CR of Windows."""
+    """Return the effective string, without surrounding whitespace such as a Windows CR."""
     if kind.one_by_one:
         return ",".join(given.texts)
     return (",".join(filter(None, given.texts)) if kind.repeatable else given.texts[-1]).strip()
 
 
 def parsed(flag: Flag, text: str, given: Given) -> Any:
-    """Return the value of *text*; StartError if it has none."""
+    """Parse *text* as a value of *flag*. Raises StartError if it is invalid."""
     kind = flag.kind
     try:
         return kind.parse(text)
     except ValueError:
-        shown = "what is given" if kind.secret else quoted(text)
+        shown = "the value" if kind.secret else quoted(text)
         reason = quotes_around(text) if kind.secret else reason_for(text)
         problem = f"{given.place}: {shown} is not {kind.noun}"
-        problem += f": it has {reason}" if reason else ""
+        problem += f": it contains {reason}" if reason else ""
         example = flag.default if kind is UINT and int(flag.default) else kind.example
-        remedy = f"Write it like {example}. {given.advice}".rstrip()
+        remedy = f"Use a value such as {example}. {given.advice}".rstrip()
         raise StartError(problem, remedy, usage=True) from None
 
 
 def oddity(kind: Kind, text: str, value: Any) -> str:
-    """Return what is odd about a text that was taken as it is; empty if nothing is."""
+    """Describe a likely mistake in a value that was accepted; empty if there is none."""
     if kind.secret:
         return quotes_around(text)
     if kind is PATH and value != text:
         return ""
     is_home = kind is PATH and text.startswith("~")
-    return "a ~ that is the name of a directory here" if is_home else slip_in(text)
+    return "a ~, which is treated as a directory name" if is_home else slip_in(text)
 
 
 def split_list(text: str) -> list[str]:
-    """Return the parts of a list that stands in one text outside of the command line."""
+    """Split a list at commas and whitespace."""
     return text.replace(",", " ").split()
 
 
 def nearest(name: str, known: Iterable[str], *, cutoff: float = 0.6) -> str | None:
-    """Return the one of *known* that *name* may stand for; *cutoff* is 0 for any, 1 for equal.
+    """Return the known name that *name* most likely means. *cutoff* is a similarity from 0 to 1.
 
-    One with the same letters comes first, then one with the same last part, in another group.
+    A name with the same letters is preferred, then one with the same last part in another group.
     """
     names = list(known)
     same = [one for one in names if letters(one) == letters(name)] or [
@@ -394,28 +393,28 @@ def nearest(name: str, known: Iterable[str], *, cutoff: float = 0.6) -> str | No
     ]
     if len(same) == 1:
         return same[0]
-    return next(iter(difflib.get_close_matches(name, names, n=1, cutoff=cutoff)), None)
+    return closest(name, names, cutoff)
 
 
 def last_part(name: str) -> str:
-    """Return what a name has behind its last dot."""
+    """Return the part of a name after its last dot."""
     return name.rpartition(".")[2]
 
 
 def letters(name: str) -> str:
-    """Return a name without what people write differently: case, hyphens and underscores."""
+    """Return a name in lower case, without hyphens, underscores or other punctuation."""
     return "".join(filter(str.isalnum, name)).lower()
 
 
 def quoted(text: str) -> str:
-    """Return *text* in quotes and on one line, cut off where it is long."""
+    """Return *text* quoted on one line, truncated if it is long."""
     if len(text) > quoted_length_max:
         text = text[:quoted_length_max] + "…"
     return json.dumps(text, ensure_ascii=False)
 
 
 def help_lines(flag: Flag) -> list[str]:
-    """Return the lines that explain one flag."""
+    """Return the help lines for one flag."""
     heading = f"  --{flag.name}" + ("" if flag.kind is BOOL else f" {flag.kind.name}")
     default = f" (default {flag.default})" if flag.default not in ("", "false") else ""
     text = textwrap.wrap(flag.help + default, help_width - help_indent, break_on_hyphens=False)

@@ -1,30 +1,30 @@
-"""Flags that charts and scripts pass, and that this version has nothing to do for."""
+"""Flags that existing Helm charts and scripts pass, and that this version accepts but ignores."""
 
 from regatta.config.flags import BOOL, STRING, Flag
 
-no_effect = "accepted and without effect"  # begins the meaning of such a flag
+no_effect = "accepted but ignored"  # prefix of the help text of such a flag
 
 SWITCHES = ("replication.enabled", "replication.client-cert-auth")
-# Names of flags by the reason why there is nothing to do.
+# Flag names, grouped by the reason why they are ignored.
 REASONS = {
-    "calls need no pool of workers": ("api.stream-workers",),
-    "nodes find each other by raft.initial-members": (
+    "requests do not use a worker pool": ("api.stream-workers",),
+    "nodes discover each other through raft.initial-members": (
         "memberlist.address",
         "memberlist.advertise-address",
         "memberlist.members",
     ),
-    "the system itself keeps in memory what is read often": (
+    "the operating system caches frequently read data": (
         "storage.block-cache-size",
         "storage.table-cache-size",
     ),
-    "followers call the clients' port": (
+    "follower clusters connect to the API port": (
         "replication.enabled",
         "replication.address",
         "replication.client-cert-auth",
         "replication.max-send-message-size-bytes",
         "replication.log-cache-size",
     ),
-    "the leader sends changes as they happen": (
+    "the leader cluster streams changes as they happen": (
         "replication.poll-interval",
         "replication.reconcile-interval",
         "replication.lease-interval",

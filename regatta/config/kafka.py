@@ -1,4 +1,4 @@
-"""Where topics are consumed from."""
+"""Validates the Kafka settings."""
 
 import re
 from pathlib import Path
@@ -16,10 +16,10 @@ NOT_IN_A_TOPIC = re.compile(r"[^A-Za-z0-9._-]")
 
 
 def kafka_settings(values: Values) -> KafkaSettings:
-    """Return the checked kafka.* flags; with kafka.tls its three files must be there."""
+    """Return the validated kafka.* flags. With kafka.tls, all three PEM files must exist."""
     if values["kafka.timeout"] <= 0:
         place = values.place("kafka.timeout")
-        raise usage_error(f"{place} must be longer than nothing", "Write it like 10s.")
+        raise usage_error(f"{place} must be positive", "Use a duration such as 10s.")
     return KafkaSettings(
         brokers=tuple(broker_address(values, text) for text in values["kafka.brokers"]),
         timeout_s=values["kafka.timeout"],
@@ -33,59 +33,59 @@ def kafka_settings(values: Values) -> KafkaSettings:
 
 
 def kafka_group(values: Values) -> str:
-    """Return the consumer group; StartError if it is empty or holds control characters."""
+    """Return the consumer group. Raises StartError if it is empty or has control characters."""
     group: str = required(values, "kafka.group-id")
     if not group.isprintable():
-        problem = f"{values.place('kafka.group-id')}: {quoted(group)} is not a group"
-        raise usage_error(problem, "Use letters, digits and signs.")
+        problem = f"{values.place('kafka.group-id')}: {quoted(group)} is not a valid group id"
+        raise usage_error(problem, "Use only printable characters.")
     return group
 
 
 def kafka_topics(values: Values) -> tuple[str, ...]:
-    """Return the topics, each once; StartError for what can't be one."""
+    """Return the topics without duplicates. Raises StartError for an invalid name."""
     topics: tuple[str, ...] = values["kafka.topics"]
     for topic in topics:
         if KAFKA_TOPIC.fullmatch(topic):
             continue
-        problem = f"{values.place('kafka.topics')}: {quoted(topic)} is not a topic"
+        problem = f"{values.place('kafka.topics')}: {quoted(topic)} is not a topic name"
         if NOT_IN_A_TOPIC.search(topic):
             problem += ", and regular expressions are not supported"
-        remedy = "A topic has 1 to 249 letters, digits, dots, underscores and hyphens."
+        remedy = "A topic name consists of 1 to 249 letters, digits, dots, underscores and hyphens."
         if topic in (".", ".."):
-            remedy = "Kafka has no topic of this name."
+            remedy = "Kafka does not allow this topic name."
         raise usage_error(problem, remedy)
     return tuple(dict.fromkeys(topics))
 
 
 def kafka_ttls(values: Values) -> tuple[tuple[str, float], ...]:
-    """Return the times to live by topic; StartError for one of a topic that is not consumed."""
+    """Return the TTLs by topic. Raises StartError for an unknown topic or an invalid TTL."""
     ttls: tuple[tuple[str, float], ...] = values["kafka.ttl"]
     place = values.place("kafka.ttl")
     for topic, ttl_s in ttls:
         if topic not in values["kafka.topics"]:
-            problem = f"{place}: {quoted(topic)} is not among --kafka.topics"
-            raise usage_error(problem, "Name a topic there, or leave it out here.")
+            problem = f"{place}: {quoted(topic)} is not listed in --kafka.topics"
+            raise usage_error(problem, "Add the topic to --kafka.topics, or remove its TTL.")
         if not 0.001 <= ttl_s <= limits.ttl_ms_max / 1000:
-            problem = f"{place}: the time of {quoted(topic)} is out of range"
-            raise usage_error(problem, "It is between 1ms and 100 years, such as 24h.")
+            problem = f"{place}: the TTL of {quoted(topic)} is out of range"
+            raise usage_error(problem, "Use a duration from 1ms to 100 years, such as 24h.")
     return ttls
 
 
 def kafka_properties(values: Values) -> dict[str, str]:
-    """Return the properties for librdkafka; StartError for those that are not for users to set."""
+    """Return the librdkafka properties. Raises StartError for any that users may not set."""
     properties: dict[str, str] = dict(values["kafka.property"])
     place = values.place("kafka.property")
     for name, value in properties.items():
         if remedy := remedy_for(name):
-            raise usage_error(f"{place}: {quoted(name)} can't be given", remedy)
+            raise usage_error(f"{place}: {quoted(name)} cannot be set", remedy)
         if values["kafka.tls"] and name == "security.protocol" and not TLS_PROTOCOL.search(value):
-            problem = f"{place}: security.protocol is one without TLS, and --kafka.tls is on"
-            raise usage_error(problem, "Use ssl or sasl_ssl, or leave out --kafka.tls.")
+            problem = f"{place}: security.protocol does not use TLS, but --kafka.tls is set"
+            raise usage_error(problem, "Use ssl or sasl_ssl, or remove --kafka.tls.")
     return properties
 
 
 def broker_address(values: Values, text: str) -> Address:
-    """Return a broker's host and port; StartError if it is not one."""
+    """Return a broker's host and port. Raises StartError if the address is invalid."""
     try:
         address = parse_address(text)
         if not address.host or not address.port:
@@ -94,11 +94,11 @@ def broker_address(values: Values, text: str) -> Address:
     except ValueError:
         problem = f"{values.place('kafka.brokers')}: {quoted(text)} is not host:port"
         example = FLAGS.by_name["kafka.brokers"].default
-        raise usage_error(problem, f"Write it like {example}.") from None
+        raise usage_error(problem, f"Use an address such as {example}.") from None
 
 
 def kafka_tls(values: Values) -> TlsFiles:
-    """Return the three files of kafka.tls; StartError if one is not given or not there."""
+    """Return the three files for kafka.tls. Raises StartError if one is unset or missing."""
     return TlsFiles(
         ca=kafka_file(values, "kafka.server-cert-filename"),
         certificate=kafka_file(values, "kafka.client-cert-filename"),
@@ -110,9 +110,9 @@ def kafka_file(values: Values, name: str) -> Path:
     """Return the path of a file that kafka.tls needs."""
     text = values[name]
     if not text:
-        problem = f"{values.place('kafka.tls')} is on, and --{name} is not given"
-        raise usage_error(problem, "Name the PEM file.")
+        problem = f"{values.place('kafka.tls')} requires --{name}"
+        raise usage_error(problem, "Specify the PEM file.")
     if not Path(text).is_file():
-        problem = f"{values.place(name)}: there is no file {text}"
-        raise usage_error(problem, "Name a PEM file that exists.")
+        problem = f"{values.place(name)}: file not found: {text}"
+        raise usage_error(problem, "Specify an existing PEM file.")
     return Path(text)

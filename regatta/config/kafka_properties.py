@@ -1,4 +1,4 @@
-"""Lists librdkafka's properties that users can't set, and those that are secret.
+"""Lists the librdkafka properties that users cannot set, and those that are secret.
 
 The configuration uses this module, so it must not import librdkafka.
 """
@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-POSITIONS = "Leave it out: positions are kept with the data, and Kafka's are only for its tools."
-READING = "Leave it out: the consumer stands on the value that it sets."
-ASSIGNMENT = "Leave it out: partitions are given and taken back all at once."
-CODE = "Leave it out: it takes code, not text."
+POSITIONS = "Remove it: offsets are stored with the data, and committed only for Kafka's tools."
+READING = "Remove it: the consumer depends on its own value for this property."
+ASSIGNMENT = "Remove it: the consumer requires all partitions to be assigned and revoked at once."
+CODE = "Remove it: this property takes a callback or an object, not a string."
 
-# Remedies for properties that --kafka.property refuses.
+# Remedies for properties that --kafka.property rejects.
 REMEDIES = {
     "bootstrap.servers": "Use --kafka.brokers.",
     "metadata.broker.list": "Use --kafka.brokers.",
@@ -27,7 +27,7 @@ REMEDIES = {
     "partition.assignment.strategy": ASSIGNMENT,
     "group.protocol": ASSIGNMENT,
     "group.remote.assignor": ASSIGNMENT,
-    "default.topic.config": "Give its entries one by one.",
+    "default.topic.config": "Set each of its entries as a separate property.",
     "interceptors": CODE,
     "logger": CODE,
     "on_commit": CODE,
@@ -41,13 +41,13 @@ hidden = "***"
 class TlsFiles(NamedTuple):
     """The PEM files of kafka.tls."""
 
-    ca: Path  # of the brokers' certificates
-    certificate: Path  # this node's own
+    ca: Path  # verifies the brokers' certificates
+    certificate: Path  # this node's client certificate
     key: Path
 
 
 def remedy_for(name: str) -> str:
-    """Return the remedy for a property that --kafka.property refuses, or "" if it is accepted."""
+    """Return the remedy for a property that --kafka.property rejects, or "" if it is accepted."""
     return CODE if name.endswith("_cb") else REMEDIES.get(name, "")
 
 

@@ -1,4 +1,4 @@
-"""From the values of all flags to checked settings."""
+"""Builds validated settings from the values of all flags."""
 
 from collections.abc import Sequence
 
@@ -20,10 +20,10 @@ from regatta.config.unused_settings import idle_settings
 
 
 def load(*sources: Source, warnings: Sequence[str] = ()) -> Settings:
-    """Return the settings that *sources* give, in their order of precedence.
+    """Return the settings from *sources*, which are in order of precedence.
 
-    *warnings* are those of reading the sources; the settings hold them with their own.
-    Raises StartError, marked as wrong usage, for the first thing that is wrong; it names the place.
+    *warnings* come from reading the sources, and are included in the settings' warnings.
+    Raises StartError (a usage error) for the first invalid setting, naming its location.
     """
     values = FLAGS.resolve(*sources)
     return Settings(

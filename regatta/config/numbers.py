@@ -1,4 +1,4 @@
-"""Whole numbers and sizes, as people, spreadsheets and Helm write them."""
+"""Parses integers and sizes in the notations that people, spreadsheets and Helm use."""
 
 import re
 from decimal import Decimal
@@ -6,14 +6,14 @@ from decimal import Decimal
 WHOLE_NUMBER = re.compile(r"0|[1-9][0-9]{0,19}|0[xX][0-9a-fA-F]{1,16}")
 # 1_000_000, 1,000,000 and 1 000 000.
 GROUPS = re.compile(r"[1-9][0-9]{0,2}([_, ])[0-9]{3}(?:\1[0-9]{3})*")
-# 3.0 of spreadsheets, and 1.073741824e+09, which Helm makes of large numbers.
+# 3.0 from spreadsheets, and 1.073741824e+09, which is how Helm renders large numbers.
 SCIENTIFIC = re.compile(r"(?:0|[1-9][0-9]{0,19})(?:\.[0-9]{1,19})?(?:[eE]\+?[0-9]{1,2})?")
 SIZE = re.compile(r"([0-9]{1,19}(?:\.[0-9]{1,19})?) ?([KMGTP]?)(I?)B?", re.IGNORECASE)
 POWERS = {"": 0, "K": 1, "M": 2, "G": 3, "T": 4, "P": 5}
 
 
 def parse_uint(text: str) -> int:
-    """Return a number that fits into 64 bits; ValueError for any other text."""
+    """Parse an unsigned 64-bit integer. Raises ValueError."""
     if WHOLE_NUMBER.fullmatch(text):
         number = int(text, 0)
     elif groups := GROUPS.fullmatch(text):
@@ -28,9 +28,9 @@ def parse_uint(text: str) -> int:
 
 
 def parse_size(text: str) -> int:
-    """Return a number of bytes: 1GiB, 64 MB, 512M, or without a unit.
+    """Parse a size in bytes: 1GiB, 64 MB, 512M, or a plain number.
 
-    K, M and so on are powers of 1,000, and with an i of 1,024, as Kubernetes has them.
+    As in Kubernetes, K, M and so on are powers of 1,000, and Ki, Mi and so on powers of 1,024.
     """
     found = SIZE.fullmatch(text)
     if found is None or text.isdecimal():

@@ -1,4 +1,4 @@
-"""Paths as people write them, with ~ and $HOME, which not every shell replaces."""
+"""Parses paths, expanding ~ and $HOME, which the shell does not always expand."""
 
 import os
 import re
@@ -10,10 +10,10 @@ HOME = re.compile(r"\$HOME(?=/|$)|\$\{HOME\}(?=/|$)")
 
 
 def parse_path(text: str) -> str:
-    """Return a path that the system can be asked for. Raises ValueError.
+    """Return a valid file system path with the home directory expanded. Raises ValueError.
 
-    What is there already under the name as it is written is meant: earlier versions have made
-    directories called ~.
+    A path that already exists as written is not expanded, because earlier versions created
+    directories named ~.
     """
     if b"\0" in os.fsencode(text):
         raise ValueError(text)
@@ -26,18 +26,18 @@ def parse_path(text: str) -> str:
 
 
 def is_odd(text: str) -> bool:
-    """Tell whether a path is most likely not meant to be called as it is written."""
+    """Return whether a path is probably not meant literally."""
     return text.startswith("~") or bool(slip_in(text))
 
 
 def is_there(text: str) -> bool:
-    """Tell whether something is at this very path, or data whose directory has ids behind it."""
+    """Return whether a file or data exists at this literal path, with or without the id suffix."""
     data = iglob(f"{escape(text)}-[0-9]*-[0-9]*")
     return any(os.path.isfile(path) or has_entries(path) for path in (text, *data))
 
 
 def has_entries(path: str) -> bool:
-    """Tell whether *path* is a directory with something in it."""
+    """Return whether *path* is a non-empty directory."""
     try:
         return bool(os.listdir(path))
     except OSError:

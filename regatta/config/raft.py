@@ -1,4 +1,4 @@
-"""This node in its cluster, and where its files are."""
+"""Validates the Raft settings: the node's identity, its cluster and its directories."""
 
 from pathlib import Path
 
@@ -9,11 +9,11 @@ from regatta.config.usage import required, usage_error
 
 
 def raft_settings(values: Values) -> RaftSettings:
-    """Return the checked raft.* flags; a single node need not say its address."""
+    """Return the validated raft.* flags. The address is optional for a single node."""
     cluster_id, node_id = values["raft.cluster-id"], values["raft.node-id"]
     if node_id == 0:
         place = values.place("raft.node-id")
-        raise usage_error(f"{place} must not be 0", "Number the nodes from 1.")
+        raise usage_error(f"{place} must not be 0", "Node ids start at 1.")
     address = values["raft.address"]
     if address is None and values["raft.initial-members"]:
         place = values.place("raft.initial-members")
@@ -21,23 +21,25 @@ def raft_settings(values: Values) -> RaftSettings:
         raise usage_error(f"raft address must be set with {place}", remedy)
     if values["raft.log-kept-bytes"] > values["raft.log-max-bytes"]:
         raise usage_error(
-            f"{values.place('raft.log-kept-bytes')} is more than raft.log-max-bytes",
+            f"{values.place('raft.log-kept-bytes')} exceeds raft.log-max-bytes",
             f"Raise --raft.log-max-bytes to {values['raft.log-kept-bytes']} or more.",
         )
     if not 0 < values["raft.heartbeat-rtt"] < values["raft.election-rtt"]:
         raise usage_error(
-            f"{values.place('raft.election-rtt')} must be more than raft.heartbeat-rtt, and both "
-            "more than 0",
-            "Ten times as much or more keeps a leader in its place.",
+            f"{values.place('raft.election-rtt')} must be greater than raft.heartbeat-rtt, and "
+            "both must be positive",
+            "A ratio of at least 10 avoids unnecessary elections.",
         )
     if values["raft.compare-interval"] < 0:
         place = values.place("raft.compare-interval")
-        raise usage_error(f"{place} must not be negative", "Write it like 6h, or 0s for never.")
+        raise usage_error(
+            f"{place} must not be negative", "Use a duration such as 6h, or 0s for never."
+        )
     address = address or single_node_address
     if not address.host or not address.port:
         raise usage_error(
-            f"{values.place('raft.address')}: {address} is not an address that others can reach",
-            "Give a host and a port other than 0.",
+            f"{values.place('raft.address')}: {address} is not reachable by other nodes",
+            "Specify a host and a non-zero port.",
         )
     node_host_dir = required(values, "raft.node-host-dir")
     state_machine_dir = Path(required(values, "raft.state-machine-dir"))
@@ -65,7 +67,7 @@ def raft_settings(values: Values) -> RaftSettings:
 
 
 def peer_tls_settings(values: Values) -> PeerTlsSettings | None:
-    """Return the checked raft.tls.* flags, None if there are none."""
+    """Return the validated raft.tls.* flags, or None if none is set."""
     names = [f"raft.tls.{part}-filename" for part in ("cert", "key", "ca")]
     files = [values[name] for name in names]
     if not any(files):
@@ -73,22 +75,22 @@ def peer_tls_settings(values: Values) -> PeerTlsSettings | None:
     for name, file in zip(names, files, strict=True):
         if not file:
             raise usage_error(
-                f"{name} must be set where another raft.tls flag is",
-                "Nodes show each other a certificate, and take those that one CA has signed.",
+                f"{name} must be set if any other raft.tls flag is set",
+                "Each node presents a certificate and verifies other nodes against a shared CA.",
             )
     return PeerTlsSettings(*map(Path, files))
 
 
 def members(values: Values, node_id: int, address: Address) -> dict[int, Address]:
-    """Return the address of every node by its id; no pairs mean this node alone.
+    """Return the address of every node by id. An empty list means a single-node cluster.
 
-    A list without this node means that it joins those in it.
+    If the list does not include this node, the node joins the listed members.
     """
     pairs = values["raft.initial-members"]
     place = values.place("raft.initial-members")
     found = dict(pairs) or {node_id: address}
     if pairs and len(found) < len(pairs):
-        raise usage_error(f"{place} names one id twice", "Give every node its own id.")
+        raise usage_error(f"{place} contains a duplicate id", "Give every node a unique id.")
     if node_id in found:
-        found[node_id] = address  # it may have moved since the list was written
+        found[node_id] = address  # the address may have changed since the list was written
     return found

@@ -1,4 +1,4 @@
-"""Which cluster this one follows."""
+"""Validates the settings of a follower cluster."""
 
 from pathlib import Path
 
@@ -10,20 +10,20 @@ from regatta.config.usage import usage_error
 
 
 def replication_settings(values: Values) -> ReplicationSettings | None:
-    """Return the checked replication.* flags, None unless they name a leader."""
+    """Return the validated replication.* flags, or None if no leader address is set."""
     leaders = tuple(leader(values, text) for text in values["replication.leader-address"])
     if not leaders:
         return None
     ca, cert, key = (values[f"replication.{name}-filename"] for name in ("ca", "cert", "key"))
     if bool(cert) != bool(key):
-        problem = "--replication.cert-filename and --replication.key-filename go together"
-        raise usage_error(problem, "`regatta cert client` makes both.")
+        problem = "--replication.cert-filename and --replication.key-filename must be set together"
+        raise usage_error(problem, "`regatta cert client` creates both files.")
     token = token_of(values, "replication")
     for one in leaders:
         if token and not one.encrypted and not isinstance(one.where, Path):
-            problem = f"the token is not sent to {one}, as others could read it"
-            raise usage_error(problem, "Call the leader with https://.")
-    # Tables that other settings have this node create are its own.
+            problem = f"cannot send the token to {one}: the connection is not encrypted"
+            raise usage_error(problem, "Use an https:// address for the leader cluster.")
+    # Tables that this node creates because of other settings are local too.
     local = (*values["replication.local-tables"], *values["kafka.topics"], *values["tables.names"])
     return ReplicationSettings(
         leaders=leaders,
@@ -40,9 +40,11 @@ def replication_settings(values: Values) -> ReplicationSettings | None:
 
 
 def leader(values: Values, text: str) -> Endpoint:
-    """Return the endpoint of one of the leader's nodes; StartError for what is none."""
+    """Return the endpoint of a node of the leader cluster. Raises StartError if it is invalid."""
     try:
         return parse_endpoint(text)
     except ValueError:
-        problem = f"{values.place('replication.leader-address')}: {quoted(text)} is no address"
-        raise usage_error(problem, "Write it like https://core.example.com:8443.") from None
+        problem = f"{values.place('replication.leader-address')}: invalid address {quoted(text)}"
+        raise usage_error(
+            problem, "Use an address such as https://core.example.com:8443."
+        ) from None

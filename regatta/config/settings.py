@@ -1,7 +1,7 @@
 """The settings of a node, as a tree of immutable values.
 
 The flag `--api.cert-filename` becomes `settings.api.cert_filename`; durations are in seconds, and
-their names end in `_s`. `settings.operators` has the flags `--rest.*`: the operators' port.
+their names end in `_s`. `settings.operators` holds the `--rest.*` flags of the admin port.
 """
 
 from collections.abc import Mapping
@@ -15,112 +15,112 @@ from regatta.config.kafka_properties import TlsFiles
 
 @dataclass(frozen=True, slots=True)
 class ApiSettings:
-    """The port that clients use."""
+    """Settings of the API port."""
 
     address: Endpoint
-    advertise_address: Endpoint | None  # None for what address comes to
-    cert_filename: Path  # this and the key only count where the address is encrypted
+    advertise_address: Endpoint | None  # None to derive it from address
+    cert_filename: Path  # the certificate and the key are used only with TLS
     key_filename: Path
-    ca_filename: Path | None  # of the clients' certificates; None if they show none
-    allowed_cn: str  # that those must have; empty for any, as allowed_hostname
+    ca_filename: Path | None  # verifies client certificates; None if they are not required
+    allowed_cn: str  # required in client certificates, like allowed_hostname; empty allows any
     allowed_hostname: str
     max_connection_age_s: float  # 0 for no limit
-    drain_s: float  # for which a node that stops goes on to serve
-    max_concurrent_connections: int  # 0 for what there is room for
-    max_concurrent_streams: int  # of a connection
-    allowed_hosts: tuple[str, ...]  # beside the certificate's, where hosts are judged
-    access_filename: Path | None  # of who may do what; None if everybody may do everything
+    drain_s: float  # how long a stopping node keeps serving
+    max_concurrent_connections: int  # 0 to derive the limit from the available memory
+    max_concurrent_streams: int  # per connection
+    allowed_hosts: tuple[str, ...]  # accepted by the host check, besides the certificate's names
+    access_filename: Path | None  # the ACL file; None gives every client full access
     reflection_api: bool
-    max_read_age_s: float  # of what is read from this node's own copy; 0 for any
-    workers: int  # reader processes beside the node
+    max_read_age_s: float  # maximum staleness of reads from the local replica; 0 for no limit
+    workers: int  # number of additional reader processes
 
 
 @dataclass(frozen=True, slots=True)
 class OperatorsSettings:
-    """The port that operators use: metrics, health and the console."""
+    """Settings of the admin port, which serves metrics, health and the console."""
 
-    address: Address | None  # None for no such port
-    encrypted: bool  # with the certificate of the clients' port
-    ca_filename: Path | None  # of the certificates that operators show, None if they show none
-    address_given: bool  # False where it is the default, which others may have taken
+    address: Address | None  # None if the port is disabled
+    encrypted: bool  # uses the certificate of the API port
+    ca_filename: Path | None  # verifies client certificates; None if they are not required
+    address_given: bool  # False for the default address, which may already be in use
     read_timeout_s: float
 
 
 @dataclass(frozen=True, slots=True)
 class ConsoleSettings:
-    """The pages on the port that operators use."""
+    """Settings of the web console on the admin port."""
 
-    write: bool  # whether they change data
+    write: bool  # whether the console may modify data
 
 
 @dataclass(frozen=True, slots=True)
 class TablesSettings:
-    """How clients make tables, and how many."""
+    """Settings and limits for creating tables."""
 
     auto_create: bool
     max: int
     max_made_per_second: int
-    enabled: bool  # the service
-    names: tuple[str, ...]  # made at the start
-    delete: tuple[str, ...]  # deleted at the start
-    token: str = field(repr=False)  # that guards the service; empty for none
+    enabled: bool  # whether the Tables service is enabled
+    names: tuple[str, ...]  # created at startup
+    delete: tuple[str, ...]  # deleted at startup
+    token: str = field(repr=False)  # protects the service; empty for none
 
 
 @dataclass(frozen=True, slots=True)
 class MaintenanceSettings:
-    """What operators do through the clients' port."""
+    """Settings of the maintenance services on the API port."""
 
     enabled: bool
-    token: str = field(repr=False)  # that guards these services; empty for none
+    token: str = field(repr=False)  # protects these services; empty for none
 
 
 @dataclass(frozen=True, slots=True)
 class TxnSettings:
-    """What a transaction may be."""
+    """Limits on transactions."""
 
     max_operations: int
 
 
 @dataclass(frozen=True, slots=True)
 class MemorySettings:
-    """What requests and answers may take."""
+    """The memory limit for requests and responses."""
 
-    max_bytes: int  # of all processes; 0 for a share of what there is
+    max_bytes: int  # across all processes; 0 for a share of the available memory
 
 
 @dataclass(frozen=True, slots=True)
 class ScrubSettings:
-    """How damage in the data is looked for."""
+    """Settings of the background check for corrupt data."""
 
-    max_bytes_per_second: int  # 0 for not at all
+    max_bytes_per_second: int  # 0 disables the check
 
 
 @dataclass(frozen=True, slots=True)
 class KafkaSettings:
-    """Where topics are consumed from; no topics, no consumer."""
+    """Settings of the Kafka consumer, which runs only if there are topics."""
 
     brokers: tuple[Address, ...]
     timeout_s: float
     group_id: str
-    topics: tuple[str, ...]  # each once
-    ttls: tuple[tuple[str, float], ...]  # times to live of records in seconds, by topic
+    topics: tuple[str, ...]  # without duplicates
+    ttls: tuple[tuple[str, float], ...]  # record TTLs in seconds, by topic
     check_topics: bool
     tls: TlsFiles | None  # None for no TLS
-    # For librdkafka, beside what the others come to; may hold passwords, so that no log shows it.
+    # Additional librdkafka properties. They may contain passwords, so they are never logged.
     properties: Mapping[str, str] = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class MemberlistSettings:
-    """What clients are told that the cluster and this node are called."""
+    """The cluster and node names reported to clients."""
 
     cluster_name: str
-    node_name: str  # empty for one made of its id
+    node_name: str  # empty to derive it from the node id
 
 
 @dataclass(frozen=True, slots=True)
 class PeerTlsSettings:
-    """By what nodes know each other, raft.tls.*."""
+    """The raft.tls.* files with which nodes authenticate each other."""
 
     cert_filename: Path
     key_filename: Path
@@ -129,41 +129,41 @@ class PeerTlsSettings:
 
 @dataclass(frozen=True, slots=True)
 class RaftSettings:
-    """This node in its cluster, and where its files are."""
+    """The node's identity, its cluster and its directories."""
 
     address: Address
     listen_address: Address
-    initial_members: Mapping[int, Address]  # without this node if it joins them
-    takes_part: bool  # in a cluster, if only as its first node
+    initial_members: Mapping[int, Address]  # excludes this node if it is joining
+    takes_part: bool  # whether the node belongs to a cluster, even as its only member
     cluster_id: int
     node_id: int
     log_dir: Path
-    log_flag: str  # the flag that names it: --raft.wal-dir, else --raft.node-host-dir
+    log_flag: str  # the flag that sets log_dir: --raft.wal-dir or --raft.node-host-dir
     data_dir: Path  # raft.state-machine-dir with the ids appended
     tls: PeerTlsSettings | None  # between nodes
-    send_queue_bytes_max: int  # for one peer; 0 is our own bound
+    send_queue_bytes_max: int  # per peer; 0 for the built-in limit
     rtt_s: float
-    heartbeat_rtt: int  # in units of that, as election_rtt
+    heartbeat_rtt: int  # in ticks of rtt_s, like election_rtt
     election_rtt: int
-    compare_interval_s: float  # of a table's copies; 0 for never
-    log_kept_bytes: int  # of all tables
+    compare_interval_s: float  # between comparisons of a table's replicas; 0 for never
+    log_kept_bytes: int  # across all tables
     log_max_bytes: int
-    snapshot_entries: int  # of a table, as compaction_overhead; 0 for no bound
+    snapshot_entries: int  # per table, like compaction_overhead; 0 for no limit
     compaction_overhead: int
 
 
 @dataclass(frozen=True, slots=True)
 class ReplicationSettings:
-    """The cluster that this one follows."""
+    """Settings for following a leader cluster."""
 
-    leaders: tuple[Endpoint, ...]  # its nodes, or those of other followers; one is called at a time
-    ca_filename: Path | None  # None for those that the system trusts
+    leaders: tuple[Endpoint, ...]  # nodes of the leader or of follower clusters; used one at a time
+    ca_filename: Path | None  # None for the system's CAs
     cert_filename: Path | None
     key_filename: Path | None
-    server_name: str  # that its certificate must have; empty for the host that is called
+    server_name: str  # expected in the server certificate; empty for the address's host
     skips_verification: bool
     local_tables: frozenset[bytes]
-    copies_max: int  # tables that are copied at once
+    copies_max: int  # maximum concurrent full table copies
     copy_bytes_per_s: int  # 0 for no limit
     token: str = field(repr=False)  # empty for none
 
@@ -187,8 +187,8 @@ class Settings:
     memberlist: MemberlistSettings
     raft: RaftSettings
     replication: ReplicationSettings | None  # None unless the node follows another cluster
-    followers_bytes_per_s: int  # that all followers get together; 0 for no limit
-    shown: Mapping[str, str]  # every flag as text, without secrets
-    given: Mapping[str, str]  # the place of each flag that is not as by default
-    # What has no effect: settings accepted for others' sake, unknown keys.
+    followers_bytes_per_s: int  # combined send rate to follower clusters; 0 for no limit
+    shown: Mapping[str, str]  # every flag as a string, with secrets masked
+    given: Mapping[str, str]  # the location of each explicitly set flag
+    # About settings without effect, such as compatibility flags and unknown keys.
     warnings: tuple[str, ...]

@@ -1,4 +1,4 @@
-"""Settings that count for nothing, each to be warned of with its place."""
+"""Warns about settings that have no effect, naming where each was set."""
 
 from collections.abc import Iterator
 
@@ -11,12 +11,12 @@ KAFKA_FILES = [f"kafka.{name}-filename" for name in ("server-cert", "client-cert
 
 
 def idle_settings(values: Values) -> tuple[str, ...]:
-    """Return a warning for each reason why something that was given counts for nothing."""
+    """Return a warning for each reason why a given setting has no effect."""
     return (*without_effect(values), *without_others(values), *never_true(values))
 
 
 def without_effect(values: Values) -> Iterator[str]:
-    """Yield one line for each reason why flags have no effect that are not as by default."""
+    """Yield warnings for ignored flags with non-default values, one per reason."""
     places: dict[str, list[str]] = {}
     for flag in FLAGS.by_name.values():
         if flag.help.startswith(no_effect) and values.shown[flag.name] not in ("", flag.default):
@@ -27,7 +27,7 @@ def without_effect(values: Values) -> Iterator[str]:
 
 
 def without_others(values: Values) -> Iterator[str]:
-    """Yield one line for each setting that others would have to go with, or that replace these."""
+    """Yield warnings for settings that depend on a missing setting, or that another replaces."""
     api, operators = values["api.address"], values["rest.address"]
     is_encrypted = any(isinstance(one, Endpoint) and one.encrypted for one in (api, operators))
     kafka = [name for name in values if name.startswith("kafka.")]
@@ -38,14 +38,18 @@ def without_others(values: Values) -> Iterator[str]:
         if flag.name != "replication.max-send-bytes-per-second"
     ]
     for names, is_idle, reason in (
-        (following, not values["replication.leader-address"], "without a leader's address"),
+        (
+            following,
+            not values["replication.leader-address"],
+            "without --replication.leader-address",
+        ),
         (kafka, not values["kafka.topics"], "without --kafka.topics"),
         (KAFKA_FILES, values["kafka.topics"] and not values["kafka.tls"], "without --kafka.tls"),
-        (["raft.node-host-dir"], values["raft.wal-dir"], "beside --raft.wal-dir"),
+        (["raft.node-host-dir"], values["raft.wal-dir"], "when --raft.wal-dir is set"),
         (
             ["api.cert-filename", "api.key-filename"],
             not is_encrypted,
-            "without TLS: write --api.address with https://",
+            "without TLS: use https:// in --api.address",
         ),
         (["console.write", "rest.read-timeout"], not operators, "without --rest.address"),
         (
@@ -65,21 +69,22 @@ def without_others(values: Values) -> Iterator[str]:
 
 
 def never_true(values: Values) -> Iterator[str]:
-    """Yield one line for each text that nothing will ever be equal to, or not what is meant."""
+    """Yield a warning for each name that can never match, or is probably a mistake."""
     for host in values["api.allowed-hosts"]:
         if not HOST_NAME.fullmatch(host):
             place = values.place("api.allowed-hosts")
-            yield f"{place}: no host is called {quoted(host)}: name each without port or star"
+            yield f"{place}: {quoted(host)} is not a host name: ports and wildcards are not allowed"
     for name in ("api.allowed-cn", "api.allowed-hostname"):
         if "*" in values[name]:
-            yield f"{values.place(name)}: {quoted(values[name])} admits that very name, no others"
+            place = values.place(name)
+            yield f"{place}: {quoted(values[name])} is matched literally, not as a wildcard"
     for name in ("tables.names", "tables.delete"):
         for table in values[name]:
             place = values.place(name)
             if ";" in table or (" " in table and place == f"--{name}"):
-                yield f"{place}: {quoted(table)} is one table: commas separate several"
+                yield f"{place}: {quoted(table)} is a single table name: separate names with commas"
 
 
 def have(found: list[str]) -> str:
-    """Return the verb for so many settings."""
+    """Return "has" or "have" to agree with the number of settings."""
     return "has" if len(found) == 1 else "have"

@@ -12,10 +12,10 @@ def split_by_topic(
 class Merge:
     """Merges the records of a topic's partitions by timestamp, keeping each partition's order.
 
-    A record without a timestamp takes that of the record before it. If timestamps are equal, the
-    lower partition comes first. A record that is dated later than those that follow it is taken at
-    their time, so that a wrong clock does not hold back its partition. To find such records, the
-    merge waits for a window of 128 records in each partition.
+    A record without a timestamp inherits the previous record's. If timestamps are equal, the lower
+    partition comes first. A record dated later than the records after it is merged at their time,
+    so that a wrong clock does not hold back its partition. To detect such records, the merge waits
+    for a window of 128 records in each partition.
     """
 
     def __new__(
@@ -42,7 +42,7 @@ class Merge:
     def set_end(self, partition: int, end: int) -> None:
         """Wait only for records below *end* in a partition. By default the merge waits for all."""
     def take(self, count_max: int, size_max: int) -> list[Message]:
-        """Return the records whose turn has come. Only a single one may exceed *size_max*."""
+        """Return the records that are due, up to *size_max* bytes unless one record is larger."""
     def waits_for(self) -> list[int]:
         """Return the partitions whose next records are needed before any can be taken."""
     def next_of(self, partition: int) -> int:

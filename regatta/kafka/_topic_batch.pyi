@@ -14,7 +14,7 @@ class Cursor:
     topic_id: bytes  # empty if unknown
     leader_epoch: int  # of the last proposed record; -1 if unknown
     complete_ms: int  # when the table had all records, for the next batches; 0 if unknown
-    ttl_ms: int  # of the records, from their timestamps on; 0 for no deadlines
+    ttl_ms: int  # TTL of the records, counted from their timestamps; 0 for no expiry
     stored_ttl_ms: int  # what the next batches store as Position.ttl_ms; 0 to leave it unchanged
     def __init__(
         self, topic: str, partition: int, position: int = 0, topic_id: bytes = b""
@@ -26,7 +26,7 @@ class Cursor:
 
 @final
 class TopicBatch:
-    """An encoded Command with records of one topic, and their numbers for the log."""
+    """An encoded Command with records of one topic, and their counts for logging."""
 
     def __init__(self, topic: str, command: bytes, partitions: tuple[tuple[int, int], ...]) -> None:
         """Create a batch from a *command* without records."""
@@ -36,23 +36,23 @@ class TopicBatch:
     def command(self) -> bytes: ...
     @property
     def record_count(self) -> int:
-        """The number of records that put or delete a pair."""
+        """The number of records that put or delete a key."""
     @property
     def skipped_count(self) -> int:
-        """The number of records that can't be stored, and are skipped."""
+        """The number of records that were skipped because they cannot be stored."""
     @property
     def superseded_count(self) -> int:
-        """The number of records that are left out because their keys have newer ones."""
+        """The number of records that are omitted because their keys have newer records."""
     @property
     def has_deadlines(self) -> bool:
-        """Whether some pairs have deadlines."""
+        """Whether any key has an expiry time."""
     @property
     def partitions(self) -> tuple[tuple[int, int], ...]:
         """The partitions in the batch, with their positions once it is applied."""
 
 @final
 class Skip:
-    """A record that can't be stored, and the reason."""
+    """A record that cannot be stored, and the reason."""
 
     @property
     def topic(self) -> str: ...
@@ -80,8 +80,8 @@ class Polled:
 def deadline_of(message: Message, ttl_ms: int, now_ms: int) -> int:
     """Return when a record expires, which may be in the past; 0 for never.
 
-    That is so with a *ttl_ms* of 0, and if the record has no timestamp. The time left after
-    *now_ms* is within limits.ttl_ms_max, whatever the timestamp is, unless *now_ms* is 0.
+    A record never expires if *ttl_ms* is 0 or it has no timestamp. Unless *now_ms* is 0, the TTL
+    remaining after *now_ms* is capped at limits.ttl_ms_max, regardless of the timestamp.
     """
 
 def encode(
@@ -92,7 +92,7 @@ def encode(
     now_ms: int = 0,
     superseded: Set[tuple[int, int]] = ...,
 ) -> Polled:
-    """Convert records to commands, and move the cursors behind them.
+    """Convert records to commands, and advance the cursors past them.
 
     *cursors* are by topic and partition. Records without a cursor, and those before their cursor's
     position, are ignored: they were fetched before a seek or a revocation.

@@ -1,4 +1,4 @@
-"""A backlog that one node of a cluster reads for all. This module has no clock and no network.
+"""A backlog that one node reads for the whole cluster. This module uses no clock or network.
 
 Nodes share the partitions of a topic, but only a node that reads all of them can order their
 records. So the node that was assigned partition 0 reads a backlog alone, and the others wait. They
@@ -7,7 +7,7 @@ exchange no messages: each of them compares the stored positions with the ends o
 
 from collections.abc import Collection, Mapping
 
-stall_s_max = 15.0  # without progress, before reading continues without the order
+stall_s_max = 15.0  # time without progress before reading continues unordered
 
 
 class TopicBacklog:

@@ -1,4 +1,4 @@
-"""Log lines about how far a topic is behind. This module has no clock."""
+"""Builds log lines about a topic's consumer lag. This module uses no clock."""
 
 from dataclasses import dataclass
 
@@ -24,7 +24,7 @@ class CatchUp:
     def line(self, now_s: float, count: int, lag: int) -> str:
         """Return a line for the log, or "" if there is nothing new.
 
-        *count* is the number of records read so far, *lag* that of remaining ones, or `unknown`.
+        *count* is the number of records read so far, and *lag* the number remaining, or `unknown`.
         """
         elapsed_s = now_s - self.last_s
         if elapsed_s < period_s and not (self.catching_up and lag == 0):
@@ -50,12 +50,12 @@ class CatchUp:
 
 
 def remaining(lag: int, rate: float) -> str:
-    """Return a text with the time for *lag* records at *rate* records/s."""
-    return f"caught up in about {duration(lag / rate)}" if rate > 0 else "standing still"
+    """Describe the time needed for *lag* records at *rate* records/s."""
+    return f"caught up in about {duration(lag / rate)}" if rate > 0 else "stalled"
 
 
 def duration(seconds: float) -> str:
-    """Format a duration for people."""
+    """Return a human-readable duration."""
     if seconds < 60:
         return f"{seconds:.1f} s"
     if seconds < 5_400:

@@ -1,7 +1,7 @@
-"""librdkafka's properties and their check, and a search for missing topics.
+"""Builds and validates librdkafka's properties, and waits for missing topics.
 
 librdkafka removes brokers that are missing in a metadata response. If all are missing, for example
-because the only broker was paused, the client waits for ever, since it has no broker to ask. So
+because the only broker was paused, the client waits forever, since it has no broker to ask. So
 every client is checked with check_brokers(), and replaced in that case.
 """
 
@@ -26,7 +26,7 @@ from regatta.config.kafka_properties import TlsFiles, without_secrets
 setup_timeout_ms_min, setup_timeout_ms_max = 1_000, 2**31 - 1  # librdkafka's limits
 ask_interval_s = 5.0  # between requests for missing topics
 ask_timeout_s_min, ask_timeout_s_max = 2.0, 30.0  # for one response
-silent_s_max = 600.0  # without a response, before the admin client is replaced
+silent_s_max = 600.0  # time without a response before the admin client is replaced
 admin_statistics_ms = 1_000
 
 # Defaults that --kafka.property can change.
@@ -37,13 +37,13 @@ DEFAULTS = {
     "session.timeout.ms": "10000",
     "heartbeat.interval.ms": "3000",
     "topic.metadata.refresh.interval.ms": "10000",  # until new partitions are noticed
-    "reconnect.backoff.ms": "500",  # doubled up to 10 s while a broker can't be reached
+    "reconnect.backoff.ms": "500",  # doubled up to 10 s while a broker is unreachable
     "fetch.max.bytes": "10000000",
     "fetch.queue.backoff.ms": "10",  # between checks of a full queue
     "queued.max.messages.kbytes": "65536",  # fetched in advance, for each partition
     "statistics.interval.ms": "5000",
 }
-# Properties that the consumer depends on, so --kafka.property refuses them.
+# Properties that the consumer depends on, so --kafka.property rejects them.
 FIXED = {
     "enable.auto.commit": "false",
     "enable.auto.offset.store": "false",
@@ -104,7 +104,7 @@ def tls_properties(files: TlsFiles) -> dict[str, str]:
 def check_client(properties: Mapping[str, str], given: Mapping[str, str]) -> None:
     """Create a client to check the properties; it connects to nothing.
 
-    Raises StartError, marked as wrong usage, which names the flag: of a TLS file, or
+    Raises StartError (a usage error) that names the flag at fault: a TLS file flag, or
     --kafka.property for *given* properties.
     """
     # Without brokers, so that close() does not wait for a DNS look-up.
@@ -122,33 +122,33 @@ def check_client(properties: Mapping[str, str], given: Mapping[str, str]) -> Non
             raise wrong_file(flag, Path(properties[name]), text)
     text = " ".join(without_secrets(text, given).split())
     raise StartError(
-        f"--kafka.property: {text}" if given else f"the Kafka client can't be made: {text}",
-        "librdkafka checks the properties; docs/kafka.md tells where they are listed.",
+        f"--kafka.property: {text}" if given else f"cannot create the Kafka client: {text}",
+        "librdkafka validates the properties; see docs/kafka.md for where they are listed.",
         usage=True,
     )
 
 
 def wrong_file(flag: str, path: Path, text: str) -> StartError:
-    """Return the error for a TLS file that librdkafka refuses with the unhelpful *text*."""
+    """Return a clear error for a TLS file that librdkafka rejects with the message *text*."""
     is_key = flag == TLS_FLAGS["ssl.key.location"]
     try:
         found = PemFile(path)
     except OSError as error:
-        problem = f"can't read {path}: {error.strerror}{hint_on_missing(path)}"
-        remedy = "Name a file that can be read."
+        problem = f"cannot read {path}: {error.strerror}{hint_on_missing(path)}"
+        remedy = "Specify a readable file."
     else:
         fault = found.fault("private key" if is_key else "certificate")
         if "mismatch" in text:
-            problem = f"{path} does not belong to the certificate"
-            remedy = "Name the key of the first certificate in --kafka.client-cert-filename."
+            problem = f"{path} does not match the certificate"
+            remedy = "Specify the key of the first certificate in --kafka.client-cert-filename."
         elif is_key:
-            problem = f"{path} {fault or 'is not a PEM private key that can be read'}"
-            remedy = "For an encrypted one give --kafka.property ssl.key.password=…"
+            problem = f"{path} {fault or 'is not a readable PEM private key'}"
+            remedy = "If the key is encrypted, add --kafka.property ssl.key.password=…"
         elif fault:
-            problem, remedy = f"{path} {fault}", "Name a PEM file."
+            problem, remedy = f"{path} {fault}", "Specify a PEM file."
         else:
-            problem = f"{path} has a certificate that is damaged, or not in lines of its own"
-            remedy = "Begin each -----BEGIN on a new line, without spaces before it, in UTF-8."
+            problem = f"{path} has a certificate that is damaged or does not start on its own line"
+            remedy = "Start each -----BEGIN on a new, unindented line, and save the file as UTF-8."
     return StartError(f"{flag}: {problem}", remedy, usage=True)
 
 
@@ -157,9 +157,9 @@ async def wait_for_topics(
 ) -> None:
     """Return once each of *topics* has a partition; this creates no topics.
 
-    *on_waiting* is called at first and after every request, with a line about what is missing and
-    why. The coroutine may be cancelled at any time; a request without a response then ends by its
-    timeout of 30 s at most.
+    *on_waiting* is called initially and after every request, with a line that says what is missing
+    and why. The coroutine may be cancelled at any time; a pending request then times out within
+    30 s.
     """
     search = TopicSearch(properties, topics)
     on_waiting(search.describe())
@@ -206,7 +206,7 @@ class TopicSearch:
 
 
 async def in_daemon_thread(work: Callable[[], None]) -> None:
-    """Run *work* in a daemon thread, which neither a cancelled caller nor the exit waits for."""
+    """Run *work* in a daemon thread, so that it delays neither cancellation nor process exit."""
     done: Future[None] = Future()
     done.set_running_or_notify_cancel()
 
@@ -222,9 +222,9 @@ async def in_daemon_thread(work: Callable[[], None]) -> None:
 
 
 class BrokerAdmin:
-    """An admin client that is kept between requests, for any thread.
+    """An admin client that is reused between requests. It is thread-safe.
 
-    Each new client authenticates again, and with OAUTHBEARER fetches a token of its own.
+    Each new client authenticates again, and with OAUTHBEARER fetches its own token.
     """
 
     def __init__(self, properties: Mapping[str, str]) -> None:
@@ -236,7 +236,7 @@ class BrokerAdmin:
         self._response_s = 0.0
 
     def client(self) -> AdminClient:
-        """Return the client, or a new one if it can't recover by itself."""
+        """Return the client, replacing it first if it cannot recover by itself."""
         with self._lock:
             if self._client is None or not self._is_usable(self._client):
                 self._reports, self._response_s = ClientEvents(), clock.monotonic()
@@ -273,13 +273,13 @@ class BrokerAdmin:
 
 
 class ClientEvents:
-    """The last reports of a client. They are kept apart, so that no cycle keeps it alive."""
+    """A client's latest reports. Stored separately so that no reference cycle keeps it alive."""
 
     def __init__(self) -> None:
         self.error, self.statistics = "", "{}"
 
     def on_error(self, error: KafkaError) -> None:
-        """Store an error, unless it only sums up earlier ones."""
+        """Store an error, unless it only summarizes earlier ones."""
         if not self.error or error.code() != KafkaError._ALL_BROKERS_DOWN:
             self.error = error.str()
 
@@ -290,7 +290,7 @@ class ClientEvents:
 
 def check_brokers(statistics: Mapping[str, Any]) -> None:
     """Raise Unavailable if a client's statistics, which may be empty, name no broker to ask."""
-    # The connection to the group's coordinator is none: its source is "logical".
+    # The connection to the group coordinator does not count: its source is "logical".
     sources = {broker["source"] for broker in statistics.get("brokers", {}).values()}
     if statistics and not sources & {"configured", "learned"}:
         raise Unavailable("the client has lost all brokers")

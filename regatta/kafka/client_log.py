@@ -3,14 +3,14 @@
 import logging
 import re
 
-repeat_s = 60.0  # before an equal line is logged again
+repeat_s = 60.0  # time before an identical line is logged again
 numbers = re.compile(r"\d+")
-# The end of errors of connections that were never in state UP. Later disconnections are normal.
+# Suffix of errors for connections that never reached state UP. Later disconnections are normal.
 not_connected = re.compile(r" \(after \d+ms in state (?!UP\b).*")
 
 
 class RepeatFilter(logging.Filter):
-    """Logs lines that only differ in numbers once a minute, and none above INFO.
+    """Logs lines that differ only in numbers once a minute, and lowers their level to INFO.
 
     Otherwise each attempt to reach a missing broker would cause a line. The consumer itself logs
     what operators must know, including failed connections.

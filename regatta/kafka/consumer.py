@@ -45,23 +45,22 @@ log = logging.getLogger("regatta.consumer")
 client_log = log.getChild("client")
 client_log.addFilter(RepeatFilter())
 
-records_max = 1_000  # of one poll, and so of one topic batch
-batch_bytes_max = 4 * 1024 * 1024  # of a topic batch's command, unless a single record is larger
-poll_s = 0.2  # to wait for a record; a stop may wait as long
+records_max = 1_000  # per poll, and therefore per topic batch
+batch_bytes_max = 4 * 1024 * 1024  # size of a topic batch's command, unless one record is larger
+poll_s = 0.2  # wait for a record; may delay shutdown by as much
 upkeep_s = 1.0  # between commits to the group, and updates of metrics
 compare_s = 3.0  # between checks of the stored positions while nothing is in flight
 watermark_timeout_s = 5.0
-coordinator_wait_s_max = 10.0  # without a group coordinator, before the client is recreated
-unreached_s_max = 30.0  # without a connection to any broker, before /readyz reports it
-settle_s = 5.0  # for batches in flight when partitions are revoked or the node stops
-skip_lines_max = 100  # of one poll
+coordinator_wait_s_max = 10.0  # time without a group coordinator before the client is recreated
+unreached_s_max = 30.0  # time without any broker connection before /readyz reports it
+settle_s = 5.0  # wait for batches in flight when partitions are revoked or the node stops
+skip_lines_max = 100  # log lines about skipped records, per poll
 seek_s_max, seek_retry_s = 2.0, 0.002  # until an assigned partition is being fetched
 refill_pause_s = 300.0  # between two refills of a table
 ordered_lag_min = 10_000  # records; a topic that falls further behind is read in timestamp order
-outage_failures_min = 6  # in a row; a change of leader causes fewer, and leaves no backlog
-ordering_shares_max = 16  # into which the topics divide the memory for that
-# librdkafka reports only in its error text that a broker has lost records, and from which offset
-# on.
+outage_failures_min = 6  # consecutive; a leader change causes fewer, and leaves no backlog
+ordering_shares_max = 16  # topics divide the memory for ordering into at most this many shares
+# librdkafka reports log truncation on a broker, and its offset, only in the error text.
 truncation, truncated_at = "truncation", re.compile(r"broker end offset is (\d+)")
 
 
@@ -84,7 +83,7 @@ class Consumer:
     ) -> None:
         """*describe* asks a broker for descriptions of the topics, with a timeout in seconds.
 
-        *ttls_ms* has the times to live of records, by topic.
+        *ttls_ms* has the record TTLs, by topic.
         """
         ttls_ms = ttls_ms or {}
         self.topics = tuple(topics)
@@ -95,7 +94,7 @@ class Consumer:
         self._descriptions = Descriptions(describe, self._warn)
         self._loop = loop
         self._feed = Feed(engine, loop)
-        self._refills: dict[str, tuple[float, Refill]] = {}  # by topic, with their begin
+        self._refills: dict[str, tuple[float, Refill]] = {}  # by topic, with their start time
         self._undescribed: set[str] = set()  # topics whose configuration brokers don't return
         begin_s = clock.monotonic()
         self._topics = {
@@ -106,7 +105,7 @@ class Consumer:
         self._reached_s = begin_s  # time of the last connection to a broker
         self._flowing: dict[str, dict[int, Cursor]] = {}  # the cursors of topics that are not held
         self._orderings: dict[str, tuple[Ordering, RecentKeys]] = {}  # of topics that catch up
-        self._disordered: set[str] = set()  # topics whose timestamps the log has warned of
+        self._disordered: set[str] = set()  # topics already reported for out-of-order timestamps
         self._statistics: dict[str, Any] = {}
         self._rebalance_count = 0
         self.metrics = measure(self._topics.values(), {}, 0)  # replaced every second
@@ -117,7 +116,7 @@ class Consumer:
         self._thread = threading.Thread(target=self._run, name="regatta-kafka", daemon=True)
 
     def start(self) -> None:
-        """Start the thread, which retries brokers that can't be reached for ever."""
+        """Start the thread. It retries unreachable brokers indefinitely."""
         log.info("consuming %s", ", ".join(self._topics))
         self._thread.start()
 
@@ -134,11 +133,11 @@ class Consumer:
         found = []
         if self.is_cut_off:
             found.append(
-                "no Kafka broker can be reached, and the tables of topics grow old: see the log"
+                "no Kafka broker can be reached, so topic tables are becoming stale: see the log"
             )
         if count := sum(topic.ttl_differs for topic in self._topics.values()):
             tables = "1 table has" if count == 1 else f"{count} tables have"
-            found.append(f"{tables} keys stored with another TTL than --kafka.ttl: see the log")
+            found.append(f"{tables} keys stored with a TTL other than --kafka.ttl: see the log")
         return "; ".join(found)
 
     @property
@@ -162,7 +161,7 @@ class Consumer:
                 wait_s = backoff.wait_s()
                 # Expected errors need no stack trace.
                 trace = None if isinstance(error, KafkaException | Unavailable) else error
-                text = "consuming has failed: %s; beginning anew in %.1f s"
+                text = "consumer failed: %s; restarting in %.1f s"
                 log.warning(text, error, wait_s, exc_info=trace)
                 self._stopping.wait(wait_s)
 
@@ -206,8 +205,8 @@ class Consumer:
         generation = self._generation
         others = client.consume(records_max - 1, 0)
         if generation != self._generation:
-            # Partitions were revoked and assigned again meanwhile. These records may be from
-            # before, so that others before them would be missed.
+            # Partitions were reassigned during the poll. These records may predate that, and
+            # applying them could skip earlier records.
             self._assign(client)
             return False
         self._submit(client, self._submit_ordered(client, [first, *others]))
@@ -260,7 +259,7 @@ class Consumer:
             self._on_event(client, event)
 
     def _expiry_time_ms(self, client: Client, messages: list[Message]) -> int:
-        """Return the time up to which records have expired; hold topics that need it in vain."""
+        """Return the expiry cutoff time. If it is unavailable, hold the topics that need it."""
         if not self._has_ttls:
             return 0
         try:
@@ -277,7 +276,7 @@ class Consumer:
             self._topics[skip.topic].skipped_count += 1
         for skip in skips[:skip_lines_max]:
             log.warning(
-                "skipped a record that can't be stored: topic %s, partition %d, offset %d: %s",
+                "skipped a record that cannot be stored: topic %s, partition %d, offset %d: %s",
                 *(skip.topic, skip.partition, skip.offset, skip.reason),
             )
         if len(skips) > skip_lines_max:
@@ -295,7 +294,7 @@ class Consumer:
             topic.in_flight -= 1
             if outcome.error is None:
                 if topic.failures:
-                    log.info("topic %s goes on", topic.name)
+                    log.info("topic %s resumed", topic.name)
                 topic.succeed(outcome.batch)
             elif not topic.held:
                 self._hold(client, topic, outcome.error)
@@ -307,7 +306,7 @@ class Consumer:
         self._stop_flow(topic)
         self._pause(client, topic)
         level = logging.WARNING if topic.failures > 1 or wait_s else logging.INFO
-        log.log(level, "topic %s: %s; going on in %.1f s", topic.name, error, wait_s)
+        log.log(level, "topic %s: %s; retrying in %.1f s", topic.name, error, wait_s)
 
     def _stop_flow(self, topic: Topic) -> None:
         self._flowing.pop(topic.name, None)
@@ -317,13 +316,13 @@ class Consumer:
         try:
             client.pause(partitions_of(topic))
         except KafkaException as error:  # records fetched meanwhile are ignored
-            log.debug("can't pause topic %s: %s", topic.name, error)
+            log.debug("cannot pause topic %s: %s", topic.name, error)
 
     def _unpause(self, client: Client, topic: Topic) -> None:
         try:
             client.resume(partitions_of(topic))
         except KafkaException as error:
-            log.warning("can't go on with topic %s: %s", topic.name, error)
+            log.warning("cannot resume topic %s: %s", topic.name, error)
 
     def _resume(self, client: Client, topic: Topic) -> None:
         """Continue reading from the stored positions."""
@@ -343,7 +342,7 @@ class Consumer:
             client.resume(partitions_of(topic))
         except KafkaException as error:  # the partition is revoked, or not fetched yet
             wait_s = topic.fail(clock.monotonic(), retry_at_once=False)
-            self._warn(f"topic {topic.name}: {error}; going on in {wait_s:.1f} s")
+            self._warn(f"topic {topic.name}: {error}; retrying in {wait_s:.1f} s")
             self._assign(client)
             return
         topic.held = False
@@ -362,15 +361,15 @@ class Consumer:
             cursor.stored_ttl_ms = ttls.after_records(partition)
             if topic.is_of_another(stored.get(partition)):
                 log.warning(
-                    "topic %s was made anew: partition %d is read from its beginning, on top of "
-                    "what the table holds",
+                    "topic %s was recreated: reading partition %d from the beginning, on top of "
+                    "the table's existing data",
                     *(topic.name, partition),
                 )
 
-    # The order of partitions.
+    # Ordering across partitions.
 
     def _begin_ordering(self, client: Client, topic: Topic) -> Ordering | None:
-        """Read a topic in timestamp order from its cursors on, until it has caught up."""
+        """Read a topic in timestamp order, starting at its cursors, until it has caught up."""
         self._orderings.pop(topic.name, None)
         if topic.held or len(topic.cursors) < 2:
             return None
@@ -389,7 +388,7 @@ class Consumer:
                     order.stop_waiting(partition)
 
     def _plan_backlog(self, client: Client, topic: Topic) -> None:
-        """Borrow the partitions of other nodes to read a backlog, or wait for the one that does."""
+        """Borrow other nodes' partitions to read a backlog, or wait for the node that reads it."""
         topic.end_backlog()
         topic.may_have_backlog = False
         if self._engine.peers.is_alone or not topic.cursors:
@@ -397,7 +396,7 @@ class Consumer:
         try:
             found = TopicBacklog(ends_of(client, topic), topic.cursors, clock.monotonic())
         except KafkaException as error:
-            self._warn(f"topic {topic.name}: can't look for a backlog in all partitions: {error}")
+            self._warn(f"topic {topic.name}: cannot check all partitions for a backlog: {error}")
             return
         if not found.needs_one_reader(topic.starts(self._positions(topic))):
             return
@@ -440,7 +439,7 @@ class Consumer:
                 log.info("topic %s: reading partitions %s", topic.name, places)
 
     def _assign(self, client: Client) -> None:
-        """Assign all partitions of this node to the client, from their cursors on.
+        """Assign all of this node's partitions to the client, starting at their cursors.
 
         This also restarts partitions that librdkafka has stopped fetching, after an offset was out
         of range. seek() does not work for them.
@@ -495,7 +494,7 @@ class Consumer:
         try:
             client.commit(offsets=offsets, asynchronous=asynchronous)  # type: ignore[call-overload]
         except KafkaException as error:
-            log.info("can't commit offsets to the group now: %s", error)
+            log.info("cannot commit offsets to the consumer group: %s", error)
             for topic_partition in offsets:
                 self._topics[topic_partition.topic].committed.pop(topic_partition.partition, None)
 
@@ -538,13 +537,13 @@ class Consumer:
         except KafkaException as error:
             self._stop_flow(topic)
             wait_s = topic.fail(clock.monotonic(), retry_at_once=False)
-            self._warn(f"topic {topic.name}: {error}; going on in {wait_s:.1f} s")
+            self._warn(f"topic {topic.name}: {error}; retrying in {wait_s:.1f} s")
 
     def _on_error(self, error: KafkaError) -> None:
         text, failure_count = not_connected.subn("", error.str())
         if failure_count:
-            self._warn(f"can't connect to a broker: {text}")
-        # Lost connections are normal, and that all brokers are down follows from other errors.
+            self._warn(f"cannot connect to a broker: {text}")
+        # Lost connections are normal, and "all brokers down" only summarizes other errors.
         elif error.code() not in (KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN):
             self._warn(text)
 
@@ -601,25 +600,25 @@ class Consumer:
                 self._feed.submit(topic.position_batch(cursors, with_epochs=self._knows_ends))
 
     def _compare(self, client: Client) -> None:
-        """Hold topics whose stored positions others have changed, to continue from the new ones."""
+        """Hold topics whose stored positions changed externally, to resume from the new ones."""
         for topic in self._topics.values():
             if topic.held or not topic.cursors:
                 continue
             positions = self._positions(topic)
             topic.note_stored(positions)
             if topic.may_have_backlog and not self._engine.peers.is_alone:
-                self._hold(client, topic, Aborted("the stored positions have gone back"))
+                self._hold(client, topic, Aborted("the stored positions moved backwards"))
             if topic.in_flight:
                 continue
             stored = {position.partition: position.next for position in positions}
             for partition, cursor in topic.cursors.items():
                 found = stored.get(partition, 0)
                 if found != cursor.previous and not topic.held:
-                    reason = f"the position of partition {partition} is {found} now"
+                    reason = f"the position of partition {partition} changed to {found}"
                     self._hold(client, topic, Aborted(reason))
 
     def _compare_ttls(self) -> None:
-        """Report tables with records that were stored with another TTL than the configured one."""
+        """Report tables with records that were stored with a TTL other than the configured one."""
         for topic in self._topics.values():
             with suppress(DataLoss):  # reported when the table is used
                 differs = stored_ttls(self._engine, topic.name, topic.ttl_ms).differs
@@ -628,16 +627,17 @@ class Consumer:
                 topic.ttl_differs = differs
 
     def _process_description(self, client: Client, topic: Topic, description: Description) -> None:
-        """Process a description: the topic may be a new one, or its table may lack deletes."""
+        """Check a topic's description for a recreated topic or for deletes the table missed."""
         if description.id and topic.id and description.id != topic.id and not topic.held:
-            self._hold(client, topic, Aborted("the topic was made anew"))
+            self._hold(client, topic, Aborted("the topic was recreated"))
         topic.id = description.id or topic.id
         if description.markers_s is None:
             if description.id and topic.name not in self._undescribed:
                 self._undescribed.add(topic.name)
                 log.warning(
-                    "topic %s: the brokers don't report its cleanup.policy or delete.retention.ms, "
-                    "so missed deletes can't be detected: allow DescribeConfigs, and set both",
+                    "topic %s: the brokers do not report its cleanup.policy or "
+                    "delete.retention.ms, so missed deletes cannot be detected: allow "
+                    "DescribeConfigs, and set both",
                     topic.name,
                 )
             return
@@ -655,16 +655,14 @@ class Consumer:
         begun_s, refill = self._refills.get(topic.name, (-refill_pause_s, None))
         if now_s - begun_s < refill_pause_s or (refill and not refill.is_over):
             return
-        is_first = stored[0].partition in topic.cursors  # only one node does it
+        is_first = stored[0].partition in topic.cursors  # only one node runs the refill
         if is_first and any(topic.has_missed(one.complete_ms, now_ms) for one in stored):
-            reason = "it lacked records for longer than the topic keeps markers of deleted keys"
+            reason = "the table lagged for longer than the topic retains tombstones"
         elif topic.has_lost:
-            reason = "the brokers have lost records that it has"
+            reason = "the brokers lost records that the table has applied"
         else:
             return
-        log.warning(
-            "topic %s: its table is filled anew, beside the old one: %s", topic.name, reason
-        )
+        log.warning("topic %s: refilling its table alongside the old one: %s", topic.name, reason)
         topic.refill_count += 1
         refill = Refill(
             *(self._engine, self._loop, self._properties, stored, topic.id),
@@ -679,25 +677,25 @@ def next_position(problem: str, position: int, oldest: int, end: int) -> tuple[i
     """Return where to continue in a partition without a record at *position*, and a log line.
 
     *problem* is librdkafka's error text, *oldest* the first offset that the broker has, and *end*
-    the one behind the last.
+    the offset after its last record.
     """
     is_cut, found = truncation in problem, truncated_at.search(problem)
     if is_cut and found and int(found[1]) < position:
         back = max(int(found[1]), oldest)
         return back, (
-            f": the brokers have lost records {back} to {position - 1} after they were read; going "
-            "on with those that are in their place"
+            f": the brokers lost records {back} to {position - 1} after they were read; continuing "
+            "with the records that replaced them"
         )
     if oldest <= position <= end and (found or not is_cut):
         return position, ""  # a temporary error
     if position < oldest:
         return oldest, (
-            f": records {position} to {oldest - 1} were removed before they were read; going on "
-            "with the oldest that is left"
+            f": records {position} to {oldest - 1} were removed before they were read; continuing "
+            "with the oldest remaining record"
         )
     return oldest, (
-        f" ends at {end}, but was read up to {position}: it was cut off or made anew, and is read "
-        "from its oldest record, on top of what the table holds"
+        f" ends at {end}, but was read up to {position}: it was truncated or recreated, and is "
+        "read from its oldest record, on top of the table's existing data"
     )
 
 
@@ -706,7 +704,7 @@ def check_coordinator(statistics: Mapping[str, Any]) -> None:
     group = statistics.get("cgrp", {})
     if group.get("state", "up") != "up" and group["stateage"] > coordinator_wait_s_max * 1_000:
         raise Unavailable(
-            f"the coordinator of the group was not found for {group['stateage'] / 1_000:.0f} s"
+            f"the group coordinator was not found for {group['stateage'] / 1_000:.0f} s"
         )
 
 

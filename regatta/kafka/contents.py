@@ -14,7 +14,7 @@ from regatta.tables.engine import Position
 
 
 class TopicContents:
-    """Commands for the records of some partitions from their beginnings on, and their positions."""
+    """Builds commands from the records of whole partitions, and tracks their positions."""
 
     def __init__(
         self,
@@ -31,13 +31,13 @@ class TopicContents:
         self._ttl_ms, self._old_table = ttl_ms, old_table
         self._applied_below = old_table.positions if old_table else {}
         self._keys = RecentKeys(keys_bytes_max)
-        # By partition, the position behind the converted records.
+        # By partition, the position after the converted records.
         self.positions = {one: Position(topic, one, 0, 0, 0, topic_id) for one in partitions}
 
     def add(self, messages: Sequence[Message], now_ms: int = 0) -> list[Command]:
-        """Return commands with the changes of *messages*, each with the size of a restore's entry.
+        """Return commands with the changes in *messages*, each sized for one restore log entry.
 
-        Pairs that have expired by *now_ms* are deleted. Raises KafkaException if a message is an
+        Keys that have expired by *now_ms* are deleted. Raises KafkaException if a message is an
         error.
         """
         applied_keys: set[bytes] = set()
@@ -69,7 +69,7 @@ class TopicContents:
         return KeyValue(key=record.key(), value=record.value(), deadline_ms=deadline_ms)
 
     def _take(self, message: Message) -> bool:
-        """Move the position behind a record or to a partition's end; return whether to store it."""
+        """Advance past a record or to a partition's end; return whether to store the message."""
         error, partition, offset = message.error(), message.partition(), message.offset()
         if error is not None and error.code() != KafkaError._PARTITION_EOF:
             raise KafkaException(error)
@@ -77,7 +77,7 @@ class TopicContents:
         assert offset is not None
         position = self.positions[partition]
         if error is not None:
-            if offset > position.next:  # the end may be behind the last record
+            if offset > position.next:  # the end may lie beyond the last record
                 self.positions[partition] = position._replace(next=offset, leader_epoch=-1)
             return False
         key_bytes, value_bytes = len(message.key() or b""), len(message.value() or b"")

@@ -1,7 +1,7 @@
-"""Asks brokers periodically for the ids, the configuration and the ends of topics.
+"""Periodically asks brokers for the ids, configuration and end offsets of topics.
 
-With these the consumer notices that a topic was recreated, or that markers of deleted keys may have
-been removed before they were read.
+The consumer uses them to detect that a topic was recreated, or that tombstones may have been
+removed before they were read.
 """
 
 import math
@@ -31,10 +31,10 @@ class Description(NamedTuple):
     """A broker's description of a topic."""
 
     id: bytes = b""  # differs from that of an earlier topic with the same name; b"" if unknown
-    # How long markers of deleted keys (tombstones) are kept; infinite if they are never removed or
-    # the topic is not compacted, None if unknown.
+    # How long tombstones are retained; infinite if they are never removed or the topic is not
+    # compacted, None if unknown.
     markers_s: float | None = None
-    asked_ms: int = 0  # Unix time of the request for its ends
+    asked_ms: int = 0  # Unix time at which the end offsets were requested
     ends: Mapping[int, int] = {}  # by partition, if it is compacted; for all partitions or none
 
 
@@ -52,11 +52,11 @@ class Descriptions:
         self._answers: SimpleQueue[dict[str, Description]] = SimpleQueue()
 
     def get(self) -> dict[str, Description]:
-        """Request and return present descriptions by topic, or {} if no broker answers."""
+        """Request and return current descriptions by topic, or {} if no broker responds."""
         try:
             return self._ask(timeout_s)
         except KafkaException as error:
-            self._warn(f"can't tell whether topics were made anew: {error}")
+            self._warn(f"cannot check whether topics were recreated: {error}")
             return {}
 
     def take(self, now_s: float) -> dict[str, Description]:
@@ -83,7 +83,7 @@ class Descriptions:
 def describe(admin: BrokerAdmin, topics: Sequence[str], timeout_s: float) -> dict[str, Description]:
     """Request the descriptions of *topics*; blocks.
 
-    The description of a missing topic is empty, and so are all if no broker answers.
+    The description of a missing topic is empty. If no broker responds, all are empty.
     """
     found = ask_for(admin.client(), topics, timeout_s)
     if any(description != Description() for description in found.values()):
@@ -113,7 +113,7 @@ def unix_ms() -> int:
     """Return the Unix time in milliseconds.
 
     The wall clock is needed to know what a table has missed while its node was down. If it is wrong
-    by hours, tables may be refilled without need.
+    by hours, tables may be refilled unnecessarily.
     """
     return round(clock.unix_time() * 1000)
 
@@ -138,9 +138,9 @@ def id_of(topic: TopicDescription | None) -> bytes:
 
 
 def markers_s_of(config: Mapping[str, Any] | None) -> float | None:
-    """Return how long a topic keeps markers of deleted keys, or None if that is unknown.
+    """Return how long a topic retains tombstones, or None if that is unknown.
 
-    If the topic also removes old records, the answer is infinite, since the table keeps more than
+    If the topic also removes old records, the result is infinite, since the table keeps more than
     the topic anyway.
     """
     if not setting_of(config, "cleanup.policy"):
@@ -170,7 +170,7 @@ def setting_of(config: Mapping[str, Any] | None, name: str) -> str:
 def ends_of(
     admin: AdminClient, topic_partitions: Sequence[TopicPartition], timeout_s: float
 ) -> dict[int, int]:
-    """Return the present ends of a topic's partitions, or {} if any is unknown."""
+    """Return the current end offsets of a topic's partitions, or {} if any is unknown."""
     latest: OffsetSpec = OffsetSpec.latest()  # type: ignore[no-untyped-call]
     answers = admin.list_offsets(
         dict.fromkeys(topic_partitions, latest),

@@ -13,9 +13,9 @@ from regatta.tables.engine import Applied, Engine
 
 log = logging.getLogger("regatta.consumer")
 
-# Limits for batches in flight, so that fetching, logging and applying overlap; the bytes are those
-# of the commands. The data thread applies waiting batches together, which is faster with random
-# keys. With twice as many there is no gain, and their outcomes would delay reads.
+# Limits on batches in flight and on the bytes of their commands. They let fetching, logging and
+# applying overlap. The data thread applies waiting batches together, which is faster with random
+# keys. Doubling the limits gains nothing, and the additional outcomes would delay reads.
 batches_max = 128
 bytes_max = 32 * 1024 * 1024
 
@@ -66,7 +66,7 @@ class Feed:
         self._refused.pop(topic, None)
 
     def take(self, wait_s: float) -> list[Outcome]:
-        """Return all present outcomes; wait up to *wait_s* for the first one."""
+        """Return all available outcomes; wait up to *wait_s* for the first one."""
         found: list[Outcome] = []
         try:
             if wait_s > 0 and self._count:
@@ -88,11 +88,11 @@ class Feed:
             self._proposing = self._loop.create_task(self._propose())
 
     async def _propose(self) -> None:
-        # One after the other, so that a batch can't overtake another while their table is created.
+        # Sequentially, so that a batch cannot overtake another while their table is being created.
         while self._waiting:
             batch = self._waiting.popleft()
             if batch.topic in self._refused:
-                # Its records must not overtake those of other partitions in the refused batch.
+                # Its records must not overtake those of other partitions in the rejected batch.
                 self._outcomes.put(Outcome(batch, self._refused[batch.topic]))
                 continue
             try:

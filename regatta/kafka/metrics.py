@@ -1,4 +1,4 @@
-"""The consumer's numbers for metrics."""
+"""Collects the Kafka consumer's metrics."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ from regatta.kafka.topic import Topic
 
 @dataclass(frozen=True)
 class TopicMetrics:
-    """A topic's numbers."""
+    """The metrics of one topic."""
 
     topic: str
     record_count: int  # counts are since the start of the node
@@ -20,18 +20,18 @@ class TopicMetrics:
     lag: int  # unread records in this node's partitions, or `unknown`
     queue_length: int  # records fetched and not yet polled
     refill_count: int = 0  # number of refills of the table
-    ttl_differs: bool = False  # the table has records that were stored with another TTL
+    ttl_differs: bool = False  # the table has records that were stored with a different TTL
 
 
 @dataclass(frozen=True)
 class ConsumerMetrics:
-    """The consumer's numbers."""
+    """The metrics of the consumer."""
 
     topics: tuple[TopicMetrics, ...]
     broker_count: int  # connected brokers
     dial_count: int  # connections made to brokers
     fetch_count: int  # requests for records
-    timeout_count: int  # requests without an answer
+    timeout_count: int  # requests that timed out
     rebalance_count: int
 
 
@@ -58,7 +58,7 @@ def fetch_settings(properties: Mapping[str, Any]) -> FetchSettings:
 def measure(
     topics: Iterable[Topic], statistics: Mapping[str, Any], rebalance_count: int
 ) -> ConsumerMetrics:
-    """Return the present numbers; *statistics* are librdkafka's, and may be empty."""
+    """Return the current metrics. *statistics* are librdkafka's, and may be empty."""
     brokers = statistics.get("brokers", {}).values()
     return ConsumerMetrics(
         topics=tuple(measure_topic(topic, statistics) for topic in topics),
@@ -71,7 +71,7 @@ def measure(
 
 
 def measure_topic(topic: Topic, statistics: Mapping[str, Any]) -> TopicMetrics:
-    """Return one topic's numbers."""
+    """Return one topic's metrics."""
     partitions = statistics.get("topics", {}).get(topic.name, {}).get("partitions", {})
     return TopicMetrics(
         topic=topic.name,

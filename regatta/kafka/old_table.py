@@ -2,7 +2,7 @@
 
 A key that has moved to another partition keeps its last record in the old one, even after it was
 deleted and the tombstone was removed. Only the table still knows that this record is obsolete. So
-for records that the table has applied, a refill takes the key from the topic, and the pair from
+for records that the table has applied, a refill takes the key from the topic, and the value from
 the table.
 """
 
@@ -31,7 +31,7 @@ class OldTable:
         }
 
     def pairs(self, keys: Iterable[bytes]) -> dict[bytes, KeyValue]:
-        """Return the current pairs of those *keys* that exist.
+        """Return the current records of those *keys* that exist.
 
         Raises Aborted if the table was reset, deleted or replaced since `positions` was read.
         """

@@ -11,12 +11,12 @@ from confluent_kafka import Consumer as Client, KafkaError, Message, TopicPartit
 
 from regatta.kafka._order import Merge
 
-queued_bytes_max = 64 * 1024 * 1024  # of records that wait for those of other partitions
+queued_bytes_max = 64 * 1024 * 1024  # for records that wait for other partitions
 keys_bytes_max = 32 * 1024 * 1024  # for RecentKeys
 chunk_records_max = 1_000
 chunk_bytes_max = 2 * 1024 * 1024  # a chunk must fit into one topic batch, to be applied at once
 growth_records_min = 100  # a partition with more unread records extends the backlog
-poll_gap_s_max = 1.0  # a longer time between two polls is not the fault of a partition
+poll_gap_s_max = 1.0  # a longer gap between polls does not count against a partition
 
 
 class Ordering:
@@ -30,14 +30,14 @@ class Ordering:
         size_max: int = queued_bytes_max,
         first_below: Mapping[int, int] | None = None,
     ) -> None:
-        """Order what *client* fetches from *positions* on. For *first_below* see Merge."""
+        """Order the records that *client* fetches from *positions*. For *first_below* see Merge."""
         self._client, self._size_max = client, size_max
         self._share = size_max / len(positions)
-        # A partition is resumed before its window is incomplete, or the merge would wait in vain.
+        # Resume a partition before its window runs short; otherwise the merge would stall.
         self._merge = Merge(positions, first_below, int(self._share / 4))
         self._topic = topic
         self._places = {partition: TopicPartition(topic, partition) for partition in positions}
-        # By partition, an offset after which no record is expected. The client's idea of the end
+        # By partition, an offset after which no record is expected. The client's cached end offset
         # is ignored until one arrives: it may be outdated, or include an open transaction.
         self._idle_at = dict(positions)
         self._has_end: set[int] = set()
@@ -94,7 +94,7 @@ class Ordering:
                 self._merge.set_end(partition, max(end, received))
 
     def chunks(self) -> Iterator[list[Message]]:
-        """Yield the records whose turn has come, then the end events that no record precedes."""
+        """Yield the records that are due, then the end events of drained partitions."""
         while chunk := self._merge.take(chunk_records_max, chunk_bytes_max):
             self._blocked_s = 0.0
             self._resume_drained()

@@ -1,7 +1,7 @@
-"""Fills a new table with all records of its topic, while the old one serves.
+"""Fills a new table with all records of a topic while the old table keeps serving.
 
-A compacted topic removes the markers of deleted keys after a while. A table that has missed some
-keeps these keys for ever, and only the whole topic shows which ones they are.
+A compacted topic removes tombstones after a while. A table that missed a tombstone keeps the key
+forever, and only reading the whole topic shows which keys are affected.
 """
 
 import asyncio
@@ -39,18 +39,18 @@ from regatta.tables.engine import Engine, Position
 
 log = logging.getLogger("regatta.consumer")
 
-records_max = 1_000  # of one poll
+records_max = 1_000  # per poll
 poll_s = 0.2
 watermark_timeout_s = 5.0
-other_restore_s = 10.0  # in which another restore must make progress to count as running
+other_restore_s = 10.0  # another restore counts as running if it makes progress in this time
 near_misses_max = 100  # how often the old table may be a few records ahead
-CLIENT = {"queued.max.messages.kbytes": "8192"}  # runs beside the consumer's client
+CLIENT = {"queued.max.messages.kbytes": "8192"}  # this client runs alongside the consumer's
 
 T = TypeVar("T")
 
 
 class Refill:
-    """The refill of one table, in a thread of its own."""
+    """The refill of one table, in its own thread."""
 
     def __init__(
         self,
@@ -64,10 +64,10 @@ class Refill:
         *,
         has_lost: bool = False,
     ) -> None:
-        """Start to read the partitions in *positions*, with a client with these *properties*.
+        """Start reading the partitions in *positions*, using a client with these *properties*.
 
-        *incomplete_ms_max* is how long the topic keeps markers of deleted keys. For *ttl_ms* see
-        Topic. *has_lost* says that the old table has values which the brokers have lost.
+        *incomplete_ms_max* is how long the topic retains tombstones. For *ttl_ms* see Topic.
+        *has_lost* means that the old table has values that the brokers have lost.
         """
         self._begun_ms = unix_ms()
         self._id = secrets.token_bytes(id_bytes)
@@ -91,11 +91,11 @@ class Refill:
 
     @property
     def is_over(self) -> bool:
-        """Whether it has succeeded or failed."""
+        """Whether the refill has finished, successfully or not."""
         return not self._thread.is_alive()
 
     def stop(self) -> None:
-        """Cancel the refill, and wait for the end of its thread."""
+        """Cancel the refill, and wait for its thread to exit."""
         self._stopping.set()
         self._thread.join()
 
@@ -106,11 +106,11 @@ class Refill:
         except Exception as error:
             trace = None if isinstance(error, KafkaException | RegattaError) else error
             if not self._stopping.is_set():
-                text = "topic %s: the table can't be filled anew now: %s"
+                text = "topic %s: cannot refill the table now: %s"
                 log.warning(text, self._topic, error, exc_info=trace)
 
     def _is_done_by_others(self) -> bool:
-        """Return whether another node restores the table: if so, it makes progress or ends."""
+        """Return whether another node is restoring the table, by waiting for signs of progress."""
         before = self._restored()
         if before is None:
             return False
@@ -160,13 +160,13 @@ class Refill:
         took_s = (unix_ms() - self._begun_ms) / 1000
         count = sum(one.applied for one in self._contents.positions.values())
         log.info(
-            "topic %s: the table was filled anew: %s records in %s",
+            "topic %s: the table was refilled: %s records in %s",
             *(self._topic, f"{count:,}", duration(took_s)),
         )
         if 1000 * took_s > self._incomplete_ms_max:
             log.warning(
-                "topic %s: it took longer to read than markers of deleted keys stay, and some may "
-                "be missed again: raise its delete.retention.ms",
+                "topic %s: the refill took longer than the topic retains tombstones, so deletes "
+                "may have been missed again: raise its delete.retention.ms",
                 self._topic,
             )
 
@@ -193,7 +193,7 @@ class Refill:
     def _is_ready(self, ends: Mapping[int, int]) -> bool:
         """Return whether the new table includes *ends*, and is not behind the old one.
 
-        If records arrive all the time, it may always be a few behind. After some attempts that is
+        Under constant writes it may always be a few records behind. After several attempts that is
         accepted, and these records are missing for a moment.
         """
         new = self._contents.positions
@@ -212,7 +212,7 @@ class Refill:
 
     async def _begin(self) -> TableRestore:
         if self._ttl_ms:
-            self._engine.time_ms()  # do all nodes know them?
+            self._engine.time_ms()  # raises unless all nodes support TTLs
         self._group = await self._engine.tables.for_restore(self._topic.encode(), "")
         info = RestoreInfo(table=self._topic.encode(), id=self._id)
         return TableRestore(self._engine, self._group, info)
@@ -221,7 +221,7 @@ class Refill:
         """Replace the old table, unless it is ahead of the new one by now."""
         count, incarnation, now_ms = self._part_count, secrets.token_bytes(id_bytes), unix_ms()
         restore = Command.Restore(id=self._id, previous=count, next=count, incarnation=incarnation)
-        is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # else it would repeat for ever
+        is_late = now_ms - self._begun_ms > self._incomplete_ms_max  # avoids refilling forever
         complete_ms = now_ms if is_late else self._begun_ms
         new = self._contents.positions.values()
         positions = [

@@ -1,4 +1,4 @@
-"""The consumer's state of a topic. This module has no clock and no network."""
+"""The consumer's state for one topic. This module uses no clock or network."""
 
 import math
 from collections.abc import Iterable, Mapping
@@ -11,7 +11,7 @@ from regatta.kafka.catch_up import CatchUp, unknown
 from regatta.pb.mvcc_pb2 import Command
 from regatta.tables.engine import Position
 
-markers_s_min = 90.0  # shorter times can't be checked, since ends are requested every 30 s
+markers_s_min = 90.0  # shorter retention cannot be checked, since ends are requested every 30 s
 completeness_interval_s = 600.0  # between updates of the stored completeness time
 
 
@@ -22,7 +22,7 @@ class Topic:
     name: str
     backoff: Backoff
     progress: CatchUp
-    ttl_ms: int = 0  # of its records, from their timestamps on; 0 for no deadlines
+    ttl_ms: int = 0  # TTL of its records, counted from their timestamps; 0 for no expiry
     id: bytes = b""  # differs from that of an earlier topic with the same name; b"" if unknown
     cursors: dict[int, Cursor] = field(default_factory=dict)  # by partition
     in_flight: int = 0  # batches
@@ -30,22 +30,22 @@ class Topic:
     # ended, and then it continues from the stored positions.
     held: bool = False
     resume_at_s: float = 0.0
-    failures: int = 0  # in a row
-    # By partition: the offset up to which all is applied, the offset committed to the group, and
-    # the partition's end when it was reached, which may be behind the last record, after
-    # transaction markers.
+    failures: int = 0  # consecutive
+    # By partition: the offset up to which all records are applied, the offset committed to the
+    # group, and the end offset when it was reached. Transaction markers can put the end offset
+    # beyond the last record.
     applied: dict[int, int] = field(default_factory=dict)
     committed: dict[int, int] = field(default_factory=dict)
     ends: dict[int, int] = field(default_factory=dict)
-    # The table must be complete at least once in the time for which the topic keeps markers of
-    # deleted keys. By partition: a time and the partition's end at that time, and the last
-    # completeness time that was proposed.
-    markers_s: float = math.inf  # how long markers of deleted keys are kept
+    # The table must be complete (fully caught up) at least once per tombstone retention period.
+    # By partition: a time and the partition's end offset at that time, and the last completeness
+    # time that was proposed.
+    markers_s: float = math.inf  # how long tombstones are retained
     marks: dict[int, tuple[int, int]] = field(default_factory=dict)
     proposed_complete_ms: dict[int, int] = field(default_factory=dict)
     # The brokers have lost records that the table has.
     has_lost: bool = False
-    ttl_differs: bool = False  # the table has records that were stored with another TTL
+    ttl_differs: bool = False  # the table has records that were stored with a different TTL
     # In a cluster: the backlog that one node reads for all, whether to look for one before reading
     # continues, and the sum of the stored positions of all partitions, which a reset lowers.
     backlog: TopicBacklog | None = None
@@ -77,7 +77,7 @@ class Topic:
         return cursor
 
     def move(self, cursor: Cursor, position: int) -> None:
-        """Continue reading at *position*, whatever was read before."""
+        """Continue reading at *position*, regardless of what was read before."""
         cursor.position, cursor.leader_epoch = position, -1
         self.applied[cursor.partition] = position
         self.ends.pop(cursor.partition, None)
@@ -114,7 +114,7 @@ class Topic:
         return {one.partition: one.next for one in stored if not self.is_of_another(one)}
 
     def note_stored(self, stored: Iterable[Position]) -> None:
-        """Expect a backlog if the stored positions have gone back."""
+        """Expect a backlog if the stored positions moved backwards."""
         total = sum(self.starts(stored).values())
         self.may_have_backlog |= total < self.stored_total
         self.stored_total = total
@@ -130,7 +130,7 @@ class Topic:
                 self.applied[partition] = position
 
     def fail(self, now_s: float, *, retry_at_once: bool) -> float:
-        """Hold the topic, and return for how many seconds."""
+        """Hold the topic, and return the number of seconds until the retry."""
         wait_s = 0.0 if retry_at_once and not self.failures else self.backoff.wait_s()
         self.failures += 1
         self.held, self.resume_at_s = True, now_s + wait_s
@@ -139,7 +139,7 @@ class Topic:
     # Offsets.
 
     def reach_end(self, partition: int, offset: int) -> None:
-        """Store the end of a partition, up to which all was read."""
+        """Record that a partition was read up to its end offset."""
         self.ends[partition] = offset
 
     def done(self, partition: int) -> int:
@@ -174,8 +174,7 @@ class Topic:
     def update_completeness(self, now_ms: int) -> None:
         """Update the completeness time of partitions whose stored ends are reached.
 
-        A table that has missed markers of deleted keys stays incomplete, whatever it has read
-        since.
+        A table that has missed tombstones stays incomplete, regardless of what it reads later.
         """
         for partition, (asked_ms, end) in list(self.marks.items()):
             if self.done(partition) < end:
@@ -187,7 +186,7 @@ class Topic:
                 cursor.complete_ms = asked_ms
 
     def has_missed(self, complete_ms: int, now_ms: int) -> bool:
-        """Return whether markers may have been removed since the table was complete, 0 for never.
+        """Return whether tombstones may have been removed since *complete_ms* (0 means never).
 
         A time far in the future comes from a wrong clock, and counts as one far in the past.
         """
@@ -195,7 +194,7 @@ class Topic:
 
     @property
     def incomplete_ms_max(self) -> float:
-        """How long the table may be incomplete without missing markers of deleted keys."""
+        """How long the table may be incomplete without missing tombstones."""
         return 1000 * max(self.markers_s, markers_s_min)
 
     def unproposed(self) -> list[Cursor]:

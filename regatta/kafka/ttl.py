@@ -1,6 +1,6 @@
 """Compares --kafka.ttl with the TTL that a table's records were stored with.
 
-A pair gets its expiry time when its record is applied, so a changed flag affects only later
+A key gets its expiry time when its record is applied, so a changed flag affects only later
 records. Each position stores the TTL of the records before it.
 """
 
@@ -21,7 +21,7 @@ class StoredTtls:
     ) -> None:
         """*ttl_ms* is 0 for none. *has_deadlines* is None if the table is empty."""
         self.configured = ttl_ms or NO_TTL
-        # For positions that an older version stored, only the pairs show whether it had a TTL.
+        # For positions stored by an older version, only the keys show whether a TTL was set.
         if has_deadlines is None:
             assumed = self.configured
         else:
@@ -49,7 +49,7 @@ def stored_ttls(engine: Engine, topic: str, ttl_ms: int) -> StoredTtls:
 
 
 def mismatch_warning(topic: str, ttl_ms: int) -> str:
-    """Return the log message for a table with records that were stored with another TTL."""
+    """Return the log message for a table with records that were stored with a different TTL."""
     setting = f"is {ttl_ms / 1000:.15g}s" if ttl_ms else "is not set"
     return (
         f"topic {topic}: --kafka.ttl {setting}, but earlier records were stored with a different "

@@ -19,11 +19,11 @@ cdef extern from "Python.h":
 cdef enum:
     MESSAGE_BYTES = 250         # memory for a queued record, without its key and value
     KEY_BYTES = 150             # memory for a remembered key, without the key itself
-    VERSION_BYTES = 100         # for a further partition of a key, or a value without its bytes
-    RESTORED_BYTES_MAX = 1 << 20    # by which a chunk may grow; it must fit into one topic batch
+    VERSION_BYTES = 100         # memory for each extra partition of a key, or a value's overhead
+    RESTORED_BYTES_MAX = 1 << 20    # maximum growth of a chunk, which must fit into one topic batch
     FIRST = -1                  # sorts before every timestamp
     WINDOW = 128                # records of a partition that are compared to find a wrong clock
-    DISORDER_MS_MAX = 1000      # that is not reported; producers' batches overlap by less
+    DISORDER_MS_MAX = 1000      # smaller disorder is not reported; producers' batches overlap less
 
 cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef Py_ssize_t key_bytes_max = limits.key_bytes_max
@@ -37,7 +37,7 @@ cdef object key_of = Message.key
 cdef object value_of = Message.value
 cdef object timestamp_of = Message.timestamp
 
-cdef struct Queued:             # a record that waits for its turn
+cdef struct Queued:             # a record waiting to be merged
     PyObject *message           # owned
     int64_t time_ms
     Py_ssize_t size
@@ -85,9 +85,9 @@ cdef class Lane:
     cdef int64_t end            # the merge waits for records below this offset; -1 if unknown
     cdef int64_t first_below    # records below this offset precede all others
     cdef int64_t time_ms        # the last timestamp received
-    cdef int64_t reached_ms     # the time of the records taken, without those of wrong clocks
+    cdef int64_t reached_ms     # the time of the records taken, ignoring those from wrong clocks
     cdef Py_ssize_t behind      # how many records in a row were taken before *reached_ms*
-    cdef int64_t latest_ms      # the latest turn of a record taken
+    cdef int64_t latest_ms      # the latest due time of any record taken
 
     def __dealloc__(self):
         cdef Py_ssize_t i
@@ -103,7 +103,7 @@ cdef class Lane:
         if self.first + self.count == self.capacity:
             self.make_room()
         if PyObject_IS_GC(message):
-            # A record is in no cycle, and the collector would scan the whole queue again and again.
+            # Records form no cycles; untracking stops the GC from rescanning the whole queue.
             PyObject_GC_UnTrack(<void *>message)
         Py_INCREF(message)
         queued = &self.queue[self.first + self.count]
@@ -128,10 +128,10 @@ cdef class Lane:
     cdef int64_t turn_ms(self) noexcept:
         """Return the time at which the first record is due.
 
-        If earlier records follow it, either their clock is behind, or that of all records before
-        them is ahead. The larger group is right, with two exceptions. Records are behind if they are
-        also earlier than those already taken, or if the partition continues after them almost
-        exactly where it was.
+        If records with earlier timestamps follow it, either their clock is behind, or the clock of
+        all preceding records is ahead. The larger group is trusted, with two exceptions: the
+        following records count as behind if they are also earlier than those already taken, or if
+        the partition's timestamps resume after them almost exactly where they left off.
         """
         cdef const Queued *queue = &self.queue[self.first]
         cdef int64_t time_ms = queue[0].time_ms
@@ -183,7 +183,7 @@ cdef void sift_down(Head *heap, Py_ssize_t count, Py_ssize_t at) noexcept:
 @cython.final
 cdef class Merge:
     cdef dict lanes             # by partition
-    cdef Head *heads            # room for the heap of take()
+    cdef Head *heads            # buffer for the heap in take()
     cdef Py_ssize_t window_bytes
     cdef readonly Py_ssize_t size
     cdef readonly tuple misplaced
@@ -288,15 +288,15 @@ cdef class Merge:
 cdef class Version:
     """The last record of a key in one partition."""
 
-    cdef Version following      # that of another partition
+    cdef Version following      # the key's version in another partition
     cdef object value
     cdef int64_t time_ms
     cdef int32_t partition
-    cdef int32_t hold_count     # its entries in the deque of RecentKeys
+    cdef int32_t hold_count     # number of its entries in the deque of RecentKeys
     cdef bint has_timestamp
-    cdef bint is_forgotten      # the value is
-    # Only in the first version of a key: the partition of the version that the table has, and that
-    # of the record which stored it.
+    cdef bint is_forgotten      # the value was evicted
+    # Set only in a key's first version: the partition of the version that the table holds, and the
+    # partition of the record that stored it.
     cdef int32_t winner, writer
 
     cdef bint beats(self, Version other) noexcept:
@@ -326,7 +326,7 @@ cdef class RecentKeys:
 
     def resolve(self, list messages not None):
         cdef set found = set()
-        cdef bint has_moved = False     # some key, from one partition to another
+        cdef bint has_moved = False     # whether any key moved to another partition
         cdef Version first, own, best
         cdef Py_ssize_t i, room = RESTORED_BYTES_MAX
         cdef int64_t time_ms
@@ -344,7 +344,7 @@ cdef class RecentKeys:
                 time_ms = self.times_ms.get(partition, 0)
             key, value = key_of(message), value_of(message)
             if not 0 < length_of(key) <= key_bytes_max or length_of(value) > value_bytes_max:
-                continue        # it changes no key
+                continue        # the record is skipped, so it changes no key
             first = self.versions_of(key, partition)
             own = self.version_in(first, partition)
             own.time_ms, own.has_timestamp = time_ms, has_timestamp
@@ -415,7 +415,7 @@ cdef class RecentKeys:
 
 
 cdef Version best_of(Version first, Version own, Py_ssize_t room):
-    """Return the latest version that the table has or can get, with a value of up to *room* bytes."""
+    """Return the latest version that is in the table, or has a cached value of <= *room* bytes."""
     cdef Version best = own, version = first
     while version is not None:
         if version.beats(best) and (version.partition == first.winner or (

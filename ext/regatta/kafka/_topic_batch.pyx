@@ -28,8 +28,8 @@ from confluent_kafka import TIMESTAMP_NOT_AVAILABLE, Message
 from regatta.base import limits
 
 cdef enum:
-    SKIPPED = -1                # type of a record that can't be stored
-    SUPERSEDED = -2             # of one whose key has a newer record in another partition
+    SKIPPED = -1                # type of a record that cannot be stored
+    SUPERSEDED = -2             # type of a record whose key has a newer one in another partition
     TABLE_FIELD = 1
     TYPE_FIELD = 2
     SOURCE_FIELD = 100
@@ -37,7 +37,7 @@ cdef enum:
     TYPE_BYTES = 2              # size of the field with a command's type
     HEAD_BYTES_MAX = 6          # tag and length of a nested message of up to 32 GiB
     EPOCH_TAG = 7 << 3
-    NUMBERS_BYTES_MAX = 72      # of a source without its topic and the topic's id
+    NUMBERS_BYTES_MAX = 72      # size of a source without its topic name and id
 
 cdef int NO_TIMESTAMP = TIMESTAMP_NOT_AVAILABLE
 cdef int64_t LATEST_MS = 1 << 62    # producers may send any number
@@ -60,13 +60,13 @@ cdef struct Record:
     Record *following           # the next record of the partition, or NULL
     PyObject *message           # borrowed
     int64_t offset
-    int type                    # COMMAND_PUT_BATCH or COMMAND_DELETE_BATCH; negative if left out
+    int type                    # COMMAND_PUT_BATCH or COMMAND_DELETE_BATCH; negative if omitted
     Slice key                   # borrowed from the message, like the value
     Slice value
     uint64_t deadline_ms        # 0 for none
     size_t pair_bytes           # size of the encoded KeyValue
-    # Successive records of one type share a command and are called a run. Size of all their fields
-    # in the first record of a run, 0 in the others.
+    # Consecutive records of one type share a command and form a run. The first record of a run
+    # holds the size of all the run's fields; the others hold 0.
     size_t run_bytes
 
 cdef struct Piece:              # the records of one partition in a draft
@@ -111,7 +111,7 @@ cdef class Cursor:
 
 @cython.final
 cdef class TopicBatch:
-    """An encoded Command with records of one topic, and their numbers for the log."""
+    """An encoded Command with records of one topic, and their counts for logging."""
 
     cdef readonly str topic
     cdef readonly bytes command
@@ -127,7 +127,7 @@ cdef class TopicBatch:
 
 @cython.final
 cdef class Skip:
-    """A record that can't be stored, and the reason."""
+    """A record that cannot be stored, and the reason."""
 
     cdef readonly str topic
     cdef readonly int32_t partition
@@ -159,7 +159,8 @@ def encode(list messages not None, dict cursors not None, size_t batch_bytes_max
     for topic, partitions_records in polled_records.topics.items():
         make_batches(topic, partitions_records, batch_bytes_max, with_epochs, polled.batches)
     for partition_records in polled_records.partitions_records.values():
-        partition_records.cursor.position = partition_records.cursor.previous = partition_records.next
+        partition_records.cursor.position = partition_records.next
+        partition_records.cursor.previous = partition_records.next
         partition_records.cursor.leader_epoch = epoch_of(partition_records.last)
     return polled
 
@@ -172,7 +173,7 @@ cdef class PartitionRecords:
 
     cdef Cursor cursor
     cdef bytes topic_id         # kept here, since the cursor's may change while records borrow it
-    cdef int64_t next           # the position behind the records
+    cdef int64_t next           # the position after the records
     cdef Record *first
     cdef Record *last
 
@@ -185,8 +186,8 @@ cdef class PolledRecords:
     cdef Py_ssize_t record_count
     cdef Polled polled
     cdef int64_t now_ms
-    cdef object superseded      # None if no record is
-    cdef dict partitions_records             # by cursor
+    cdef object superseded      # None if no record is superseded
+    cdef dict partitions_records    # by cursor
     cdef dict topics            # lists of partitions_records by topic
 
     def __cinit__(self, Py_ssize_t record_count_max, Polled polled):
@@ -231,12 +232,14 @@ cdef class PolledRecords:
 
     cdef PartitionRecords add_partition(self, Cursor cursor):
         cdef PartitionRecords partition_records = PartitionRecords()
-        partition_records.cursor, partition_records.topic_id, partition_records.next = cursor, cursor.topic_id, cursor.position
+        partition_records.cursor, partition_records.topic_id = cursor, cursor.topic_id
+        partition_records.next = cursor.position
         self.partitions_records[cursor] = partition_records
         self.topics.setdefault(cursor.topic, []).append(partition_records)
         return partition_records
 
-    cdef int add(self, PartitionRecords partition_records, int64_t offset, object message) except -1:
+    cdef int add(self, PartitionRecords partition_records, int64_t offset,
+                 object message) except -1:
         cdef Record *record = &self.records[self.record_count]
         cdef object key = key_of(message), value = value_of(message)
         record.offset, record.message = offset, <PyObject *>message
@@ -251,7 +254,8 @@ cdef class PolledRecords:
         else:
             record.type = COMMAND_DELETE_BATCH if value is None else COMMAND_PUT_BATCH
             if value is not None:
-                record.deadline_ms = deadline_of(message, partition_records.cursor.ttl_ms, self.now_ms)
+                record.deadline_ms = deadline_of(
+                    message, partition_records.cursor.ttl_ms, self.now_ms)
             if 0 < <int64_t>record.deadline_ms <= self.now_ms:
                 # An expired record still replaces the key's older value.
                 record.type, record.value.size, record.deadline_ms = COMMAND_DELETE_BATCH, 0, 0
@@ -290,7 +294,7 @@ cdef inline Slice borrow(object content) except *:
     found.data, found.size = NULL, 0
     if content is not None:
         if type(content) is not bytes:
-            raise TypeError(f"keys and values of records are bytes, not {type(content).__name__}")
+            raise TypeError(f"record keys and values must be bytes, not {type(content).__name__}")
         found.data = <const uint8_t *>PyBytes_AS_STRING(content)
         found.size = <size_t>len(<bytes>content)
     return found
@@ -317,7 +321,8 @@ cdef Skip skip_of(Cursor cursor, const Record *record, bint is_key_null):
 
 # Creating batches.
 
-cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint with_epochs, list batches) except -1:
+cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint with_epochs,
+                      list batches) except -1:
     """Append batches with all records of a topic to *batches*."""
     cdef Draft draft = Draft(topic, len(partitions_records), with_epochs)
     cdef PartitionRecords partition_records
@@ -336,14 +341,14 @@ cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint
 
 @cython.final
 cdef class Draft:
-    """An unfinished batch, with a piece for each partition. After finish() it is empty again."""
+    """An unfinished batch, with a Piece for each partition. After finish() it is empty again."""
 
     cdef str topic
     cdef bytes name             # the encoded name of topic and table
     cdef Slice table            # borrowed from *name*
     cdef Piece *pieces
     cdef Py_ssize_t piece_count
-    cdef PartitionRecords partition_records              # of the last piece
+    cdef PartitionRecords partition_records     # of the last piece
     cdef bint with_epochs
     cdef size_t size_max  # upper limit for the size of the command
     cdef Py_ssize_t record_count
@@ -367,7 +372,8 @@ cdef class Draft:
         self.partition_records, self.has_deadlines = None, False
         self.size_max = bytes_size(self.table.size) + TYPE_BYTES
 
-    cdef bint take(self, PartitionRecords partition_records, int64_t previous, Record *record, size_t bytes_max) except -1:
+    cdef bint take(self, PartitionRecords partition_records, int64_t previous, Record *record,
+                   size_t bytes_max) except -1:
         """Add a record of a partition; return False if it does not fit. An empty draft accepts any.
 
         *previous* is the stored position before the record.
@@ -391,11 +397,14 @@ cdef class Draft:
         self._extend_piece(&self.pieces[self.piece_count - 1], record, begins_run)
         return True
 
-    cdef int _begin_piece(self, PartitionRecords partition_records, int64_t previous, Record *first) except -1:
+    cdef int _begin_piece(self, PartitionRecords partition_records, int64_t previous,
+                          Record *first) except -1:
         cdef Piece *piece = &self.pieces[self.piece_count]
         memset(piece, 0, sizeof(Piece))
-        piece.first, piece.partition, piece.previous = first, partition_records.cursor.partition, previous
-        piece.topic_id, piece.complete_ms = borrow(partition_records.topic_id), partition_records.cursor.complete_ms
+        piece.first, piece.previous = first, previous
+        piece.partition = partition_records.cursor.partition
+        piece.topic_id = borrow(partition_records.topic_id)
+        piece.complete_ms = partition_records.cursor.complete_ms
         piece.stored_ttl_ms = partition_records.cursor.stored_ttl_ms
         self.piece_count += 1
         self.partition_records = partition_records
@@ -470,7 +479,7 @@ cdef void piece_close(Piece *piece, size_t topic_bytes) noexcept nogil:
                    + varint_size(piece.source_bytes) + piece.source_bytes)
 
 
-# Writing. Each function returns the address behind the written bytes.
+# Writing. Each function returns the address after the written bytes.
 
 cdef uint8_t *piece_write(uint8_t *at, const Piece *piece, Slice topic) noexcept nogil:
     cdef const Record *record = piece.first

@@ -1,1 +1,1 @@
-"""How the command line is read: flags, examples, and the settings of a node."""
+"""Command-line parsing: flags, hints, examples and node settings."""

@@ -1,4 +1,4 @@
-"""Corrects a line that is meant as one of our commands: misspelt, or with operands missing."""
+"""Corrects a Regatta command line that has typos or missing operands."""
 
 import re
 from collections import deque
@@ -35,18 +35,18 @@ GLUED = re.compile(r"([^=0-9]*[a-z]):?([0-9].*)")  # as in --limit5
 
 
 class Unclear(Exception):
-    """A word of the line has no certain meaning."""
+    """An argument is unknown or ambiguous."""
 
 
 def command_meant(word: str) -> str | None:
-    """Return the command that *word* is, or is a synonym or a misspelling of."""
+    """Return the command that *word* names, allowing for synonyms and typos."""
     return SYNONYMS.get(word.lower()) or word_meant(word.lower(), COMMANDS)
 
 
 def corrections(before: Sequence[str], typed: str, behind: Sequence[str]) -> list[HintLine]:
-    """Return the lines that the command *typed* may stand for, with the words around it.
+    """Return corrected command lines for the command *typed* and the arguments around it.
 
-    There are two if it is unclear which operands are missing.
+    There are two results if it is unclear which operands are missing.
     """
     command = command_meant(typed)
     if command is None:
@@ -66,12 +66,12 @@ def corrections(before: Sequence[str], typed: str, behind: Sequence[str]) -> lis
     flags += later_flags
     choices = filled(command, operands, flags)
     if choices == [operands] and not before and typed == command and is_valid(root, words):
-        return []  # something else is wrong
+        return []  # the error has another cause
     return [HintLine(command, choice, flags, run) for choice in choices]
 
 
 def is_special(word: str) -> bool:
-    """Return whether a word means something else to put than to Redis's SET."""
+    """Return whether put and Redis's SET interpret a word differently."""
     return word.lower() in KEYWORDS or word == "-" or word.startswith("@")
 
 
@@ -118,7 +118,7 @@ def corrected_flag(word: str, waiting: deque[str], parser: Parser) -> str:
 
 
 def filled(command: str, operands: list[str], flags: Sequence[str]) -> list[list[str]]:
-    """Return the operands with placeholders for missing ones: the last ones, or the table."""
+    """Add placeholders for missing operands, which are either the last ones or the table."""
     slots = list(OPERANDS.get(command, ()))
     if INSTEAD_OF_KEYS & {flag.partition("=")[0] for flag in flags}:
         del slots[1:]

@@ -1,4 +1,4 @@
-"""All that `regatta` takes as one parser, for completion and manual pages."""
+"""Builds one parser for the whole `regatta` command line, for completion and manual pages."""
 
 from regatta import __version__
 from regatta.cli.arguments.parser import Parser
@@ -7,12 +7,12 @@ from regatta.config import FLAGS
 from regatta.config.flags import BOOL
 
 DESCRIPTION = """\
-Start a node of Regatta, a read-optimised key-value store, which runs until SIGINT or SIGTERM; or,
-with a command, ask a node for something."""
+Regatta is a read-optimised key-value store. Without a command, start a node that runs until SIGINT
+or SIGTERM. With a command, act as a client of a node."""
 
 
 def node() -> Parser:
-    """Return a parser that knows every flag of a node."""
+    """Return a parser with all node flags."""
     found = Parser("regatta", "[flags] | COMMAND ...", description=DESCRIPTION, epilog=listed())
     found.add_argument("--version", action="version", version=__version__)
     for flag in FLAGS.by_name.values():
@@ -26,7 +26,7 @@ def node() -> Parser:
 
 
 def whole() -> Parser:
-    """Return the same with every command."""
+    """Return a parser with all node flags and all commands."""
     found = node()
     commands = found.add_subparsers(metavar="COMMAND")
     for name, text in COMMANDS.items():

@@ -1,4 +1,4 @@
-"""A command line that a hint offers, written so that it is safe to paste."""
+"""Formats a suggested command line so that it is safe to paste into a shell."""
 
 import re
 import shlex
@@ -21,12 +21,12 @@ class HintLine(NamedTuple):
     """A command with its arguments."""
 
     command: str
-    operands: Sequence[str]  # an action is the first
+    operands: Sequence[str]  # the action, if any, comes first
     flags: Sequence[str] = ()  # each with its value, as --name=value
     run: Sequence[str] = ()  # -- and the command after it
 
     def text(self) -> str:
-        """Return the line for a shell; empty if it is invalid, or can't be shown faithfully."""
+        """Return the shell command line; empty if it is invalid or cannot be quoted safely."""
         root = module_of(self.command).parser()
         parser = parser_for(root, self.operands)
         start = 0 if parser is root else 1

@@ -1,4 +1,4 @@
-"""The settings of a node, by the flags, variables and file that it is started with."""
+"""Loads a node's settings from its flags, environment variables and configuration file."""
 
 import os
 from collections.abc import Mapping
@@ -19,17 +19,17 @@ def secrets_in(given: Source) -> list[str]:
 def gather(
     given: Source, environment: Mapping[str, str], *defaults: Source
 ) -> tuple[Settings, Path | None]:
-    """Return the settings of command line, environment and file, in this order of precedence.
+    """Return the settings from the command line, environment and file, in order of precedence.
 
-    *defaults* come last. The path is that of the file, None if there is none. Raises StartError for
-    what is wrong in any of them.
+    *defaults* have the lowest precedence. Also return the configuration file's path, or None.
+    Raises StartError if any source is invalid.
     """
     sources, warnings, path = find_sources(given, environment)
     return load(*sources, *defaults, warnings=warnings), path
 
 
 def raft_settings_of(given: Source) -> RaftSettings:
-    """Return the raft.* settings of a node with these flags, even if other settings are wrong."""
+    """Return the raft.* settings for these flags, even if other settings are invalid."""
     sources, _, _ = find_sources(given, os.environ)
     needed = [flag for name, flag in FLAGS.by_name.items() if name.startswith("raft.")]
     return raft_settings(Values(needed, sources))

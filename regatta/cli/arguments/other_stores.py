@@ -1,9 +1,10 @@
-"""Command lines of other stores that have an exact equivalent here.
+"""Command lines of other stores that have an exact equivalent in Regatta.
 
 A rule matches a whole command line or not at all, so no word is dropped or changes its meaning.
-In a pattern, `a|b` is one of two words, `{field}` a word that FIELDS allows, `{field}...` one or
-more of them, and a flag is required. Options may be left out, and come in any order; one without
-a dash is a keyword after the operands. Without {table} in the pattern, the hint has TABLE.
+In a pattern, `a|b` matches either word, `{field}` a word that FIELDS allows, and `{field}...` one
+or more such words; flags in a pattern are required. Options are optional and may come in any order;
+an option without a dash is a keyword after the operands. If the pattern has no {table}, the hint
+shows the placeholder TABLE.
 """
 
 from collections.abc import Mapping
@@ -13,7 +14,7 @@ from regatta.cli.arguments import advice
 
 ENDPOINT = r"(?:https?://)?[\w.:\[\]-]+:[0-9]+"
 POSITIVE = "[1-9][0-9]*"
-# What a field matches; a group is the part that is kept. Other fields match any non-empty word.
+# The regex for each field; a group selects the part to keep. Other fields match any non-empty word.
 FIELDS = {
     "table": "[^/*][^*]*",  # neither a directory nor a pattern
     "value": "(?!@|-$).*",  # put would read a file or standard input
@@ -33,12 +34,12 @@ FIELDS = {
     "host": r"[\w.-]+",
     "port": POSITIVE,
 }
-# After a value, these are options of Redis's SET, so they are never taken for a value themselves.
+# These words are options of Redis's SET, so they are never treated as a value.
 KEYWORDS = ("nx", "xx", "get", "ex", "px", "exat", "pxat", "keepttl")
 
 
 class Equivalent(NamedTuple):
-    """A command line of another store, and ours that does the same."""
+    """A command line of another store, and the equivalent Regatta command line."""
 
     pattern: str
     result: str  # or a note, if it ends with a period
@@ -46,16 +47,16 @@ class Equivalent(NamedTuple):
 
 
 class Store(NamedTuple):
-    """The command line of a store."""
+    """The command-line syntax of a store."""
 
     name: str
     rules: tuple[Equivalent, ...]
-    options: Mapping[str, str] = {}  # of all rules
+    options: Mapping[str, str] = {}  # shared by all rules
     flags_come_first: bool = False  # after the command, a word with a dash is data
 
 
 TOKEN = "--token=TOKEN"  # a secret is never shown
-# Our flags for the connection, which any line may have.
+# Regatta's connection flags, which are allowed on any command line.
 CONNECTION = {
     "--address={address}": "--address={address}",
     "--ca={ca}": "--ca={ca}",
@@ -112,7 +113,7 @@ REDIS = Store(
         Equivalent("hlen {table}", "scan {table} --count"),
     ),
     {
-        "-h={host}": "",  # with the port, it makes --address
+        "-h={host}": "",  # combined with the port into --address
         "-p={port}": "",
         "-n={table}": "",  # a numbered database is a table, too
         "-a={password}": TOKEN,
@@ -208,7 +209,7 @@ NATS = Store(
     ),
 )
 
-# Habits of shells and SQL, and guesses at our own commands. They count if no store has the line.
+# Shell and SQL habits, and common guesses at Regatta commands. Used only if no store matches.
 GENERAL = Store(
     "regatta",
     (
@@ -229,7 +230,7 @@ GENERAL = Store(
     ),
 )
 
-# The words with which a line names its store.
+# The leading words that identify a store.
 NAMED: dict[tuple[str, ...], tuple[Store, ...]] = {
     ("redis-cli",): (REDIS,),
     ("valkey-cli",): (REDIS,),
@@ -240,5 +241,5 @@ NAMED: dict[tuple[str, ...], tuple[Store, ...]] = {
     ("consul",): (),
     ("nats",): (),
 }
-# NATS is missing: its `rm NAME` deletes a whole table, so it must be named.
+# NATS is excluded: its `rm NAME` deletes a whole table, so it must be named explicitly.
 UNNAMED = (REDIS, ETCD, CONSUL)

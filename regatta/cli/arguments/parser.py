@@ -1,4 +1,7 @@
-"""The parser of a command's arguments; its errors have two lines."""
+"""The argument parser for subcommands. Each error has two lines: the problem and a remedy.
+
+Node flags are parsed by regatta.config.flags instead, which must follow the rules of Go's pflag.
+"""
 
 import argparse
 import os
@@ -10,16 +13,16 @@ from typing import Any, NoReturn
 
 from regatta.base.errors import StartError
 from regatta.cli.arguments.examples import EXAMPLES
+from regatta.cli.arguments.flag_names import DASHES, name_of
 from regatta.cli.exits import Misread
 
-PLAIN = "\0"  # stands before a word that is no flag; none has it by itself
-DASHES = "-\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"  # editors make them of --
+PLAIN = "\0"  # prefix that marks an argument as not a flag; real arguments cannot contain NUL
 NUMBER = re.compile(r"-\d*\.?\d+")
 SWITCHED = {"true": True, "1": True, "false": False, "0": False}  # as in --insecure=true
 
 
 class Formatter(argparse.RawDescriptionHelpFormatter):
-    """Finds the terminal's width without shutil, which takes long to load."""
+    """Finds the terminal width without shutil, which is slow to import."""
 
     def __init__(self, prog: str, **settings: Any) -> None:
         columns = os.environ.get("COLUMNS", "")
@@ -30,9 +33,9 @@ class Formatter(argparse.RawDescriptionHelpFormatter):
 
 
 class Parser(argparse.ArgumentParser):
-    """Reads the words behind `regatta`; its help ends with examples.
+    """Parses the arguments after `regatta`. Its help ends with examples.
 
-    Flags stand before, between or behind the other words, and behind -- there are none.
+    Flags may appear before, between or after operands. Everything after -- is an operand.
     """
 
     def __init__(
@@ -44,9 +47,9 @@ class Parser(argparse.ArgumentParser):
         others: Collection[str] = (),
         **settings: Any,
     ) -> None:
-        """*usage* is what stands behind *prog*; without it, it is made of all flags.
+        """*usage* is the text after *prog* in the usage line; by default it lists all flags.
 
-        *others* are names of flags that somebody else reads, with all words that are no flags.
+        *others* names flags that are left, together with all operands, for another parser.
         """
         examples = EXAMPLES.get(prog.removeprefix("regatta "), ())
         lines = [f"  {command}\n      {text}" for text, command in examples]
@@ -65,22 +68,22 @@ class Parser(argparse.ArgumentParser):
 
     @property
     def flags(self) -> dict[str, argparse.Action]:
-        """All flags, by how they are written."""
+        """All flags, by option string."""
         return self._option_string_actions
 
     @property
     def names(self) -> list[str]:
-        """All flags with those that somebody else reads."""
+        """All flag names, including those left for another parser."""
         return [*self.flags, *(f"--{name}" for name in self._others)]
 
     def parse_known_args(  # type: ignore[override]
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[Any, list[str]]:
-        """Do what argparse does, which also calls this for what stands behind an action."""
+        """Reorder and parse the arguments. argparse also calls this for those after an action."""
         return super().parse_known_args(self._arranged(deque(args or ())), namespace)
 
     def _arranged(self, waiting: deque[str]) -> list[str]:
-        """Return the words with flags first, each with its value, so that none is mistaken."""
+        """Move flags and their values before the operands, so that argparse cannot mix them up."""
         flags: list[str] = []
         plain: list[str] = []
         while waiting:
@@ -99,7 +102,7 @@ class Parser(argparse.ArgumentParser):
         return [*flags, *plain]
 
     def is_flag(self, word: str) -> bool:
-        """Tell whether a word is a flag, be it a misspelt one, rather than a key or a value."""
+        """Return whether a word is a flag, possibly misspelt, rather than a key or a value."""
         name = word.partition("=")[0]
         if name in self.flags or word[:2] in self.flags:  # as in -ojson
             return True
@@ -107,7 +110,7 @@ class Parser(argparse.ArgumentParser):
             return False
         if word[0] == "-" and " " not in word:
             return True
-        from regatta.cli.arguments.spelling import resembles_flag
+        from regatta.cli.arguments.spelling import resembles_flag  # only for unusual input
 
         return " " not in name and resembles_flag(word, self)
 
@@ -122,12 +125,12 @@ class Parser(argparse.ArgumentParser):
         if flag is None:
             raise Misread(f"unknown flag: {name}", self._remedy_for(word))
         if name == "-h" and waiting and not (self._subparsers or self.is_flag(waiting[0])):
-            raise Misread("-h asks for help, and has no value", f"Write `{self.prog} --help`.")
+            raise Misread("-h means --help and takes no value", f"Run `{self.prog} --help`.")
         if flag.nargs == 0 and not equals:
             return [name]
         if flag.nargs == 0:
             if value.lower() not in SWITCHED:
-                raise Misread(f"{name} takes no value", f"Write {name} alone.")
+                raise Misread(f"{name} takes no value", f"Use {name} without a value.")
             return [name] if SWITCHED[value.lower()] else []
         if not equals and waiting and waiting[0] != "--" and not self.is_flag(waiting[0]):
             equals, value = "=", waiting.popleft()
@@ -140,10 +143,10 @@ class Parser(argparse.ArgumentParser):
 
             remedy = f"If {waiting[0]} is its value, write {shlex.quote(f'{name}={waiting[0]}')}."
             raise StartError(f"{name} needs a value", remedy, usage=True)
-        raise Misread(f"{name} needs a value", f"`{self.prog} --help` shows how it is written.")
+        raise Misread(f"{name} needs a value", f"Run `{self.prog} --help` for usage.")
 
     def _remedy_for(self, word: str) -> str:
-        """Return what to do about a flag that there is not."""
+        """Return the remedy for an unknown flag."""
         from regatta.cli.arguments.advice import flag_note
         from regatta.cli.arguments.spelling import flag_meant
 
@@ -151,25 +154,20 @@ class Parser(argparse.ArgumentParser):
             return note
         if near := flag_meant(word, self):
             return f"Did you mean {near}?"
-        remedy = "A key or a value that begins with a dash stands behind --."
-        return f"`{self.prog} --help` lists them. {remedy}"
+        remedy = "Put a key or value that starts with a dash after --."
+        return f"`{self.prog} --help` lists the flags. {remedy}"
 
     def _get_value(self, action: argparse.Action, word: str) -> Any:
         return super()._get_value(action, word.removeprefix(PLAIN))
 
     def error(self, message: str) -> NoReturn:
-        """Raise Misread for what argparse finds wrong."""
+        """Raise Misread for an error that argparse detects."""
         message = message.replace(PLAIN, "")
-        raise Misread(message, f"`{self.prog} --help` shows how it is written.")
-
-
-def name_of(word: str) -> str:
-    """Return the name of a flag as it was typed, without dashes and value."""
-    return word.partition("=")[0].lstrip(DASHES)
+        raise Misread(message, f"Run `{self.prog} --help` for usage.")
 
 
 def int64(text: str) -> int:
-    """Return an integer that fits into a request. Raises ValueError or ArgumentTypeError."""
+    """Parse a signed 64-bit integer. Raises ValueError or ArgumentTypeError."""
     found = int(text)
     if not -(1 << 63) <= found < 1 << 63:
         raise argparse.ArgumentTypeError(f"{text} is out of range for a 64-bit integer")
@@ -177,11 +175,11 @@ def int64(text: str) -> int:
 
 
 def number(text: str, most: int = (1 << 63) - 1) -> int:
-    """Return a number from 1 to *most*; nodes take no larger one. Raises ArgumentTypeError."""
+    """Parse an integer from 1 to *most*, the limit that nodes accept. Raises ArgumentTypeError."""
     try:
         found = int(text)
     except ValueError:
         found = 0
     if not 1 <= found <= most:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 to {most:,}")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to {most:,}")
     return found

@@ -1,26 +1,26 @@
-"""The hint for a command line that is misspelt, or is written as for another store.
+"""Builds the hint for a command line that has a typo or uses another store's syntax.
 
-A command line in a hint does exactly what was asked for. Without one, there may be a note.
+A suggested command line does exactly what the user asked for. Otherwise a note may be shown.
 """
 
 from collections.abc import Sequence
 
 from regatta.cli.arguments.advice import COMMAND_NOTES, FLAG_NOTES
 from regatta.cli.arguments.correction import command_meant, corrections
+from regatta.cli.arguments.flag_names import name_of
 from regatta.cli.arguments.hint_line import HintLine
 from regatta.cli.arguments.other_stores import CONNECTION, GENERAL, NAMED, TOKEN, UNNAMED, Store
-from regatta.cli.arguments.parser import name_of
 from regatta.cli.arguments.translation import Hint, guessed, is_flag, translated
 from regatta.cli.registry import COMMANDS
 
 PLACEHOLDERS = {"TABLE", "KEY", "VALUE", TOKEN}
-NO_EQUIVALENT = "No command here is known to do the same. `regatta help` lists the commands."
-# The flags that may stand before the command of another store.
+NO_EQUIVALENT = "Regatta has no known equivalent. `regatta help` lists the commands."
+# The flags that may precede the command of another store.
 LEADING = {name_of(one) for store in UNNAMED for one in (*store.options, *CONNECTION)}
 
 
 def suggested(typed: Sequence[str]) -> str:
-    """Return what to do about a line that can't be parsed; empty if that is not clear."""
+    """Return the hint for a command line that cannot be parsed; empty if the intent is unclear."""
     if not typed:
         return ""
     if typed[0] == "help" and len(typed) > 1:
@@ -52,23 +52,23 @@ def for_named(stores: Sequence[Store], words: Sequence[str]) -> str:
 
 
 def for_unnamed(typed: Sequence[str]) -> str:
-    """Return the hint for a line that may be one of ours or of any other store."""
+    """Return the hint for a line that may use the syntax of Regatta or of any other store."""
     place = place_of_command(typed)
     word = typed[place] if place < len(typed) else ""
-    # SCAN in capitals is that of Redis.
+    # SCAN in upper case is the Redis command.
     is_foreign = word not in COMMANDS and word.lower() in COMMANDS and bool(note_on(word))
     lines = [] if is_foreign else corrections(typed[:place], word, typed[place + 1 :])
     corrected = offered(lines)
     if corrected and word in COMMANDS:
-        return f"Flags stand behind the command. {corrected}" if place else corrected
+        return f"Flags go after the command. {corrected}" if place else corrected
     for stores in (UNNAMED, (GENERAL,)):
         hint = None if is_foreign and GENERAL in stores else guessed(stores, typed)
         if hint and (found := offered([hint])):
             return found
     if corrected or (word in COMMANDS and not place):
-        return corrected  # or the parser's remedy stays
+        return corrected  # if empty, the parser's remedy is shown
     if place and name_of(typed[0]) not in LEADING:
-        return ""  # these are flags of a node
+        return ""  # these are node flags
     if word not in COMMANDS and (note := note_on(word)):
         return note
     command = command_meant(word)
@@ -91,7 +91,7 @@ def note_on(command: str) -> str:
 
 
 def offered(hints: Sequence[Hint]) -> str:
-    """Return a note, or the sentence that offers command lines; empty if none can be shown."""
+    """Return a note, or a sentence that suggests command lines; empty if none can be shown."""
     lines = [hint for hint in hints if isinstance(hint, HintLine)]
     if not lines:
         return "".join(hint for hint in hints if isinstance(hint, str))

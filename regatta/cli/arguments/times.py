@@ -1,32 +1,32 @@
-"""Times that flags have."""
+"""Parses the durations in command-line flags."""
 
 day_s = 86400.0
 ttl_s_max = 100 * 365 * day_s
 
 
 def seconds(text: str) -> float:
-    """Return a time in seconds, written as a number or as a duration. Raises ValueError."""
+    """Parse a number of seconds or a duration, and return seconds. Raises ValueError."""
     return bounded(text, 1e6)
 
 
 def waiting_time(text: str) -> float:
-    """Return the same, which may also be 0. Raises ValueError."""
+    """Parse a duration like seconds(), but also accept 0. Raises ValueError."""
     return 0.0 if text == "0" else seconds(text)
 
 
 def time_to_live(text: str) -> float:
-    """Return the same, which may also be longer, or in days. Raises ValueError."""
+    """Parse a TTL like seconds(), but also accept days and up to 100 years. Raises ValueError."""
     if text[-1:] == "d":
         return bounded(str(float(text[:-1]) * day_s), ttl_s_max)
     return bounded(text, ttl_s_max)
 
 
 def bounded(text: str, seconds_max: float) -> float:
-    """Return a time in seconds that is above 0 and not above the bound. Raises ValueError."""
+    """Parse a positive duration of at most *seconds_max* seconds. Raises ValueError."""
     try:
         found = float(text)
     except ValueError:
-        from regatta.config.durations import parse_duration  # takes long to load
+        from regatta.config.durations import parse_duration  # slow to import
 
         found = parse_duration(text)
     if not 0 < found <= seconds_max:

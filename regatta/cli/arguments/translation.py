@@ -4,9 +4,10 @@ import re
 from collections import deque
 from collections.abc import Iterable, Sequence
 
+from regatta.cli.arguments.flag_names import DASHES, name_of
 from regatta.cli.arguments.hint_line import HintLine
 from regatta.cli.arguments.other_stores import CONNECTION, FIELDS, KEYWORDS, Equivalent, Store
-from regatta.cli.arguments.parser import DASHES, NUMBER, name_of
+from regatta.cli.arguments.parser import NUMBER
 
 FIELD = re.compile(r"\{(\w+)\}(\.\.\.)?")
 Hint = HintLine | str  # or a note
@@ -16,7 +17,7 @@ class Match:
     """The words of a command line, assigned to the parts of one rule."""
 
     def __init__(self, rule: Equivalent, store: Store, *, table_first: bool) -> None:
-        """With *table_first*, one of our tables stands between the command and its operands."""
+        """With *table_first*, a Regatta table name is expected before the other operands."""
         self.rule = rule
         self.used_options: list[str] = []
         parts = rule.pattern.split()
@@ -29,7 +30,7 @@ class Match:
         self._fields: dict[str, list[str]] = {}
 
     def read(self, words: Sequence[str], *, flags_come_first: bool) -> bool:
-        """Return whether the rule accounts for all of *words*, and lacks none."""
+        """Return whether *words* match the rule, with no word left over or missing."""
         waiting, takes_flags = deque(words), True
         while waiting:
             word = waiting.popleft()
@@ -57,7 +58,7 @@ class Match:
         return not has_keyword and not any(map(NUMBER.fullmatch, (f"-{key}" for key in keys)))
 
     def hint(self) -> Hint:
-        """Return our command line, or the rule's note."""
+        """Return the Regatta command line, or the rule's note."""
         if self.rule.result.endswith("."):
             return self.rule.result
         command, *parts = self.rule.result.split()
@@ -112,7 +113,7 @@ class Match:
 
 
 def is_flag(word: str) -> bool:
-    """Return whether other stores take *word* for a flag."""
+    """Return whether other stores treat *word* as a flag."""
     return len(word) > 1 and word[0] in DASHES and not NUMBER.fullmatch(word)
 
 
@@ -126,7 +127,7 @@ def matched(store: Store, words: Sequence[str], *, is_named: bool) -> Match | No
 
 
 def matched_with_table(store: Store, words: Sequence[str]) -> Match | None:
-    """Return the first rule that matches if the first operand is one of our tables."""
+    """Return the first rule that matches if the first operand is a Regatta table name."""
     for rule in store.rules:
         lacks_table = "{table}" in rule.result and "{table}" not in rule.pattern
         if lacks_table and "..." not in rule.pattern and not rule.pattern.startswith("-"):
@@ -137,13 +138,13 @@ def matched_with_table(store: Store, words: Sequence[str]) -> Match | None:
 
 
 def translated(stores: Iterable[Store], words: Sequence[str]) -> dict[str, Hint]:
-    """Return what a line means in each of the stores that it may have named."""
+    """Return the line's translation for each of *stores* that has a matching rule."""
     matches = {store.name: matched(store, words, is_named=True) for store in stores}
     return {name: match.hint() for name, match in matches.items() if match}
 
 
 def guessed(stores: Sequence[Store], words: Sequence[str]) -> Hint | None:
-    """Return what a line that names no store means, if it has only one meaning."""
+    """Return the translation of a line that names no store, if it is unambiguous."""
     matches = [matched(store, words, is_named=False) for store in stores]
     matches += [matched_with_table(store, words) for store in stores]
     hints = [match.hint() for match in matches if match]

@@ -1,1 +1,1 @@
-"""Pairs in files that people, spreadsheets and other stores write."""
+"""Reads key-value pairs from files written by people, spreadsheets and other stores."""

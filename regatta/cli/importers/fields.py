@@ -1,4 +1,4 @@
-"""What the fields of an object mean, whoever has written it."""
+"""Converts JSON objects from Regatta and other programs to key-value pairs."""
 
 from collections import Counter
 from collections.abc import Collection
@@ -20,31 +20,31 @@ from regatta.cli.importers.validation import (
     time_left,
 )
 
-ENDS = ("", "_base64", "_text")  # of the names of both fields
+ENDS = ("", "_base64", "_text")  # suffixes of the key and value field names
 NAMES = {part: {f"{part}{end}" for end in ENDS} for part in (KEY, VALUE)}
 PARTS = NAMES[KEY] | NAMES[VALUE]
 REVISIONS = {"create_revision", "mod_revision"}  # tables assign their own
-# Fields that describe a pair, in lower case and without underscores.
+# Metadata fields of a record, in lower case and without underscores.
 METADATA = {
     *(name.replace("_", "") for names in OWN_FIELDS.values() for name in names),
     *("ttl", "ttlms", "deadlinems", "revision", "table", "type"),
 }
-AS_OBJECTS = "If each list is a pair, convert it with `jq -c '.[] | {key: .[0], value: .[1]}'`."
-LEASED = "Keys with a lease of etcd, which are stored without an expiry time"
-REPLACED = "Keys with U+FFFD, which Consul exports in place of bytes that are not UTF-8"
-FLAGGED = "Keys with flags of Consul, which are left out"
+AS_OBJECTS = "If each array is [key, value], convert with `jq -c '.[] | {key: .[0], value: .[1]}'`."
+LEASED = "Keys that have an etcd lease and are stored without a TTL"
+REPLACED = "Keys containing U+FFFD, which Consul exports in place of invalid UTF-8"
+FLAGGED = "Keys whose Consul flags are ignored"
 
 
 class Fields(dict[str, object]):
-    """An object by the names of its fields; *repeated* is a name that came twice."""
+    """The fields of a JSON object by name. *repeated* is a duplicate field name, if any."""
 
     repeated = ""
 
 
 def as_fields(pairs: list[tuple[str, object]]) -> object:
-    """Return an object as Fields, or for a plain pair its values alone, which is faster.
+    """Return an object as Fields or, for a plain record, as a tuple, which is faster.
 
-    These are the texts of the key and the value, and the time left or None.
+    The tuple holds the key string, the value string, and the remaining TTL or None.
     """
     if len(pairs) == 2 or (len(pairs) == 3 and pairs[2][0] == TTL):
         (first, key), (second, value), *last = pairs
@@ -57,7 +57,7 @@ def as_fields(pairs: list[tuple[str, object]]) -> object:
 
 
 def fields_of(found: object) -> Fields | None:
-    """Return the fields of what as_fields() has returned; None for anything else."""
+    """Return the fields of a result of as_fields(); None for any other value."""
     if type(found) is tuple:
         fields = Fields(zip((KEY, VALUE, TTL), found, strict=True))
         if fields[TTL] is None:
@@ -67,7 +67,7 @@ def fields_of(found: object) -> Fields | None:
 
 
 class ObjectConverter:
-    """Turns objects into pairs."""
+    """Converts JSON objects to key-value pairs."""
 
     def __init__(self, json: Json, wanted: ImportOptions, notes: Notes) -> None:
         self._json, self._wanted, self._notes = json, wanted, notes
@@ -75,16 +75,16 @@ class ObjectConverter:
         self._errors = "surrogateescape" if wanted.form == "redis" else "strict"
 
     def pair(self, found: object, store: str = "") -> Pair:
-        """Return the pair that an object is, which was read last. Raises ValueError.
+        """Convert the most recently read object to a key-value pair. Raises ValueError.
 
-        *store* is "etcd" or "consul" if the text around the object shows who wrote it.
+        *store* is "etcd" or "consul" if the surrounding text identifies the source.
         """
         fields = fields_of(found)
         if fields is None:
-            problem = 'each must be an object, such as {"key": "ada", "value": "1"}'
+            problem = 'each record must be an object, such as {"key": "ada", "value": "1"}'
             raise Refused(problem, AS_OBJECTS if isinstance(found, list) else "")
         if fields.repeated:
-            raise ValueError(f"the field {quoted(fields.repeated)} is there twice")
+            raise ValueError(f"duplicate field {quoted(fields.repeated)}")
         key_name, value_name = self._name(KEY, fields), self._name(VALUE, fields)
         if self._wanted.form:
             store = self._wanted.form if self._wanted.form in OWN_FIELDS else ""
@@ -107,9 +107,9 @@ class ObjectConverter:
         return key, self._part(fields[value_name], value_name, is_encoded=bool(store)), left_ms
 
     def entry(self, name: str, found: object) -> Pair:
-        """Return the pair that a field of a map is, whose value was read last.
+        """Convert the most recently read map entry to a key-value pair. Raises ValueError.
 
-        The name is a key here, and says nothing about the value. Raises ValueError.
+        The field name is the key, so it does not affect how the value is decoded.
         """
         if type(found) is not str:
             self._accept_as_written(found, name)
@@ -117,7 +117,7 @@ class ObjectConverter:
         return encoded(name, self._errors), encoded(found, self._errors), 0
 
     def _may_omit_value(self, fields: Fields, key_name: str) -> bool:
-        """Tell whether a missing value is empty, as etcd omits those, and not misnamed."""
+        """Return whether a missing value is an empty one that etcd omitted, not a misnamed one."""
         others = {name.lower() for name in fields if name != key_name}
         return others <= OWN_FIELDS["etcd"] | {TTL, "deadline_ms"} or bool(others & REVISIONS)
 
@@ -127,35 +127,35 @@ class ObjectConverter:
             if name in used:
                 continue
             if name.lower() not in expected:
-                self._notes.say(f"The field {quoted(name)} is left out.")
+                self._notes.say(f"The field {quoted(name)} is ignored.")
             elif name.lower() in ("lease", "flags") and found != "0":
                 self._notes.count(LEASED if store == "etcd" else FLAGGED, self._json)
 
     def _name(self, part: str, fields: Fields) -> str:
-        """Return the name of the field that has the key or the value; empty if there is none."""
+        """Return the name of the key field or the value field; empty if there is none."""
         if self._wanted.columns:
             return name_in(fields, self._wanted.columns[part == VALUE])
         names = [name for name in fields if name.lower() in NAMES[part]]
         if len(names) > 1:
             raise Refused(
-                f'there must be either "{names[0]}" or "{names[1]}"',
+                f'the fields "{names[0]}" and "{names[1]}" conflict',
                 "Remove one of them, or choose with --columns.",
             )
         return names[0] if names else ""
 
     def _incomplete(self, fields: Fields, part: str) -> ValueError:
-        shown = ", ".join(map(to_json, fields)) or "nothing"
+        shown = ", ".join(map(to_json, fields)) or "no fields"
         if self._wanted.columns:
             missing = to_json(self._wanted.columns[part == VALUE])
-            return ValueError(f"there is no field {missing} among {shown:.200}")
+            return ValueError(f"missing field {missing}; found {shown:.200}")
         return Refused(
-            f'there must be either "{part}" or "{part}_base64", and there is {shown:.200}',
-            "If other fields have key and value, say which, as with --columns=id,name. With "
-            "--format=map, each field is a pair.",
+            f'missing field "{part}" or "{part}_base64"; found {shown:.200}',
+            "Name the key and value fields, as in --columns=id,name, or use --format=map to load "
+            "each field as a key.",
         )
 
     def _part(self, found: object, name: str, *, is_encoded: bool) -> bytes:
-        """Return the bytes of a field; its store may have *encoded* it. Raises ValueError."""
+        """Return the bytes of a field, decoding base64 where needed. Raises ValueError."""
         is_declared = name.lower() in ("key_base64", "value_base64")
         is_base64 = is_declared or (is_encoded and name.lower() not in ("key_text", "value_text"))
         if not is_base64 or found is None:
@@ -168,9 +168,9 @@ class ObjectConverter:
         data = from_base64(found)
         if data is not None:
             return data
-        problem = "is no base64" if type(found) is str else "must be base64 in quotes"
+        problem = "is not valid base64" if type(found) is str else "must be a base64 string"
         if is_declared or self._wanted.form:
-            remedy = "" if is_declared else "--format=json stores it as it is."
+            remedy = "" if is_declared else "Use --format=json to store it as written."
             raise Refused(f"{quoted(name)} {problem}", remedy)
         raise Ambiguous(
             f"{quoted(name)} {problem}, although this looks like the output of etcd or Consul",
@@ -181,13 +181,13 @@ class ObjectConverter:
         """Note a value that is not a string. Raises ValueError if it is null."""
         if found is None:
             raise ValueError(
-                f'{quoted(name)} is null: write "" for an empty value, or leave the pair out'
+                f'{quoted(name)} is null: use "" for an empty value, or remove the record'
             )
         self._notes.count(AS_JSON, self._json)
 
 
 def entry_among(names: Collection[str]) -> str:
-    """Return a name beside key and value that may be a key of its own; empty if there is none."""
+    """Return a field other than key and value that may itself be a key; empty if there is none."""
     if not {KEY, VALUE} <= {name.lower() for name in names}:
         return ""
     known = METADATA | {KEY, VALUE}
@@ -195,26 +195,26 @@ def entry_among(names: Collection[str]) -> str:
 
 
 def no_key(name: str, found: object) -> Refused:
-    """Return the error for a field that can't be the key, such as MongoDB's {"$oid": "5f"}."""
+    """Return the error for a field that cannot be a key, such as MongoDB's {"$oid": "5f"}."""
     remedy = "Choose another field with --columns."
     if inner := fields_of(found):
         field, part = f".[{quoted(name)}]", f".[{quoted(next(iter(inner)))}]"
         remedy = (
-            f"{quoted(name)} is an object: take a part of it, as with `jq -c '{field} |= {part}'`."
+            f"{quoted(name)} is an object: extract one field, as in `jq -c '{field} |= {part}'`."
         )
-    return Refused("a key must be text or a number", remedy)
+    return Refused("a key must be a string or a number", remedy)
 
 
 def name_in(fields: Fields, wanted: str) -> str:
-    """Return the field with this name, in another case if need be; empty if there is none.
+    """Return the field with this name, ignoring case if necessary; empty if there is none.
 
-    Raises ValueError if several fit equally well.
+    Raises ValueError if several fields match equally well.
     """
     if wanted in fields:
         return wanted
     names = [name for name in fields if name.lower() == wanted.lower()]
     if len(names) > 1:
-        raise ValueError(f"there must be either {quoted(names[0])} or {quoted(names[1])}")
+        raise ValueError(f"the fields {quoted(names[0])} and {quoted(names[1])} conflict")
     return names[0] if names else ""
 
 
@@ -224,7 +224,7 @@ def quoted(name: str) -> str:
 
 
 def written(text: str, name: str) -> str:
-    """Return the value of a field as it is written in the text of an object."""
+    """Return the source text of a field's value in the JSON object *text*."""
     json = Json(Text(iter([text])), as_fields)
     for each in json.names():
         json.value()

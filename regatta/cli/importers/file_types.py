@@ -1,4 +1,4 @@
-"""Files that are no text: compressed ones are read, and the others called by their names."""
+"""Detects file types: decompresses compressed files, and names unsupported formats in errors."""
 
 import bz2
 import codecs
@@ -16,7 +16,7 @@ from regatta.cli.importers.validation import ImportOptions, Refused
 
 head_bytes = 512
 
-# What a file begins with, its compression, and a function that returns its content.
+# Maps a file signature to the name of the compression and a function that opens the content.
 COMPRESSED: dict[bytes, tuple[str, Callable[["Rewound"], Readable]]] = {
     rb"\x1f\x8b": ("gzip", lambda file: gzip.GzipFile(fileobj=io.BufferedReader(file))),
     rb"BZh[1-9](1AY&SY|\x17rE8P\x90)": (
@@ -30,17 +30,17 @@ COMPRESSED: dict[bytes, tuple[str, Callable[["Rewound"], Readable]]] = {
     ),
 }
 OTHERS = {b"\x04\x22\x4d\x18": "lz4", b"\xff\x06\0\0sNaPpY": "snappy", b"7z\xbc\xaf\x27\x1c": "7z"}
-WORDS = re.compile(rb"(\xef\xbb\xbf)?[\s!-~]*")  # a signature that any text could begin with
-AS_CSV = "In the spreadsheet, save it as CSV UTF-8, with a header that has key and value."
-SQL = "Print the pairs as CSV, with a header that has key and value"
-# What a file begins with, what it is, and how its pairs are had.
+WORDS = re.compile(rb"(\xef\xbb\xbf)?[\s!-~]*")  # a signature that could also be plain text
+AS_CSV = "Save the spreadsheet as CSV UTF-8, with columns named key and value."
+SQL = "Export the data as CSV with columns named key and value"
+# Maps a file signature to the name of the format and advice on exporting its data.
 KINDS = {
     rb"PK\x03\x04.*(\[Content_Types\]|xl/|docProps/)": (
         "an Office file, such as an Excel workbook (xlsx)",
         AS_CSV,
     ),
     rb"PK\x03\x04.*opendocument": ("a LibreOffice document (ods)", AS_CSV),
-    rb"PK\x03\x04": ("a zip archive", "Pass on what is in it: unzip -p FILE | regatta load TABLE"),
+    rb"PK\x03\x04": ("a zip archive", "Extract it: unzip -p FILE | regatta load TABLE"),
     rb"\xd0\xcf\x11\xe0": ("an old Excel workbook (xls)", AS_CSV),
     rb"SQLite format 3\0": (
         "a SQLite database",
@@ -51,48 +51,48 @@ KINDS = {
         f"{SQL}: duckdb -csv -c \"select key, value from 'FILE'\" | regatta load TABLE",
     ),
     rb"REDIS\d{4}[\xf0-\xff]|\*\d+\r\n\$\d+\r\n": (
-        "a file of Redis's own (RDB or AOF)",
-        "Start Redis with it, and print the pairs: docs/migrate.md shows how.",
+        "a Redis RDB or AOF file",
+        "Start Redis with this file and export the keys, as described in docs/migrate.md.",
     ),
     rb".{16}\xed\xda\x0c\xed": (
-        "a snapshot of etcd",
-        "Print the pairs of a running etcd: etcdctl get '' --prefix -w json | regatta load TABLE",
+        "an etcd snapshot",
+        "Export from a running etcd: etcdctl get '' --prefix -w json | regatta load TABLE",
     ),
     rb"meta\.json\0.*ustar": (
-        "a snapshot of Consul",
-        "Print the pairs of a running Consul: consul kv export | regatta load TABLE",
+        "a Consul snapshot",
+        "Export from a running Consul: consul kv export | regatta load TABLE",
     ),
     rb".{148}[0-7 ]{6}[0-7 \0][ \0].{101}ustar( {2})?\0": (
         "a tar archive",
-        "Pass on what is in it: tar xOf FILE | regatta load TABLE",
+        "Extract it: tar xOf FILE | regatta load TABLE",
     ),
-    rb"%PDF-\d\.\d(\s|$)": ("a PDF", "Export the table from the program that has made it, as CSV."),
+    rb"%PDF-\d\.\d(\s|$)": ("a PDF", "Export the table as CSV from the program that created it."),
     rb"(\xef\xbb\xbf)?\s*<(?i:!doctype\s+html|html|head|body|table)[\s>]": (
-        "a page of HTML",
-        "If it was downloaded, look at it in a browser: it may be an error, or ask for a password.",
+        "an HTML page",
+        "If you downloaded it, open it in a browser: it may be an error page or a login form.",
     ),
-    rb"(\xef\xbb\xbf)?\s*<\?xml\s": ("XML", "Write its pairs as CSV, or as lines of JSON."),
-    rb"Obj\x01": ("an Avro file", "Write its pairs as lines of JSON: avro-tools tojson FILE"),
+    rb"(\xef\xbb\xbf)?\s*<\?xml\s": ("XML", "Convert it to CSV or JSON Lines."),
+    rb"Obj\x01": ("an Avro file", "Convert it to JSON Lines: avro-tools tojson FILE"),
 }
 
 
 class Rewound(io.RawIOBase):
-    """A file whose first bytes are known, and are still to be read.
+    """A file whose first bytes are available in *head* without being consumed.
 
-    A pipe may deliver them one by one, so peek() would not tell as much as it does for a file.
+    peek() is not enough, because a pipe may deliver these bytes one at a time.
     """
 
     def __init__(self, file: Readable) -> None:
         self._file, self._has_ended, self.head = file, False, b""
         while len(self.head) < head_bytes and not self._has_ended:
             if self.head.startswith(b"{") and self.head.endswith(b"}\n"):
-                break  # somebody may be typing pairs, and waits to hear of a mistake
+                break  # a user may be typing records, and expects errors immediately
             more = file.read1(head_bytes - len(self.head))
             self.head, self._has_ended = self.head + more, not more
         self._unread = self.head
 
     def read1(self, size: int = piece_bytes_max, /) -> bytes:
-        """Return up to *size* bytes; none at the end."""
+        """Return up to *size* bytes; empty at the end of the file."""
         if self._unread or self._has_ended:
             data, self._unread = self._unread[:size], self._unread[size:]
             return data
@@ -101,7 +101,7 @@ class Rewound(io.RawIOBase):
         return data
 
     def readable(self) -> bool:
-        """Tell io.BufferedReader that it may read."""
+        """Return True, as io.BufferedReader requires."""
         return True
 
     def readinto(self, buffer: Any, /) -> int:
@@ -121,7 +121,7 @@ class ConcatenatedStreams:
         self._file, self._new, self._current = file, decompressor, decompressor()
 
     def read1(self, size: int = piece_bytes_max, /) -> bytes:
-        """Return up to *size* bytes; none at the end. Raises EOFError if a stream is incomplete."""
+        """Return up to *size* bytes; empty at the end. Raises EOFError for a truncated stream."""
         while True:
             data = b""
             if self._current.eof:
@@ -143,17 +143,17 @@ class Uncompressed:
         self._file, self._name = file, name
 
     def read1(self, size: int = piece_bytes_max, /) -> bytes:
-        """Return some bytes; none at the end. Raises ValueError if the file is damaged."""
+        """Return up to *size* bytes; empty at the end. Raises ValueError for a corrupt file."""
         try:
             return self._file.read1(size)
         except EOFError:
-            raise ValueError(f"the {self._name} file is cut off: its end is missing") from None
+            raise ValueError(f"the {self._name} file is truncated") from None
         except (OSError, zlib.error, lzma.LZMAError) as error:
             raise ValueError(f"the {self._name} file is damaged: {error}") from None
 
 
 def content_of(file: BinaryIO, wanted: ImportOptions) -> Readable:
-    """Return what has the text of a file. Raises Refused if it has none."""
+    """Return a reader for the file's uncompressed text. Raises Refused if it is not text."""
     found = Rewound(cast("Readable", file))
     for pattern, (name, opened) in COMPRESSED.items():
         # The signature of bzip2 consists of letters and digits; what follows it does not.
@@ -173,13 +173,13 @@ def content_of(file: BinaryIO, wanted: ImportOptions) -> Readable:
         if match := re.match(pattern, found.head, re.DOTALL):
             may_be_table = is_text(found.head) or WORDS.fullmatch(match[0])
             if not (may_be_table and is_declared):
-                other = " If it is a table, add --format=csv." if may_be_table else ""
-                raise Refused(f"this is {kind}", remedy + other)
+                other = " If it is a CSV file, add --format=csv." if may_be_table else ""
+                raise Refused(f"the input is {kind}", remedy + other)
     return found
 
 
 def is_text(head: bytes) -> bool:
-    """Tell whether a file that begins with *head* can be read without --encoding."""
+    """Return whether a file that begins with *head* can be read without --encoding."""
     try:
         return "\0" not in codecs.getincrementaldecoder(encoding_of(head))().decode(head)
     except UnicodeError:
@@ -187,8 +187,8 @@ def is_text(head: bytes) -> bool:
 
 
 def compressed(kind: str) -> Refused:
-    """Return what says that a compression can't be read here."""
+    """Return the error for an unsupported compression format."""
     return Refused(
-        f"this is compressed with {kind}",
-        f"Pass on its content: {kind} -dc FILE | regatta load TABLE",
+        f"the input is compressed with {kind}",
+        f"Decompress it: {kind} -dc FILE | regatta load TABLE",
     )

@@ -1,4 +1,4 @@
-"""Pairs in JSON: of Regatta, Consul, etcd and Redis, and as programs write them."""
+"""Reads key-value pairs from JSON written by Regatta, Consul, etcd, Redis and other programs."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -40,32 +40,32 @@ OF_ETCD = {"header", "kvs", "count", "more"}
 BASE64 = re.compile(r"(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
 BYTES = b"\\x"
 QUOTED = (
-    r"Values with \x, stored as written; if they are bytes that `redis-cli --quoted-json` has "
-    "printed, take --json there, and --format=redis here"
+    r"Values containing \x that are stored as written (if they come from `redis-cli "
+    "--quoted-json`, export with --json instead and load with --format=redis)"
 )
 QUOTED_OF_REDIS = (
-    r"Values with \x, stored as written, which is right for `redis-cli --json` but not for "
-    "--quoted-json"
+    r"Values containing \x that are stored as written (correct for `redis-cli --json`, but not "
+    "for --quoted-json)"
 )
 AS_RECORDS = (
-    "Name the fields that have the key and the value, as with --columns=id,name. With "
-    "--format=map, each field is a pair."
+    "Name the key and value fields, as in --columns=id,name, or use --format=map to load each "
+    "field as a key."
 )
-head_max = 1 << 20  # characters that may be needed to tell what an object is
-names_max = 1000  # of the first object, with which the later objects are compared
+head_max = 1 << 20  # characters of lookahead for classifying an object
+names_max = 1000  # field names of the first object that later objects are compared with
 NO_KEYS = (
-    "this list has values without their keys, as `redis-cli --json mget` prints them: "
-    "`redis-cli --json hgetall` prints both"
+    "this array has values without keys, like the output of `redis-cli --json mget`: "
+    "use `redis-cli --json hgetall`, which prints both"
 )
-NO_VALUES = "All values are empty: --keys-only of etcdctl and keys_only of REST leave them out."
+NO_VALUES = "All values are empty. etcdctl's --keys-only and the REST API's keys_only omit values."
 LOOKS_ENCODED = (
-    "All values look like base64, and are stored as they are. If another store has encoded them, "
-    "load them again with --format=consul."
+    "All values look like base64, but are stored as written. If another store encoded them, "
+    "load the file again with --format=consul."
 )
 
 
 class JsonPairs:
-    """Yields the pairs of a text. Raises ValueError, which names the line."""
+    """Yields the key-value pairs in JSON text. Raises ValueError with the line number."""
 
     def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
         self._text, self._wanted, self._notes = text, wanted, notes
@@ -76,7 +76,7 @@ class JsonPairs:
 
     @property
     def line(self) -> int:
-        """The line of the pair that came last."""
+        """The line number of the most recent record."""
         return self._json.line
 
     def __iter__(self) -> Iterator[Pair]:
@@ -88,10 +88,10 @@ class JsonPairs:
                 yield from self._list()
         elif first:
             self._json.value()
-            raise ValueError(f"line {self.line}: this is a value without a key")
+            raise ValueError(f"line {self.line}: found a value without a key")
 
     def _objects(self) -> Iterator[Pair]:
-        """Yield the pairs of one or more objects, all of the kind of the first."""
+        """Yield the key-value pairs of one or more objects. The first determines the format."""
         form = self._wanted.form
         fields = {} if self._is_map else self._look_ahead()
         kind = "map" if self._is_map else kind_of(fields, form)
@@ -109,18 +109,18 @@ class JsonPairs:
             yield from self._plain() if self._is_plain else self._lines()
 
     def _first_of_several(self, name: str) -> Pair:
-        """Return the pair of an object with another field. Raises Ambiguous if it is alone."""
+        """Convert an object with an extra field. Raises Ambiguous if it is the only object."""
         pair, line = self._pair(self._json.value()), self.line
         if not self._json.peek():
             raise Ambiguous(
-                f"line {line}: the only object has {to_json(name):.100} beside key and value, so "
-                "it may be one pair, or a pair in each field",
-                "Add --format=json if the object is one pair, or --format=map if each field is.",
+                f"line {line}: the only object has {to_json(name):.100} in addition to key and "
+                "value, so it may be one record or a map of keys to values",
+                "Add --format=json if the object is one record, or --format=map if it is a map.",
             )
         return pair
 
     def _look_ahead(self) -> Mapping[str, object]:
-        """Return the fields of the object that comes next, or those that are in its head."""
+        """Return the fields of the next object without consuming it, as far as head_max allows."""
         while True:
             text, found = self._text, dict[str, object]()
             ahead = Json(Text(iter([text.held[text.at :]])), as_fields)
@@ -130,14 +130,14 @@ class JsonPairs:
                     found[name] = ahead.value()
                 return found
             except ValueError:
-                pass  # it goes on behind what is held, or is wrong
+                pass  # the object continues past the buffer, or is malformed
             if len(text.held) - text.at > head_max or not text.more():
                 return found
 
     def _guessed_maps(self) -> Iterator[Pair]:
-        """Yield the pairs of objects that seem to be maps. Raises Ambiguous for records.
+        """Yield the entries of objects that appear to be maps. Raises Ambiguous for records.
 
-        Records have a key and a value, or repeat the names of the first object.
+        Objects look like records if they have key and value fields, or repeat the first's names.
         """
         first_names: set[bytes] = set()
         is_first = True
@@ -147,7 +147,7 @@ class JsonPairs:
                 name = pair[0].decode()
                 if not is_first and pair[0] in first_names:
                     raise Ambiguous(
-                        f"line {self.line}: the first object has {to_json(name):.100}, too, so "
+                        f"line {self.line}: the first object also has {to_json(name):.100}, so "
                         "these may be records without the fields key and value",
                         AS_RECORDS,
                     )
@@ -156,9 +156,9 @@ class JsonPairs:
                     if parts & NAMES[KEY] and parts & NAMES[VALUE]:
                         raise Ambiguous(
                             f"line {self.line}: this object has the fields key and value, but the "
-                            "fields before them were read as pairs",
-                            "Add --format=map if each field is a pair, or --format=json if each "
-                            "object is one.",
+                            "preceding fields were read as map entries",
+                            "Add --format=map if each field is a key, or --format=json if each "
+                            "object is a record.",
                         )
                 if is_first and len(first_names) < names_max:
                     first_names.add(pair[0])
@@ -166,7 +166,7 @@ class JsonPairs:
             is_first = False
 
     def _plain(self) -> Iterator[Pair]:
-        """Yield the pairs of objects that follow one another; those of `regatta dump` are fast."""
+        """Yield the pairs of consecutive objects, with a fast path for `regatta dump` output."""
         json, key_max, value_max = self._json, limits.key_bytes_max, limits.value_bytes_max
         looks_encoded, is_padded = True, False
         while json.peek():
@@ -181,9 +181,9 @@ class JsonPairs:
             try:
                 pair = key.encode(), value.encode(), time_left(left)
             except ValueError:
-                pair = self._pair(found)  # says what is wrong
+                pair = self._pair(found)  # raises a detailed error
             if not 0 < len(pair[0]) <= key_max or len(pair[1]) > value_max:
-                pair = self._pair(found)  # says what is wrong
+                pair = self._pair(found)  # raises a detailed error
             yield pair
         if looks_encoded and is_padded and not self._wanted.form:
             self._notes.say(LOOKS_ENCODED)
@@ -195,7 +195,7 @@ class JsonPairs:
     def _list(self) -> Iterator[Pair]:
         if self._json.peek() != "[":
             self._json.value()
-            raise ValueError(f"line {self.line}: a list was expected, as before")
+            raise ValueError(f"line {self.line}: expected another array")
         store = ""
         if self._is_plain and not self._wanted.form:
             store = "consul" if self._json.begins_with(CONSUL_EXPORT, consul_export_max) else ""
@@ -211,7 +211,7 @@ class JsonPairs:
             yield self._pair(found, store)
 
     def _answer(self) -> Iterator[Pair]:
-        """Yield the pairs of an answer of etcd or REST, which may be one line of many GB."""
+        """Yield the pairs of an etcd or REST response, which may be a single line of many GB."""
         count, has_values = 0, False
         for name in self._json.names():
             if name == "kvs":
@@ -223,18 +223,18 @@ class JsonPairs:
             found = self._json.value()
             if name not in OF_ETCD:
                 raise Ambiguous(
-                    f"line {self.line}: this began as a response of etcd or the REST API, but "
-                    f"those have no field {to_json(name):.100}",
-                    "Load the files one by one. With --format=map, each field is a pair.",
+                    f"line {self.line}: the input looks like an etcd or REST API response, but "
+                    f"has the unexpected field {to_json(name):.100}",
+                    "Load the files separately, or use --format=map to load each field as a key.",
                 )
             if found is True and name == "more":
-                pairs = counted(count, "pair")
-                self._notes.say(f"The response is cut off: its range has more than {pairs}.")
+                pairs = counted(count, "key")
+                self._notes.say(f"The response is truncated: its range has more than {pairs}.")
         if count and not has_values:
             self._notes.say(NO_VALUES)
 
     def _map(self) -> Iterator[Pair]:
-        """Yield the pairs of an object that has values by their keys."""
+        """Yield the entries of an object that maps keys to values."""
         for name in self._json.names():
             found = self._json.value()
             try:
@@ -251,7 +251,7 @@ class JsonPairs:
 
     def _pair(self, found: object, store: str = "") -> Pair:
         if type(found) is tuple and self._is_plain and not store:
-            with suppress(ValueError):  # whose cause is found below
+            with suppress(ValueError):  # the slow path below reports the cause
                 pair = encoded(found[0]), encoded(found[1]), time_left(found[2])
                 check(pair)
                 return pair
@@ -264,7 +264,7 @@ class JsonPairs:
 
 
 def kind_of(fields: Mapping[str, object], form: str) -> str:
-    """Return what an object with these fields is: an "answer" of etcd, a "record" or a "map"."""
+    """Classify an object by its fields: "answer" (an etcd response), "record" or "map"."""
     if fields.keys() <= OF_ETCD and (
         is_response_header(fields.get("header")) or (form and "kvs" in fields)
     ):
@@ -273,22 +273,22 @@ def kind_of(fields: Mapping[str, object], form: str) -> str:
 
 
 def in_list(name: str) -> Ambiguous:
-    """Return the error for a field of a map whose value is a list of pairs."""
+    """Return the error for a map field whose value is an array of records."""
     shown = f"{to_json(name):.100}"
-    remedy = f"Take it out with `jq '.[{shown}]'`, or store it as a value with --format=map."
+    remedy = f"Extract it with `jq '.[{shown}]'`, or store it as a value with --format=map."
     if name == "kvs":
-        remedy += " --format=etcd decodes its pairs from base64; --format=json does not."
-    return Ambiguous(f"the pairs seem to be in a list that is called {shown}", remedy)
+        remedy += " --format=etcd decodes its records from base64; --format=json does not."
+    return Ambiguous(f"the records appear to be nested in the array {shown}", remedy)
 
 
 def has_pairs(found: object) -> bool:
-    """Tell whether a value is a list of pairs."""
+    """Return whether a value is an array of key-value records."""
     fields = fields_of(found[0]) if isinstance(found, list) and found else None
     names = {name.lower() for name in fields or ()}
     return KEY in names and (VALUE in names or "mod_revision" in names)
 
 
 def located(error: ValueError, line: int) -> Refused:
-    """Return an error with the number of the line."""
+    """Return the error prefixed with its line number."""
     kind = type(error) if isinstance(error, Refused) else Refused
     return kind(f"line {line}: {error}", getattr(error, "remedy", ""))

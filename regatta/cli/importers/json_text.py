@@ -1,4 +1,4 @@
-"""JSON of any size: lists and objects are gone through, and only single values read as a whole."""
+"""A streaming JSON reader: iterates over arrays and objects, and parses one value at a time."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -6,13 +6,13 @@ from json import JSONDecodeError, JSONDecoder
 
 from regatta.cli.importers.text_stream import Text
 
-# Also what stands between texts that were put together: byte-order marks, and separators of jq.
+# Also skips what appears between concatenated files: byte-order marks and jq's record separators.
 SPACE = re.compile(r"[ \t\r\n\ufeff\x1e\x1a]*")
-longest_word = 12  # that may be cut off by the end of what is held, such as -Infinity and \ud83d
+longest_word = 12  # longest token that the end of the buffer may split, such as -Infinity or \ud83d
 
 
 class Written(str):
-    """A number as it is written: as a number, it could lose digits."""
+    """The source text of a number; converting it could lose digits."""
 
     __slots__ = ()
 
@@ -21,7 +21,7 @@ Hook = Callable[[list[tuple[str, object]]], object]
 
 
 class Json:
-    """Reads values one after the other; the hook makes something of each object."""
+    """Reads consecutive JSON values. The hook converts each object."""
 
     def __init__(self, text: Text, hook: Hook) -> None:
         self._text, self._begin = text, 0
@@ -33,23 +33,23 @@ class Json:
 
     @property
     def line(self) -> int:
-        """The line in which the value that was read last begins."""
+        """The line on which the most recently read value begins."""
         return self._text.line_of(self._begin)
 
     @property
     def written(self) -> str:
-        """The value that was read last, as it is written."""
+        """The source text of the most recently read value."""
         return self._text.held[self._begin : self._text.at]
 
     def begins_with(self, pattern: re.Pattern[str], size: int) -> bool:
-        """Tell whether the next *size* characters begin with a match of *pattern*."""
+        """Return whether the next *size* characters begin with a match of *pattern*."""
         text = self._text
         while len(text.held) - text.at < size and text.more():
             pass
         return bool(pattern.match(text.held, text.at, text.at + size))
 
     def peek(self) -> str:
-        """Return the next character that means something; empty at the end."""
+        """Return the next non-whitespace character; empty at the end of the input."""
         text = self._text
         while True:
             found = self._skip(text.held, text.at)
@@ -60,7 +60,7 @@ class Json:
                 return ""
 
     def value(self) -> object:
-        """Return the value that begins where peek() has looked. Raises ValueError with the line."""
+        """Parse the value at the position of peek(). Raises ValueError with the line number."""
         text = self._text
         while True:
             self._begin = at = text.at
@@ -70,13 +70,13 @@ class Json:
                 problem, where = error.msg.lower(), error.pos
                 is_cut = where >= len(text.held) - longest_word or problem.startswith("untermin")
             except RecursionError:
-                raise ValueError(f"line {self.line}: lists are nested too deeply") from None
+                raise ValueError(f"line {self.line}: arrays are nested too deeply") from None
             else:
-                # A number may continue in the next piece, also after "1." or "1e+".
+                # A number may continue in the next chunk, even after "1." or "1e+".
                 if type(found) is not Written or end < len(text.held) - 2:
                     text.at = end
                     return found
-                if not text.more():  # which moves the value to the start of what is held
+                if not text.more():  # this moves the value to the start of the buffer
                     self._begin, text.at = 0, end - at
                     return found
                 continue
@@ -84,12 +84,12 @@ class Json:
                 raise self.wrong(problem, where - at + text.at)
 
     def names(self) -> Iterator[str]:
-        """Go through an object: yield each name, whose value is read before the next one."""
+        """Yield each field name of an object. The caller must read each field's value."""
         self.take("{")
         if self.peek() != "}":
             while True:
                 if self.peek() != '"':
-                    raise self.wrong("a name in double quotes is expected")
+                    raise self.wrong("expected a field name in double quotes")
                 name = str(self.value())
                 self.take(":")
                 self.peek()
@@ -100,7 +100,7 @@ class Json:
         self._text.at += 1
 
     def elements(self) -> Iterator[str]:
-        """Go through a list: yield what each element begins with, which is read before the next."""
+        """Yield the first character of each array element. The caller must read each element."""
         self.take("[")
         if self.peek() != "]":
             while True:
@@ -111,17 +111,17 @@ class Json:
         self._text.at += 1
 
     def take(self, character: str) -> None:
-        """Go behind a character that must be next."""
+        """Consume *character*, which must come next."""
         if self.peek() != character:
-            raise self.wrong(f"{character} is expected")
+            raise self.wrong(f"expected {character}")
         self._text.at += 1
 
     def wrong(self, problem: str, where: int | None = None) -> ValueError:
-        """Return an error that names the place; without one, it is the next character."""
+        """Return a syntax error at the position *where*, by default the next character."""
         text = self._text
         where = text.at if where is None else where
         found = re.split("[\r\n]", text.held[where : where + 20])[0]
-        place = f"at {found}" if found else "where the line ends"
+        place = f"at {found}" if found else "at the end of the line"
         if where >= len(text.held):
-            place = "where the text ends"
-        return ValueError(f"line {text.line_of(where)}: this is no JSON: {problem} {place}")
+            place = "at the end of the input"
+        return ValueError(f"line {text.line_of(where)}: invalid JSON: {problem} {place}")

@@ -1,39 +1,39 @@
-"""What a reader of a file must be told, though all of it could be read."""
+"""Collects warnings about a file that was read successfully."""
 
 from collections.abc import Iterator
 from typing import Protocol
 
-REPEATED = "Keys that are there again, whose last value counts"
-AS_JSON = "Values that are no text in quotes, and are stored as written"
-SHORTENED = "Cells that a spreadsheet has shortened or couldn't fill, such as 1.2E+15 and #REF!"
+REPEATED = "Duplicate keys (the last value wins)"
+AS_JSON = "Values that are not JSON strings and are stored as written"
+SHORTENED = "Cells that look like rounded numbers or spreadsheet errors, such as 1.2E+15 or #REF!"
 
 
 class HasLine(Protocol):
-    """Reads a text."""
+    """A reader that knows its current line."""
 
     @property
     def line(self) -> int:
-        """The line of what was read last."""
+        """The line number of the most recently read item."""
 
 
 class Notes:
-    """Keeps facts, and counts what is alike."""
+    """Collects one-time notes and counts repeated warnings."""
 
     def __init__(self) -> None:
         self._facts: dict[str, None] = {}
-        self._counts: dict[str, tuple[int, int]] = {}  # and the line of the first
+        self._counts: dict[str, tuple[int, int]] = {}  # the count and the first line
 
     def say(self, fact: str) -> None:
-        """Keep a sentence, which is told once."""
+        """Add a note, which is reported only once."""
         self._facts[fact] = None
 
     def count(self, what: str, place: HasLine) -> None:
-        """Count one more of this. The line is read only for the first: it takes time to find."""
+        """Count an occurrence. Only the first one's line is looked up, because that is slow."""
         count, first = self._counts.get(what) or (0, place.line)
         self._counts[what] = count + 1, first
 
     def lines(self) -> Iterator[str]:
-        """Yield a line for each."""
+        """Yield one line for each note and each counted warning."""
         yield from self._facts
         for what, (count, first) in self._counts.items():
-            yield f"{what}: {count:,}, the first in line {first:,}."
+            yield f"{what}: {count:,} (first on line {first:,})."

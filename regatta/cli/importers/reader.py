@@ -1,4 +1,4 @@
-"""Reads pairs from any file that has some."""
+"""Reads key-value pairs from a file in any supported format."""
 
 import re
 from collections.abc import Iterator
@@ -16,16 +16,16 @@ from regatta.cli.importers.validation import ImportOptions, Pair, Refused
 
 blank = " \t\r\n\ufeff\x1e"
 OBJECTS = re.compile(r"\[?\s*\{")
-remembered_max = 1 << 21  # keys, which take some 150 MB
+remembered_max = 1 << 21  # keys checked for duplicates; they take about 150 MB
 NOT_UTF_8 = (
-    "Excel calls that CSV UTF-8. Or name the encoding, as with --encoding=cp1252. The output of "
-    "redis-cli needs --format=redis."
+    "In Excel, choose CSV UTF-8. Or specify the encoding, as in --encoding=cp1252. For redis-cli "
+    "output, use --format=redis."
 )
 ZERO_BYTES = "Or add --encoding=utf-16-le; if the zero bytes are data, add --encoding=utf-8."
 
 
 class Pairs:
-    """Yields the pairs of a file. Raises ValueError, which says what is wrong and where."""
+    """Yields the key-value pairs in a file. Raises ValueError with the problem and its location."""
 
     def __init__(self, file: BinaryIO, wanted: ImportOptions, notes: Notes) -> None:
         self._file, self._wanted, self._notes = file, wanted, notes
@@ -33,7 +33,7 @@ class Pairs:
 
     @property
     def line(self) -> int:
-        """The line of the pair that came last."""
+        """The line number of the most recent record."""
         return self._found.line if self._found else 0
 
     def __iter__(self) -> Iterator[Pair]:
@@ -53,17 +53,17 @@ class Pairs:
         try:
             yield from islice(pairs, 1)
         except ValueError as error:
-            # An object that could be parsed is no row, unless columns are given by number.
+            # A valid JSON object is not a CSV row, unless columns are given by number.
             is_object = isinstance(error, Refused) and OBJECTS.match(begin)
             is_numbered = any(map(POSITION.fullmatch, wanted.columns))
             if wanted.form or (is_object and not is_numbered) or getattr(error, "remedy", ""):
                 raise
-            raise Refused(str(error), "If this is a table, add --format=csv.") from None
+            raise Refused(str(error), "If this is a CSV file, add --format=csv.") from None
         yield from pairs
 
 
 def explained(pieces: Iterator[str]) -> Iterator[str]:
-    """Yield the same pieces. Raises Refused, with what to do, for what is no text."""
+    """Pass chunks through, converting decoding errors to Refused with a remedy."""
     try:
         yield from pieces
     except NotText as error:
@@ -71,7 +71,7 @@ def explained(pieces: Iterator[str]) -> Iterator[str]:
 
 
 def compared(pairs: Pairs, notes: Notes) -> Iterator[Pair]:
-    """Yield the same pairs, and note which keys were there before."""
+    """Pass key-value pairs through, counting duplicate keys."""
     seen: set[int] | None = set()
     last, is_sorted = b"", True
     for pair in pairs:
@@ -86,5 +86,5 @@ def compared(pairs: Pairs, notes: Notes) -> Iterator[Pair]:
         is_sorted = is_sorted and key > last
         last = key
         if seen is None and not is_sorted:
-            notes.say(f"Only the first {remembered_max:,} keys were compared with each other.")
+            notes.say(f"Only the first {remembered_max:,} keys were checked for duplicates.")
         yield pair

@@ -1,7 +1,7 @@
-"""Recognizes the records of etcd and Consul, which are in base64 without saying so.
+"""Recognizes etcd and Consul records, which use base64 without declaring it.
 
-Many words are valid base64 ("true", "user"), and anybody may have a field called "flags". Neither
-is enough to decode a value.
+Many words are valid base64 ("true", "user"), and any program may write a field called "flags".
+Neither is enough evidence to decode a value.
 """
 
 import base64
@@ -12,7 +12,7 @@ from regatta.cli.importers.json_text import Written
 from regatta.cli.importers.load_warnings import Notes
 from regatta.cli.importers.validation import KEY, VALUE, Ambiguous
 
-# The fields that each store writes beside the key and the value, in lower case.
+# The fields that each store writes in addition to the key and the value, in lower case.
 OWN_FIELDS = {
     "etcd": {"create_revision", "mod_revision", "version", "lease"},
     "consul": {
@@ -22,22 +22,22 @@ OWN_FIELDS = {
 }
 TITLES = {"etcd": "etcd", "consul": "Consul"}
 DECODED = {
-    "etcd": "Read as records of etcd: keys and values are decoded from base64. --format=json "
+    "etcd": "Detected etcd records: keys and values are decoded from base64. --format=json "
     "stores them as written.",
-    "consul": "Read as records of Consul: values are decoded from base64. --format=json stores "
+    "consul": "Detected Consul records: values are decoded from base64. --format=json stores "
     "them as written.",
 }
-# The start of what `consul kv export` prints, with its order of fields and its indentation.
+# The start of `consul kv export` output, with its exact field order and indentation.
 CONSUL_EXPORT = re.compile(
     r'\[\r?\n\t\{\r?\n\t\t"key": "[^\r\n]*",\r?\n\t\t"flags": \d+,\r?\n\t\t"value": "'
 )
-consul_export_max = 8192  # characters: that start, with the longest key in escapes
+consul_export_max = 8192  # characters; enough for that prefix with the longest key fully escaped
 CONSUL_API = {"LockIndex", "Key", "Flags", "Value", "CreateIndex"}
 HEADER_FIELDS = {"cluster_id", "member_id", "shard_id", "replica_id", "revision", "raft_term"}
 
 
 class StoreDetector:
-    """Decides once for each file whether the records that resemble a store's are in base64."""
+    """Decides once per file whether records that resemble etcd's or Consul's are in base64."""
 
     def __init__(self, notes: Notes) -> None:
         self._notes = notes
@@ -66,7 +66,7 @@ class StoreDetector:
         is_certain = fields.keys() >= CONSUL_API or any(map(is_encoded_text, texts))
         if not (is_certain and is_complete(fields, store)):
             raise Ambiguous(
-                f"this may be a record of {TITLES[store]} in base64, or plain text",
+                f"this may be a base64-encoded {TITLES[store]} record, or plain text",
                 f"Add --format={store} to decode it, or --format=json to store it as written.",
             )
         self._notes.say(DECODED[store])
@@ -74,7 +74,7 @@ class StoreDetector:
 
 
 def resembled_by(fields: Mapping[str, object]) -> str:
-    """Return the store that may have written a record; empty if none can have."""
+    """Return the store that may have written a record; empty if there is none."""
     revision = fields.get("create_revision")
     # The REST API prints numbers in quotes. `regatta scan` prints text, and has no "version".
     if is_count(revision) and (type(revision) is str or "version" in fields):
@@ -84,7 +84,7 @@ def resembled_by(fields: Mapping[str, object]) -> str:
 
 
 def is_complete(fields: Mapping[str, object], store: str) -> bool:
-    """Tell whether a record has all fields that the store writes, and no others."""
+    """Return whether a record has all fields that the store writes, and no others."""
     others = {name.lower() for name in fields if not name.lower().startswith((KEY, VALUE))}
     if not others <= OWN_FIELDS[store] | {"deadline_ms"}:
         return False
@@ -94,7 +94,7 @@ def is_complete(fields: Mapping[str, object], store: str) -> bool:
 
 
 def is_response_header(found: object) -> bool:
-    """Tell whether a value is the header of a response of etcd or of the REST API."""
+    """Return whether a value is the header of an etcd or REST API response."""
     return (
         isinstance(found, dict)
         and not HEADER_FIELDS.isdisjoint(found)
@@ -103,12 +103,12 @@ def is_response_header(found: object) -> bool:
 
 
 def is_count(found: object) -> bool:
-    """Tell whether a value is a whole number without a sign, in quotes or not."""
+    """Return whether a value is an unsigned integer, quoted or not."""
     return isinstance(found, str) and found.isdecimal()
 
 
 def is_encoded_text(found: object) -> bool:
-    """Tell whether a value is the base64 of readable text, and too long or padded to be a word."""
+    """Return whether a value is base64 of readable text, and too long or padded to be a word."""
     data = from_base64(found)
     if data is None or len(data) == 3:
         return False

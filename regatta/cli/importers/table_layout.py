@@ -1,4 +1,4 @@
-"""Finds the separator, the header and the columns of a table, or says which flag must name them."""
+"""Detects the separator, header and columns of a CSV file, or names the flag that is needed."""
 
 import re
 from collections.abc import Sequence
@@ -17,28 +17,30 @@ from regatta.cli.importers.table_rows import (
 from regatta.cli.importers.validation import KEY, TTL, VALUE, Ambiguous, ImportOptions, Refused
 
 SEPARATORS = {"\t": "tab", ",": "comma", ";": "semicolon", "|": "bar"}
-ALWAYS_QUOTED = ",;"  # programs that write other separators often leave quotes as they are
-SEPARATOR_LINE = re.compile(r'("?)sep=([^"])\1')  # which Excel writes, and obeys
+ALWAYS_QUOTED = ",;"  # programs that use other separators often do not escape quotes
+SEPARATOR_LINE = re.compile(r'("?)sep=([^"])\1')  # Excel writes and honours this line
 POSITION = re.compile(r"0*[1-9][0-9]{0,8}")
-HELP = "`regatta help load` shows what can be read, and docs/migrate.md how other stores print it."
-head_lines_max = 50  # in which the header must be, unless --header names its line
+HELP = (
+    "`regatta help load` lists the formats; docs/migrate.md shows how to export from other stores."
+)
+head_lines_max = 50  # lines searched for the header, unless --header gives its line
 
 
 class Layout(NamedTuple):
-    """How a table is laid out."""
+    """The layout of a CSV file."""
 
     separator: str
-    key: int  # columns, from 0
+    key: int  # zero-based column index, like value
     value: int
-    width: int  # cells of the header; without one, of the shortest among the first rows
+    width: int  # cells in the header or, without a header, in the shortest of the first rows
     header: Sequence[str] = ()
     header_line: int = 0
-    left: int | None = None  # the column with the time that a pair has left
+    left: int | None = None  # the column with the remaining TTL
     pads_quotes: bool = False  # the header has a space between a separator and a quote
 
 
 def find_layout(lines: LineReader, wanted: ImportOptions) -> Layout | None:
-    """Take the lines above the first pair, and return the layout; None if the text is blank.
+    """Consume the lines above the first record and return the layout; None for blank input.
 
     Raises ValueError.
     """
@@ -50,20 +52,20 @@ def find_layout(lines: LineReader, wanted: ImportOptions) -> Layout | None:
             next(lines)
     names = wanted.columns or (KEY, VALUE)
     is_numbered = all(map(POSITION.fullmatch, names))
-    spaces = " " if is_numbered else " \t"  # without a header, a tab between spaces is a pair
+    spaces = " " if is_numbered else " \t"  # without a header, a tab between spaces is a record
     if not any(text.strip(spaces) for text, _ in lines.ahead()):
         return None
     while lines.count < wanted.header - 1:
         if next(lines, None) is None:
             break
     if wanted.header and next(lines.ahead(), None) is None:
-        problem = f"line {wanted.header}: the text ends before this line"
-        raise Refused(problem, "Give --header the number of the line that names the columns.")
+        problem = f"line {wanted.header}: the input ends before this line"
+        raise Refused(problem, "Set --header to the number of the line that names the columns.")
     head: list[str] = []
     for text, _ in islice(lines.ahead(), 1 if wanted.header else head_lines_max):
         head.append(text)
         found = [one for one in separators if has_names(cells_of(text, one, wanted), names)]
-        if is_numbered:  # numbers are names only if they can't be positions, as years can't
+        if is_numbered:  # numbers are column names only if too large for positions, like years
             last = max(map(int, names))
             found = [one for one in found if len(cells_of(text, one, wanted)) < last]
         if len(found) > 1:
@@ -85,19 +87,19 @@ def cells_of(text: str, separator: str, wanted: ImportOptions) -> list[str]:
 
 
 def plain(name: str) -> str:
-    """Return the name of a column in the form in which names are compared."""
+    """Normalize a column name for comparison."""
     return name.removeprefix("\ufeff").strip().lower()
 
 
 def has_names(cells: list[str], names: Sequence[str]) -> bool:
-    """Tell whether a row has all these names."""
+    """Return whether a row contains all of *names*."""
     return set(map(plain, names)) <= set(map(plain, cells))
 
 
 def with_header(
     lines: LineReader, head: list[str], separator: str, wanted: ImportOptions
 ) -> Layout:
-    """Take the lines up to the header, which is the last of *head*, and return the layout."""
+    """Consume the lines through the header, the last line of *head*, and return the layout."""
     titles = islice(lines, len(head) - 1)
     above = [(lines.count, cells_of(text, separator, wanted)) for text, _ in titles]
     number = lines.count + 1
@@ -106,8 +108,8 @@ def with_header(
     for line, cells in above:
         if len(cells) > max(key, value) and cells[key].strip() and cells[value].strip():
             raise Ambiguous(
-                f"line {line}: this may be a title or a pair, since the header is line {number}",
-                f"Add --header={number} to leave out the lines above the header. If there is no "
+                f"line {line}: this may be a title or a record, since the header is line {number}",
+                f"Add --header={number} to skip the lines above the header. If there is no "
                 f"header, add --columns={key + 1},{value + 1}.",
             )
     return layout
@@ -116,7 +118,7 @@ def with_header(
 def take_header(
     lines: LineReader, separator: str, wanted: ImportOptions, columns: tuple[int, int] | None = None
 ) -> Layout:
-    """Take the header and return the layout; *columns* are those of the pair, if they are known.
+    """Consume the header and return the layout. *columns* are the key and value columns, if known.
 
     Raises Ambiguous.
     """
@@ -138,8 +140,8 @@ def column_of(name: str, header: list[str], line: int) -> int:
     found = [column for column, cell in enumerate(header) if plain(cell) == plain(name)]
     if len(found) > 1:
         raise Ambiguous(
-            f"line {line}: two columns are called {plain(name)}",
-            f"Rename one, or choose columns by number, as with --header={line} --columns=1,2.",
+            f"line {line}: two columns are named {plain(name)}",
+            f"Rename one, or select columns by number, as in --header={line} --columns=1,2.",
         )
     if not found:
         raise malformed(line)
@@ -152,7 +154,7 @@ def by_position(lines: LineReader, separators: list[str], wanted: ImportOptions)
     needed, number = max(key, value) + 1, lines.count + 1
     samples = {one: sample_of(lines, one, needed, wanted) for one in separators}
     if all(len(row) < needed for rows in samples.values() for row in rows):
-        # A malformed row ends a sample. It may have enough cells, and is refused when it is read.
+        # A malformed row ends a sample. It may have enough cells, and is rejected when it is read.
         for one in separators:
             if lines.sample(Dialect(one, wanted.quotes != "none", wanted.spaces == "trim"))[1]:
                 samples[one] = lines.sample(Dialect(one, has_quotes=False))[0]
@@ -168,7 +170,7 @@ def by_position(lines: LineReader, separators: list[str], wanted: ImportOptions)
 def sample_of(
     lines: LineReader, separator: str, needed: int, wanted: ImportOptions
 ) -> list[list[str]]:
-    """Return the first rows as *separator* divides them, with quotes as data if only that works."""
+    """Split the first rows at *separator*, treating quotes as data if only that works."""
     dialect = Dialect(separator, wanted.quotes != "none", wanted.spaces == "trim")
     rows, is_malformed = lines.sample(dialect)
     is_open = not wanted.quotes and separator not in ALWAYS_QUOTED
@@ -180,14 +182,14 @@ def sample_of(
 
 
 def separator_of(samples: dict[str, list[list[str]]], key: int, needed: int, line: int) -> str:
-    """Return the only separator that makes a table of the first rows. Raises ValueError."""
+    """Return the only separator that fits the first rows. Raises ValueError."""
     share = {
         one: sum(len(row) >= needed for row in rows) / len(rows)
         for one, rows in samples.items()
         if rows
     }
     fitting = [one for one in share if share[one] == 1]
-    # A separator loses if it cuts through cells that another one finds properly quoted, or JSON.
+    # Reject a separator that splits JSON, or cells that are properly quoted for another separator.
     if any(not any(map(has_bare_quote, samples[one])) for one in fitting):
         fitting = [one for one in fitting if not any(map(cuts_quotes, samples[one]))]
     fitting = [one for one in fitting if not any(map(cuts_json, samples[one]))] or fitting
@@ -205,12 +207,12 @@ def separator_of(samples: dict[str, list[list[str]]], key: int, needed: int, lin
 
 
 def cuts_quotes(row: list[str]) -> bool:
-    """Tell whether an opening and a closing quote have ended up in different unquoted cells."""
+    """Return whether an opening and a closing quote ended up in different unquoted cells."""
     return sum(cell.count('"') % 2 for cell in row if type(cell) is not Quoted) > 1
 
 
 def cuts_json(row: list[str]) -> bool:
-    """Tell whether a separator has divided a JSON object or list, in a cell without quotes."""
+    """Return whether a separator split a JSON object or array in an unquoted cell."""
     return any(
         type(cell) is not Quoted and opening in cell and closing not in cell and closing in row[-1]
         for cell in row[:-1]
@@ -219,7 +221,7 @@ def cuts_json(row: list[str]) -> bool:
 
 
 def divides_json(row: list[str], column: int) -> bool:
-    """Tell whether an unquoted cell begins a JSON object or list that a later cell ends."""
+    """Return whether an unquoted cell begins a JSON object or array that a later cell ends."""
     cell = row[column]
     if type(cell) is Quoted or not cell.lstrip(" ").startswith(('{"', '["', "[{")):
         return False
@@ -230,16 +232,16 @@ def divides_json(row: list[str], column: int) -> bool:
 
 
 def too_few_cells(line: int, needed: int) -> Refused:
-    """Return the error for a table none of whose first rows has the columns that are asked for."""
+    """Return the error for input whose first rows all lack the requested columns."""
     return Refused(
         f"line {line}: the rows have fewer than {needed} cells",
-        "Check --columns, or name the separator with --separator. If quotes are data, add "
+        "Check --columns, or set the separator with --separator. If quotes are data, add "
         "--quotes=none.",
     )
 
 
 def two_separators(line: int, separators: list[str]) -> Ambiguous:
-    """Return the error for a table that several separators fit."""
+    """Return the error for input that several separators fit."""
     names = [SEPARATORS[one] for one in separators]
     return Ambiguous(
         f"line {line}: the cells may be separated by {'s or by '.join(names)}s",
@@ -248,30 +250,30 @@ def two_separators(line: int, separators: list[str]) -> Ambiguous:
 
 
 def malformed(line: int) -> Ambiguous:
-    """Return the error for a quoted cell that doesn't end properly."""
+    """Return the error for a quoted cell that is not closed properly."""
     return Ambiguous(
-        f"line {line}: a cell has a quote that doesn't end, or text after its closing quote",
-        "Write a quote twice inside a quoted cell. If quotes are data, add --quotes=none.",
+        f"line {line}: a cell has an unterminated quote, or text after its closing quote",
+        "Double each quote inside a quoted cell. If quotes are data, add --quotes=none.",
     )
 
 
 def no_header(head: list[str], above: int, separators: list[str], wanted: ImportOptions) -> Refused:
-    """Return the error for a text that has no header in the lines *head*."""
+    """Return the error for input that has no header in the lines *head*."""
     index = next((index for index, text in enumerate(head) if text.strip()), 0)
     cells = max((cells_of(head[index], one, wanted) for one in separators), key=len)
     line, shown = above + index + 1, ", ".join(to_json(cell[:30]) for cell in cells[:8])
     if wanted.columns:
         return Refused(
             f"line {line}: no header has the columns {' and '.join(wanted.columns)}: {shown}",
-            "Check the names in --columns. --separator and --header say where to look for them.",
+            "Check the names in --columns. Use --separator and --header to locate the header.",
         )
     if len(cells) == 1:
-        problem = "here is neither a JSON object nor a table with the columns key and value"
+        problem = "expected a JSON object or a CSV header with the columns key and value"
         return Refused(f"line {line}: {problem}: {shown}", HELP)
     names = [cell.strip() for cell in cells if cell.strip() and "," not in cell][:2]
     named = ",".join(names) if len(names) == 2 else "NAME,NAME"
     return Refused(
-        f"line {line}: this table has no header with the columns key and value: {shown}",
-        f"If that is its header, name the columns, as with --columns='{named}'; if it is a pair, "
-        "add --columns=1,2. What `regatta dump` prints needs neither.",
+        f"line {line}: missing header with the columns key and value: {shown}",
+        f"If this line is the header, name the columns, as in --columns='{named}'; if it is a "
+        "record, add --columns=1,2. Output of `regatta dump` needs neither.",
     )

@@ -1,4 +1,4 @@
-"""Pairs in tables that spreadsheets and databases write: CSV, with whatever separates the cells."""
+"""Reads key-value pairs from CSV with any separator, as written by spreadsheets and databases."""
 
 import csv
 import re
@@ -41,36 +41,36 @@ from regatta.cli.importers.validation import (
 )
 from regatta.cli.output.text import counted
 
-# What a spreadsheet shows of a number or a result that it has in full.
+# What a spreadsheet displays instead of a full value: a rounded number, ### or an error.
 NOT_WHOLE = re.compile(
     r"-?\d([.,]\d+)?E[+-]?\d{2,}|#{3,}|#(REF!|N/A|NAME\?|VALUE!|DIV/0!|NULL!|NUM!)"
 )
-ESCAPE = re.compile(r"\\[\\tnrN]")  # as PostgreSQL and MySQL write them between tabs
-RULE = re.compile(r" *:?-+:? *")  # a cell of the line below the header of a Markdown table
+ESCAPE = re.compile(r"\\[\\tnrN]")  # as in the tab-separated output of PostgreSQL and MySQL
+RULE = re.compile(r" *:?-+:? *")  # a cell of the delimiter row below a Markdown table's header
 MARK = "\ufeff"
 END_NAMES = {"\n": "LF", "\r\n": "CR LF", "\r": "CR"}
-MIXED_ENDS = "Rows whose LF or CR LF differs from the first line end (--line-end can make it data)"
-EMPTY_CELLS = "Rows with empty cells beyond the last column, which are left out"
-EXTRA_CELLS = "Rows with cells beyond the last column, which are left out"
-JOINED = "Headers of files that were joined, which are left out"
-LIKE_HEADER = "Rows that look like a header, and are stored as pairs"
-LIKE_RULE = "Rows that look like the rule of a Markdown table, and are stored as pairs"
+MIXED_ENDS = "Rows whose line ending differs from the first line's (--line-end can make it data)"
+EMPTY_CELLS = "Rows with empty cells after the last column, which are ignored"
+EXTRA_CELLS = "Rows with extra cells after the last column, which are ignored"
+JOINED = "Repeated headers of concatenated files, which are skipped"
+LIKE_HEADER = "Rows that look like a header but are stored as data"
+LIKE_RULE = "Rows that look like a Markdown delimiter row but are stored as data"
 ESCAPES = r"Rows with backslash escapes such as \n, which are stored as written"
 CTRL_Z = "The last row ends with Ctrl-Z, which is read as data."
 QUOTES = "Add --quotes=csv if quotes enclose cells, or --quotes=none if they are data."
 SPACES = "Add --spaces=trim to remove the spaces around cells, or --spaces=keep to store them."
 DIVIDED = (
-    "Put quotes around that cell and write its own quotes twice, or separate cells with tabs. "
+    "Quote that cell and double the quotes inside it, or separate cells with tabs. "
     "--quotes=none --drop-extra-cells stores only its first part."
 )
 EXTRA = (
-    "Put quotes around a cell that contains the separator, or add --drop-extra-cells to leave "
-    "such cells out."
+    "Quote any cell that contains the separator, or add --drop-extra-cells to ignore the extra "
+    "cells."
 )
 
 
 class TablePairs:
-    """Yields the pairs of a text. Raises ValueError, which names the line."""
+    """Yields the key-value pairs in CSV text. Raises ValueError with the line number."""
 
     def __init__(self, text: Text, wanted: ImportOptions, notes: Notes) -> None:
         self._lines = LineReader(text.lines(wanted.line_end or "any"))
@@ -79,7 +79,7 @@ class TablePairs:
 
     @property
     def line(self) -> int:
-        """The line of the pair that came last."""
+        """The line number of the most recent record."""
         return self._body.line if self._body else 0
 
     def __iter__(self) -> Iterator[Pair]:
@@ -92,20 +92,20 @@ class TablePairs:
 
 
 class Body:
-    """Yields the pairs below the header, and checks each row against what was guessed before it."""
+    """Yields the pairs below the header, and checks each row against the detected format."""
 
     def __init__(
         self, lines: LineReader, layout: Layout, end: str, wanted: ImportOptions, notes: Notes
     ) -> None:
-        """*end* is the end of the lines above, or empty if there are none."""
+        """*end* is the line ending of the preceding lines, or empty if there are none."""
         self._lines, self._layout, self._wanted, self._notes = lines, layout, wanted, notes
-        self.line = 0  # in which the row that came last begins
+        self.line = 0  # the line on which the most recent row begins
         self._end = end
         self._needed = max(layout.key, layout.value) + 1
         header = layout.header
         names = [header[column] for column in (layout.key, layout.value) if column < len(header)]
         self._names = [name.strip().lower() for name in names] or [KEY, VALUE]
-        # Spaces around cells are data, unless a flag or spaces in the header call that in doubt.
+        # Spaces around cells are data, unless a flag or a padded header suggests otherwise.
         is_padded = any(type(name) is not Quoted and name != name.strip(" ") for name in names)
         self._spaces = wanted.spaces or ("" if is_padded or layout.pads_quotes else "keep")
         self._is_spaced = all(type(name) is Quoted or has_one_space(name) for name in header[1:])
@@ -116,7 +116,7 @@ class Body:
         self._is_markdown = False
         self._same_until = 0  # up to this line, quotes make no difference to the pairs
         self._dialect = Dialect(layout.separator, self._quotes != "none", self._spaces != "keep")
-        # The csv module is faster, where it doesn't matter which cells were quoted.
+        # The csv module is faster, and usable when it does not matter which cells were quoted.
         self._is_standard = (self._quotes, self._spaces, wanted.line_end) == ("csv", "keep", "")
         self._standard = csv.reader([], delimiter=layout.separator, strict=True).dialect
 
@@ -130,16 +130,14 @@ class Body:
                 continue
             if self.line == below_header and self._is_rule(row):
                 self._is_markdown = True
-                self._notes.say(
-                    f"Line {self.line} is the rule of a Markdown table, and is left out."
-                )
+                self._notes.say(f"Line {self.line} is a Markdown delimiter row and is skipped.")
                 continue
             if self._names[0] in line[0].lower():
                 self._check_for_header(row)
             yield self._pair(row)
 
     def _is_rule(self, row: list[str]) -> bool:
-        """Tell whether a row is like `|---|:-:|` or `---|---`; `-|-` is a pair."""
+        """Return whether a row looks like `|---|:-:|` or `---|---`; `-|-` is a record."""
         if self._layout.separator != "|" or any(type(cell) is Quoted for cell in row):
             return False
         if not (row[0].strip(" ") or row[-1].strip(" ")):
@@ -147,7 +145,7 @@ class Body:
         return len(row) > 1 and all(RULE.fullmatch(cell) and "---" in cell for cell in row)
 
     def _check_for_header(self, row: list[str]) -> None:
-        """Handle a row that names the columns in other places. Raises Ambiguous."""
+        """Handle a row that looks like a header with a different column order. Raises Ambiguous."""
         layout, cells = self._layout, list(map(plain, row))
         if not set(self._names) <= set(cells):
             return
@@ -155,9 +153,9 @@ class Body:
             return  # the rows below it are read correctly
         if layout.header and not self._wanted.header:
             raise Ambiguous(
-                f"line {self.line}: this may be a pair, or the header of another file whose "
-                "columns are in another order",
-                f"Load the files one by one. If it is a pair, add --header={layout.header_line}.",
+                f"line {self.line}: this may be a record, or the header of another file whose "
+                "columns are in a different order",
+                f"Load the files separately. If it is a record, add --header={layout.header_line}.",
             )
         self._notes.count(LIKE_HEADER, self)
 
@@ -172,20 +170,20 @@ class Body:
             next(self._lines)
         row, end = self._split(line)
         if has_quote and self._are_quotes_guessed and self._quotes == "csv" and has_bare_quote(row):
-            problem = "this row has a quote in an unquoted cell, but other cells are in quotes"
+            problem = "this row has a quote in an unquoted cell, but other cells are quoted"
             raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
         if end != self._end:
             self._check_end(end, row)
         return row
 
     def _split(self, line: Line) -> tuple[list[str], str]:
-        """Return the cells of a row, and its line end. Raises Ambiguous."""
+        """Return the cells of a row and its line ending. Raises Ambiguous."""
         text, end = line
         if self._is_standard and end and '"' in text:
             try:
                 return next(csv.reader([text], self._standard)), end
             except csv.Error:
-                pass  # the row has more lines, a very long cell or a mistake
+                pass  # the row spans several lines, has a very long cell, or is malformed
         try:
             return split(line, self._lines, self._dialect)
         except Malformed:
@@ -193,14 +191,14 @@ class Body:
             raise malformed(self.line) from None
 
     def _check_json(self, row: list[str]) -> None:
-        """Raise Ambiguous if the separator has divided JSON in the key or the value."""
+        """Raise Ambiguous if the separator split JSON in the key or the value."""
         columns = (column for column in (self._layout.key, self._layout.value) if column < len(row))
         if not self._wanted.drops_extra_cells and any(divides_json(row, one) for one in columns):
-            problem = "the separator divides what seems to be JSON in a cell without quotes"
+            problem = "the separator splits what appears to be JSON in an unquoted cell"
             raise Ambiguous(f"line {self.line}: {problem}", DIVIDED)
 
     def _without_mark(self, text: str) -> str:
-        """Return a line that begins with a byte-order mark, as it is to be read."""
+        """Return the text to parse for a line that begins with a byte-order mark."""
         encoding = self._wanted.encoding
         if encoding and encoding not in BYTE_ORDER_MARKS.values():
             return text
@@ -210,7 +208,7 @@ class Body:
         if encoding or not text[1:]:
             return text[1:]
         raise Ambiguous(
-            f"line {self.line}: this row begins with a byte-order mark, as if files were joined",
+            f"line {self.line}: this row begins with a byte-order mark, as in concatenated files",
             "Add --encoding=utf-8-sig to remove such marks, or --encoding=utf-8 to store them; "
             "for UTF-16, --encoding=utf-16 or --encoding=utf-16-le.",
         )
@@ -230,7 +228,7 @@ class Body:
             self._same_until = self.line + len(literal) - 1
             return
         else:
-            problem = "from here on, quotes may enclose cells or be part of them"
+            problem = "cannot determine whether quotes enclose cells or are data"
             raise Ambiguous(f"line {self.line}: {problem}", QUOTES)
         if self._quotes == "none":
             self._dialect = as_data
@@ -239,7 +237,7 @@ class Body:
             self._notes.say("Quotes enclose cells, as with --quotes=csv.")
 
     def _fits(self, row: list[str]) -> bool:
-        """Tell whether a row has an acceptable number of cells."""
+        """Return whether a row has an acceptable number of cells."""
         is_too_long = any(row[self._layout.width :]) and not self._wanted.drops_extra_cells
         return len(row) >= self._needed and not is_too_long
 
@@ -258,7 +256,7 @@ class Body:
         elif "\r" in (end, self._end):
             usual = END_NAMES[self._end if end == "\r" else end].replace(" ", "").lower()
             raise Ambiguous(
-                f"line {self.line}: this row ends with {END_NAMES[end]}, but the first with "
+                f"line {self.line}: this row ends with {END_NAMES[end]}, but the first ends with "
                 f"{END_NAMES[self._end]}",
                 f"Add --line-end={usual} if a lone CR is data, or --line-end=any if it ends rows.",
             )
@@ -270,7 +268,7 @@ class Body:
         if len(row) != layout.width:
             self._check_width(row)
         key, value = row[layout.key], row[layout.value]
-        if not layout.header and len(row) > 2:  # nothing else tells that the rows are too wide
+        if not layout.header and len(row) > 2:  # without a header, split JSON would go unnoticed
             self._check_json(row)
         if layout.separator == "|":
             self._check_markdown(key, value)
@@ -287,18 +285,18 @@ class Body:
             pair = encoded(key), encoded(value), time_left(left)
             check(pair)
         except ValueError as error:
-            if not key:  # as a wrong separator or wrong quotes can make it
+            if not key:  # a wrong separator or quoting mode can cause an empty key
                 raise self._refusal(str(error), "Complete the row or remove it.") from None
             raise ValueError(f"line {self.line}: {error}") from None
         return pair
 
     def _check_markdown(self, key: str, value: str) -> None:
-        """Note a rule that is stored. Raises Refused for a bar that Markdown has escaped."""
+        """Count a delimiter row stored as data. Raises Refused for a Markdown-escaped bar."""
         if RULE.fullmatch(key) and RULE.fullmatch(value):
             self._notes.count(LIKE_RULE, self)
         if self._is_markdown and (key.endswith("\\") or value.endswith("\\")):
-            problem = r"a cell of this Markdown table has \|, and escapes are not read"
-            raise Refused(f"line {self.line}: {problem}", "Write the table as CSV.")
+            problem = r"a cell of this Markdown table contains \|, and escapes are not supported"
+            raise Refused(f"line {self.line}: {problem}", "Convert the table to CSV.")
 
     def _check_width(self, row: list[str]) -> None:
         """Handle a row with more or fewer cells than the table has columns. Raises Refused."""
@@ -308,7 +306,7 @@ class Body:
             extra = [cell.strip(" ") for cell in extra]
         if len(row) < self._needed:
             raise self._refusal(
-                f"this row has {cells}, and the pair needs {self._needed}: {to_json(row[0][:40])}",
+                f"this row has {cells}, but {self._needed} are required: {to_json(row[0][:40])}",
                 "Complete the row or remove it.",
             )
         if self._wanted.drops_extra_cells:
@@ -325,10 +323,10 @@ class Body:
             raise Ambiguous(f"line {self.line}: {problem}", EXTRA)
 
     def _refusal(self, problem: str, remedy: str) -> Refused:
-        """Return the error for a row that may be wrong, or may show that a guess was."""
+        """Return the error for an invalid row, which may mean that the format was misdetected."""
         hints = []
         if not (self._wanted.separator or self._layout.header):
-            hints.append("--separator names what separates the cells.")
+            hints.append("Use --separator to set the cell separator.")
         if self._are_quotes_guessed and self._quotes:
             hints.append(QUOTES)
         kind = Ambiguous if hints else Refused
@@ -346,7 +344,7 @@ class Body:
         if self._is_spaced and column and not cell.startswith("  "):
             has_space = cell[0] == " "
             if self._had_space is None and has_space:
-                self._notes.say("The space after each separator is left out.")
+                self._notes.say("The space after each separator is removed.")
             if self._had_space in (None, has_space):
                 self._had_space = has_space
                 return cell.removeprefix(" ")
@@ -357,14 +355,14 @@ class Body:
 
 
 def has_one_space(name: str) -> bool:
-    """Tell whether a name in a header has one space before it, and none after it."""
+    """Return whether a column name has one leading space and no trailing space."""
     return name == f" {name.strip()}"
 
 
 def described(layout: Layout, lines_above: int) -> str:
-    """Return a note that says how a table is read, and what is left out."""
+    """Return a note that describes the detected layout and the ignored columns."""
     name = SEPARATORS.get(layout.separator)
-    said = [f"A table with {f'{name}s' if name else to_json(layout.separator)} between its cells"]
+    said = [f"Reading a table separated by {f'{name}s' if name else to_json(layout.separator)}"]
     unused = [
         column
         for column in range(layout.width)
@@ -373,10 +371,10 @@ def described(layout: Layout, lines_above: int) -> str:
     if layout.header:
         said.append(f"the header is line {layout.header_line}")
     else:
-        said.append(f"without a header{', from line 2 on' if lines_above else ''}")
+        said.append(f"no header{', starting at line 2' if lines_above else ''}")
     names = [cell.strip() for cell in layout.header]
     names += [""] * (layout.width - len(names))
     others = [to_json(names[one]) if names[one] else f"column {one + 1}" for one in unused]
     if others:
-        said.append(f"left out: {', '.join(others):.200}")
+        said.append(f"ignored: {', '.join(others):.200}")
     return "; ".join(said) + "."

@@ -1,6 +1,6 @@
 """Splits the lines of a table into rows of cells.
 
-The csv module isn't enough: it doesn't tell which cells were quoted, and it always ends a row
+The csv module is not enough: it does not report which cells were quoted, and it always ends a row
 at a CR.
 """
 
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from regatta.cli.importers.text_stream import held_max
 
-Line = tuple[str, str]  # its text and its end
+Line = tuple[str, str]  # the text and the line ending
 
 # The text of a quoted cell up to its closing quote, or up to the end of the line.
 INSIDE = re.compile(r'[^"]*+(?:""[^"]*+)*+')
@@ -38,12 +38,12 @@ class Dialect(NamedTuple):
 
 
 class LineReader:
-    """Yields lines and counts them. Later lines can be looked at without taking them."""
+    """Yields and counts lines, with lookahead."""
 
     def __init__(self, lines: Iterator[Line]) -> None:
         self._lines = lines
         self._ahead: deque[Line] = deque()
-        self.count = self.size = 0  # of the lines that were taken; the size is in characters
+        self.count = self.size = 0  # lines and characters consumed
 
     def __iter__(self) -> Iterator[Line]:
         return self
@@ -55,20 +55,20 @@ class LineReader:
         return line
 
     def put_back(self, line: Line) -> None:
-        """Make *line* the next one, in place of the line that was taken last."""
+        """Push *line* back, in place of the most recently consumed line."""
         self._ahead.appendleft(line)
         self.count -= 1
         self.size -= len(line[0])
 
     def ahead(self) -> Iterator[Line]:
-        """Yield the next lines without taking them. None may be taken meanwhile."""
+        """Yield the next lines without consuming them. Do not consume lines while iterating."""
         yield from self._ahead
         for line in self._lines:
             self._ahead.append(line)
             yield line
 
     def sample(self, dialect: Dialect) -> tuple[list[list[str]], bool]:
-        """Return the next rows that aren't empty, and whether a malformed row comes after them."""
+        """Return the next non-empty rows, and whether a malformed row follows them."""
         rows: list[list[str]] = []
         lines = LineReader(self.ahead())
         for line in lines:
@@ -84,9 +84,9 @@ class LineReader:
 
 
 def split(line: Line, following: Iterator[Line], dialect: Dialect) -> tuple[list[str], str]:
-    """Return the cells of the row that begins with *line*, and the line end after them.
+    """Return the cells of the row that begins with *line*, and the row's line ending.
 
-    A quoted cell may take *following* lines. Raises Malformed.
+    A quoted cell may consume *following* lines. Raises Malformed.
     """
     (text, end), separator = line, dialect.separator
     if not dialect.has_quotes or '"' not in text:
@@ -123,16 +123,16 @@ def split(line: Line, following: Iterator[Line], dialect: Dialect) -> tuple[list
 
 @cache
 def quotes_of(dialect: Dialect) -> tuple[re.Pattern[str], re.Pattern[str]]:
-    """Return what opens a quoted cell, and what closes it up to the next cell."""
+    """Return patterns for the start of a quoted cell, and for its end through the separator."""
     spaces = " *" if dialect.is_padded and dialect.separator != " " else ""
     return re.compile(f'{spaces}"'), re.compile(rf'"{spaces}({re.escape(dialect.separator)}|\Z)')
 
 
 def is_empty(row: list[str]) -> bool:
-    """Tell whether a row is a blank line, or has nothing but separators."""
+    """Return whether a row is blank or contains only separators."""
     return not any(row) or (len(row) == 1 and not row[0].strip(" \t"))
 
 
 def has_bare_quote(row: list[str]) -> bool:
-    """Tell whether an unquoted cell contains a quote, which no writer of CSV produces."""
+    """Return whether an unquoted cell contains a quote, which CSV writers never produce."""
     return any('"' in cell and type(cell) is not Quoted for cell in row)

@@ -1,4 +1,4 @@
-"""A text of any size, of which only what is being read is in memory."""
+"""Buffers text of any size, keeping only the part being parsed in memory."""
 
 import re
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ LINE_ENDS = {"lf": "\n", "crlf": "\r\n", "cr": "\r", "any": "\r\n?|\n"}
 
 
 class Text:
-    """Holds what comes from *at* on, and reads more when it is asked to."""
+    """A text buffer. *held* is unread from the index *at* on, and is refilled on demand."""
 
     def __init__(self, pieces: Iterator[str]) -> None:
         self._pieces = pieces
@@ -18,14 +18,14 @@ class Text:
         self.held, self.at = "", 0
 
     def more(self) -> bool:
-        """Read on, and tell whether there was more. Raises ValueError if it is too much at once."""
+        """Read more text; return False at the end. Raises ValueError if the buffer is too large."""
         self._dropped_lines += count_line_ends(self.held, self.at)
         kept = [self.held[self.at :]]
         size = goal = len(kept[0])
         if size > held_max:
             line = self._dropped_lines + 1
-            raise ValueError(f"line {line}: a single value has more than {held_max >> 20} MiB")
-        # As much again, since whoever asks begins anew with what is held.
+            raise ValueError(f"line {line}: a single value exceeds {held_max >> 20} MiB")
+        # Double the buffer, because the caller parses it again from the start.
         while size <= goal * 2 and (piece := next(self._pieces, None)) is not None:
             kept.append(piece)
             size += len(piece)
@@ -33,11 +33,11 @@ class Text:
         return size > goal
 
     def line_of(self, position: int) -> int:
-        """Return the number of the line in which a position of what is held is."""
+        """Return the line number of a position in the buffer."""
         return self._dropped_lines + count_line_ends(self.held, position) + 1
 
     def lines(self, line_end: str) -> Iterator[tuple[str, str]]:
-        """Yield the lines from here on, each with its end, which the last one may lack."""
+        """Yield the remaining lines, each with its line ending, which the last one may lack."""
         search = re.compile(LINE_ENDS[line_end]).search
         while True:
             if found := search(self.held, self.at):

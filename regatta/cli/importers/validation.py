@@ -1,4 +1,4 @@
-"""What holds for every pair, whatever it is read from."""
+"""Options, errors and record validation shared by all input formats."""
 
 import re
 from typing import NamedTuple
@@ -6,23 +6,23 @@ from typing import NamedTuple
 from regatta.base import limits
 from regatta.cli.formats.encoding import readable
 
-Pair = tuple[bytes, bytes, int]  # the last is the time that it has left in ms, 0 without an end
+Pair = tuple[bytes, bytes, int]  # key, value, and remaining TTL in ms (0 for no expiry)
 
 KEY, VALUE, TTL = "key", "value", "ttl_ms"
 NUMBER = re.compile(r"[0-9]{1,18}")
 FORMATS = {
     "json": "objects with the fields key and value, of which only key_base64 and value_base64 "
     "are decoded",
-    "map": "JSON objects that have values by their keys",
-    "csv": "a table with columns, whatever separates them",
-    "consul": "as json, with values in base64",
-    "etcd": "as json, with keys and values in base64",
-    "redis": "as map, with any bytes, as redis-cli prints them",
+    "map": "JSON objects that map keys to values",
+    "csv": "rows and columns with any separator",
+    "consul": "like json, with values in base64",
+    "etcd": "like json, with keys and values in base64",
+    "redis": "like map, with arbitrary bytes as printed by redis-cli",
 }
 
 
 class Refused(ValueError):
-    """A file can't be read; str() says why, and *remedy* what to do."""
+    """A file cannot be read. str() returns the reason, and *remedy* says what to do."""
 
     def __init__(self, problem: str, remedy: str) -> None:
         super().__init__(problem)
@@ -32,18 +32,18 @@ class Refused(ValueError):
 class Ambiguous(Refused):
     """A file can be read in two ways; *remedy* names the flag that decides.
 
-    The pairs that came before may have been read in the wrong way.
+    Earlier records may have been misinterpreted.
     """
 
 
 class ImportOptions(NamedTuple):
-    """What the flags say about a file. An empty field leaves its question to the content."""
+    """The file format as set by flags. Empty fields are detected from the content."""
 
     form: str = ""
-    columns: tuple[str, ...] = ()  # that have the key and the value
+    columns: tuple[str, ...] = ()  # the key and value columns
     encoding: str = ""  # as codecs.lookup() names it
     separator: str = ""
-    header: int = 0  # the number of its line
+    header: int = 0  # line number of the header
     quotes: str = ""  # "csv" or "none"
     spaces: str = ""  # "keep" or "trim"
     line_end: str = ""  # "lf", "crlf", "cr" or "any"
@@ -51,34 +51,34 @@ class ImportOptions(NamedTuple):
 
     @property
     def is_table(self) -> bool:
-        """Whether a flag was given that applies only to tables."""
+        """Whether a flag was given that applies only to CSV input."""
         layout = self.separator, self.header, self.quotes, self.spaces, self.line_end
         return self.form == "csv" or any(layout) or self.drops_extra_cells
 
 
 def check(pair: Pair) -> None:
-    """Raise ValueError for a pair that nodes refuse, too; but they don't know the line."""
+    """Raise ValueError for a record that a node would reject, so the error can name the line."""
     key, value, _ = pair
     if not key:
-        raise ValueError("the key is empty: a key has 1 byte at least")
+        raise ValueError("the key is empty: a key must be at least 1 byte long")
     if len(key) > limits.key_bytes_max:
         begin = readable(key[:20])
-        problem = f"a key has up to {limits.key_bytes_max:,} bytes, and not {len(key):,}"
+        problem = f"the key is {len(key):,} bytes long, but the limit is {limits.key_bytes_max:,}"
         raise ValueError(f"{problem}: {begin}…")
     if len(value) > limits.value_bytes_max:
-        problem = f"a value has {limits.value_bytes_max >> 20} MiB at most"
-        raise ValueError(f"{problem}, and that of {readable(key):.100} has more")
+        problem = f"exceeds the limit of {limits.value_bytes_max >> 20} MiB"
+        raise ValueError(f"the value of {readable(key):.100} {problem}")
 
 
 def time_left(found: object) -> int:
-    """Return the milliseconds that a pair has left, 0 if it has no end. Raises ValueError."""
+    """Return a record's remaining TTL in milliseconds, or 0 for no expiry. Raises ValueError."""
     if found is None or found == "":
         return 0
     left_ms = int(found) if isinstance(found, str) and NUMBER.fullmatch(found) else -1
     if not 0 <= left_ms <= limits.ttl_ms_max:
         raise ValueError(
             f'"{TTL}" must be a whole number of milliseconds from 1 to {limits.ttl_ms_max:,}: '
-            "write 0 or leave it out for a pair that has no end"
+            "use 0 or omit it for a key that does not expire"
         )
     return left_ms
 
@@ -89,6 +89,6 @@ def encoded(text: str, errors: str = "strict") -> bytes:
         return text.encode("utf-8", errors)
     except UnicodeEncodeError:
         raise ValueError(
-            'it has half a character, which is not text: write bytes as "key_base64" or '
+            'a string contains an unpaired surrogate: put binary data in "key_base64" or '
             '"value_base64"'
         ) from None
