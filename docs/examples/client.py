@@ -1,4 +1,4 @@
-"""An example client: puts four pairs through gRPC, reads them through gRPC and through REST.
+"""An example client: puts four keys through gRPC, and reads them through gRPC and REST.
 
 Usage: client.py [ADDRESS [CERTIFICATE]], by default localhost:8443 and hack/server.crt. ADDRESS is
 host:port, or a URL like that of --api.address: https://host:port, http://host:port, unix:///path
@@ -23,7 +23,7 @@ PAIRS = [
 
 
 def main(address: str = "localhost:8443", certificate: str = "hack/server.crt") -> int:
-    """Put and read the pairs, print them, and return the exit code."""
+    """Put and read the keys, print them, and return the exit code."""
     if "://" not in address:
         address = f"https://{address}"
     scheme, _, place = address.partition("://")
@@ -33,20 +33,20 @@ def main(address: str = "localhost:8443", certificate: str = "hack/server.crt") 
     except NoConnection as error:
         return fail(f"{error}\n`make run` starts one.")
     except FileNotFoundError:
-        return fail(f"there is no {certificate} yet: start Regatta with `make run`, which makes it")
+        return fail(f"{certificate} does not exist yet: `make run` starts Regatta and creates it")
     except (RegattaError, ValueError, OSError, http.client.HTTPException) as error:
         return fail(str(error))
     return 0
 
 
 def fail(problem: str) -> int:
-    """Print what is wrong and return the exit code."""
+    """Print an error, and return the exit code."""
     print(f"client.py: {problem}", file=sys.stderr)
     return 1
 
 
 def through_grpc(address: str, certificate: str | None) -> None:
-    """Put every pair, then read every pair."""
+    """Put every key, then read every key."""
     with Client(address, ca=certificate) as db:
         for table, key, value in PAIRS:
             written = db.table(table).put(key, value)
@@ -58,7 +58,7 @@ def through_grpc(address: str, certificate: str | None) -> None:
 
 
 def through_rest(scheme: str, place: str, certificate: str) -> None:
-    """Read every pair as text; what is not text travels as base64."""
+    """Read every key as text. Binary data would be sent as base64."""
     connection = open_connection(scheme, place, certificate)
     for table, key, _ in PAIRS:
         body = json.dumps({"table_text": table, "key_text": key})
@@ -66,7 +66,7 @@ def through_rest(scheme: str, place: str, certificate: str) -> None:
         response = connection.getresponse()
         answer = json.load(response)
         if response.status != 200:
-            raise OSError(f"REST answered {response.status} {answer['message']}")
+            raise OSError(f"REST returned {response.status} {answer['message']}")
         for pair in answer["kvs"]:
             show("REST range", table, key, pair["value_text"], f"HTTP {response.status}")
     connection.close()
@@ -89,7 +89,7 @@ def open_connection(scheme: str, place: str, certificate: str) -> http.client.HT
 
 
 def show(call: str, table: str, key: str, value: str, note: str) -> None:
-    """Print one pair on a line."""
+    """Print one key and its value on a line."""
     print(f"{call:10}  {table}/{key} = {value}  ({note})")
 
 

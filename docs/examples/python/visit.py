@@ -1,10 +1,10 @@
-"""A counter: adds one to a number, whatever other clients do at the same time."""
+"""Increments a counter with compare-and-swap, which is safe with concurrent clients."""
 
 from regatta_client import Client, Key, Put, Table
 
 
 def visit(table: Table) -> int:
-    """Count a visit and return the new number. Read it again if somebody else has changed it."""
+    """Count a visit and return the new total. Retry if another client has changed it meanwhile."""
     while True:
         old = table.get("visits")
         count = int(old.value) + 1 if old else 1

@@ -40,7 +40,7 @@ func visit(ctx context.Context, kv pb.KVClient) (int, error) {
 			return 0, err
 		}
 		isThere, count := len(answer.Kvs) > 0, 0
-		compare := &pb.Compare{Key: key} // without a value: there is such a key
+		compare := &pb.Compare{Key: key} // without a value, this tests that the key exists
 		if isThere {
 			old := answer.Kvs[0].Value
 			if count, err = strconv.Atoi(string(old)); err != nil {

@@ -30,7 +30,7 @@ public class Visit {
       var pairs = kv.range(read.build()).getKvsList();
       var isThere = !pairs.isEmpty();
       var count = isThere ? Integer.parseInt(pairs.get(0).getValue().toStringUtf8()) : 0;
-      var compare = Compare.newBuilder().setKey(key); // without a value: there is such a key
+      var compare = Compare.newBuilder().setKey(key); // without a value, tests that the key exists
       var value = copyFromUtf8(Integer.toString(count + 1));
       var put = RequestOp.newBuilder()
           .setRequestPut(RequestOp.Put.newBuilder().setKey(key).setValue(value));
