@@ -1,4 +1,4 @@
-"""Fixtures of the tests that call nodes as clients do."""
+"""Fixtures for the tests with third-party clients."""
 
 from testing import fixtures
 

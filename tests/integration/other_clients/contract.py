@@ -1,4 +1,4 @@
-"""What clients of Regatta rely on: each method with a call that is fine, and each of its errors."""
+"""The API contract that clients rely on: a successful request and all errors of each method."""
 
 import struct
 from typing import Any, NamedTuple
@@ -25,10 +25,10 @@ KNOWN = (("authorization", f"Bearer {TOKEN}"),)
 
 
 class Case(NamedTuple):
-    """A call and how it must end: with a code and the beginning of a text."""
+    """A request and its expected outcome: a status code and the prefix of the message."""
 
-    method: str  # with its service
-    what: str  # is special about it
+    method: str  # including the service
+    what: str  # describes the case
     request: Message
     outcome: tuple[str, str] = FINE
     metadata: tuple[tuple[str, str], ...] = KNOWN
@@ -37,7 +37,7 @@ class Case(NamedTuple):
 
 
 def too_long(kind: str, field: str, size: int, size_max: int) -> tuple[str, str]:
-    """Return the refusal of a field; clients know its beginning."""
+    """Return the error for a field that is too long. Clients match its prefix."""
     text = f"{kind} length exceeded max allowed value: {field} has {size} bytes, at most {size_max}"
     return PRECONDITION, text
 
@@ -52,11 +52,11 @@ def reads(method: str) -> list[Case]:
 
     filters = "min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision"
     both = "keys_only and count_only must not be set at the same time"
-    later = case("a later revision than there is", ("UNAVAILABLE", "this node has revision"))
-    recent = case("of at most 5 s of age")
-    no_age = case("of no age", (BAD, "regatta-max-age must be seconds"))
+    later = case("a future revision", ("UNAVAILABLE", "this node has revision"))
+    recent = case("a maximum age of 5 s")
+    no_age = case("an invalid maximum age", (BAD, "regatta-max-age must be seconds"))
     return [
-        case("a pair"),
+        case("a key"),
         case("no such key", key=b"none"),
         case("every key, linearizable", key=b"\0", range_end=b"\0", linearizable=True),
         case("negative limit", (BAD, "limit must be a positive number"), limit=-1),
@@ -84,11 +84,11 @@ def puts() -> list[Case]:
 
     size = 2 * MIB + 1
     return [
-        case("a pair", value=b"value", prev_kv=True),
+        case("a key", value=b"value", prev_kv=True),
         case("an empty value"),
-        case("a time to live", ttl_ms=60_000),
-        case("the old time to live", keep_ttl=True),
-        case("two times to live", (BAD, "ttl_ms and keep_ttl must not"), ttl_ms=1, keep_ttl=True),
+        case("a TTL", ttl_ms=60_000),
+        case("keep_ttl", keep_ttl=True),
+        case("ttl_ms and keep_ttl", (BAD, "ttl_ms and keep_ttl must not"), ttl_ms=1, keep_ttl=True),
         case("no table", NO_TABLE_NAME, table=b"", key=b""),
         case("no key", NO_KEY, key=b""),
         case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
@@ -109,11 +109,11 @@ def touches() -> list[Case]:
         return Case("KV/Touch", what, request, outcome)
 
     return [
-        case("a pair without a deadline"),
+        case("a key without a TTL"),
         case("a range", key=b"x", range_end=b"z"),
         case("no table", NO_TABLE_NAME, table=b"", key=b""),
         case("no key", NO_KEY, key=b""),
-        case("no time", (BAD, "ttl_ms must be set"), ttl_ms=0),
+        case("no TTL", (BAD, "ttl_ms must be set"), ttl_ms=0),
         case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
         case("a first TTL", key=b"none", ttl_ms=0, add_ttl_ms=1000),
         case("both TTLs", (BAD, "ttl_ms and add_ttl_ms must not be set"), add_ttl_ms=1000),
@@ -160,7 +160,7 @@ def deletes() -> list[Case]:
 
 
 def watches() -> list[Case]:
-    """Return the cases of Watch. One that is fine is ended by the client."""
+    """Return the cases of Watch. The client ends a successful one."""
 
     def case(what: str, outcome: tuple[str, str] = FINE, **fields: Any) -> Case:
         return Case("Watch/Watch", what, pb.WatchRequest(**{"table": TABLE} | fields), outcome)
@@ -180,7 +180,7 @@ def watches() -> list[Case]:
         case("range_end of 1025", too_long("key", "range_end", 1025, 1024), **LONG_END),
         case("a broken incarnation", no_incarnation, incarnation=b"1"),
         case("another incarnation", replaced, incarnation=bytes(16), since_revision=2),
-        case("a later revision than there is", later, since_revision=1_000_000),
+        case("a future revision", later, since_revision=1_000_000),
         case("a revision that no node has", other, since_revision=1_000_000, linearizable=True),
     ]
 
@@ -205,7 +205,7 @@ def transactions() -> list[Case]:
 
 
 def tables() -> list[Case]:
-    """Return the cases of Tables, which leave none behind."""
+    """Return the cases of Tables, which delete the tables that they create."""
 
     def create(what: str, name: str, outcome: tuple[str, str] = FINE) -> Case:
         return Case("Tables/Create", what, pb.CreateTableRequest(name=name), outcome)
@@ -231,7 +231,7 @@ def tables() -> list[Case]:
 
 
 def backups() -> list[Case]:
-    """Return the cases of backups and restores, which leave the table as it was."""
+    """Return the cases of backups and restores, which leave the table unchanged."""
 
     def case(name: str, what: str, outcome: tuple[str, str], *messages: Message) -> Case:
         method = f"Maintenance/{name}"
@@ -266,7 +266,7 @@ def backups() -> list[Case]:
 
 
 def strangers() -> list[Case]:
-    """Return the calls of who has no token, or a wrong one."""
+    """Return the requests with a missing or wrong token."""
     requests: dict[str, Message] = {
         "Tables/List": pb.ListTablesRequest(),
         "Members/List": pb.ListMembersRequest(),
@@ -303,16 +303,16 @@ CASES = [
     Case("Cluster/Status", "with settings", pb.StatusRequest(config=True)),
     Case("Members/List", "all", pb.ListMembersRequest()),
     Case(
-        *("Members/Remove", "a node that is alone", pb.RemoveMemberRequest(id=1)),
+        *("Members/Remove", "a standalone node", pb.RemoveMemberRequest(id=1)),
         (PRECONDITION, "this node is alone"),
     ),
     Case("Maintenance/Hash", "all", pb.HashRequest()),
     Case(
-        *("Maintenance/Promote", "at no follower", pb.PromoteRequest()),
+        *("Maintenance/Promote", "not a follower cluster", pb.PromoteRequest()),
         (PRECONDITION, "this cluster has no table of another one"),
     ),
     Case(
-        *("Maintenance/Hold", "at no follower", pb.HoldRequest()),
+        *("Maintenance/Hold", "not a follower cluster", pb.HoldRequest()),
         (PRECONDITION, "this cluster has no table of another one"),
     ),
     *backups(),

@@ -1,4 +1,4 @@
-"""Clients in Go and Java, made anew whenever their sources or our messages have changed."""
+"""Go and Java clients, rebuilt whenever their sources or the .proto files change."""
 
 import hashlib
 import os
@@ -23,12 +23,12 @@ RUN_TIMEOUT_S = 280.0
 
 
 def go_client() -> list[str]:
-    """Return the command that runs the client in Go."""
+    """Return the command that runs the Go client."""
     return [str(made("go", build_go) / "clients")]
 
 
 def java_client() -> list[str]:
-    """Return the command that runs the client in Java."""
+    """Return the command that runs the Java client."""
     if missing := [name for name in ("java", "mvn") if shutil.which(name) is None]:
         pytest.skip("needs " + " and ".join({"java": "Java", "mvn": "Maven"}[n] for n in missing))
     folder = made("java", build_java)
@@ -37,7 +37,7 @@ def java_client() -> list[str]:
 
 
 def made(language: str, build: Callable[[Path], None]) -> Path:
-    """Return the folder that a client was built in."""
+    """Build a client if necessary, and return its build directory."""
     sources = [path for path in (HERE / language).rglob("*") if path.is_file()]
     sources += [ROOT / "proto" / name for name in MESSAGES]
     text = b"".join(path.read_bytes() for path in sorted(sources))
@@ -50,7 +50,7 @@ def made(language: str, build: Callable[[Path], None]) -> Path:
 
 
 def build_go(folder: Path) -> None:
-    """Generate the Go package of our messages and build the client with it."""
+    """Generate the Go package from the .proto files, and build the client with it."""
     try:
         plugins = [go_program(name) for name in ("protoc-gen-go", "protoc-gen-go-grpc")]
     except ProgramError as error:
@@ -63,14 +63,14 @@ def build_go(folder: Path) -> None:
 
 
 def build_java(folder: Path) -> None:
-    """Have Maven do the same."""
+    """Generate the Java classes and build the client with Maven."""
     class_path = f"-Dmdep.outputFile={folder / 'class-path'}"
     goals = ["compile", "dependency:build-classpath"]
     run(["mvn", "-q", "-B", "-f", str(HERE / "java"), f"-Dbuilt={folder}", class_path, *goals])
 
 
 def run(command: Sequence[str]) -> None:
-    """Run a command of a build. Raises ProgramError with what it says if it fails."""
+    """Run a build command. Raises ProgramError with its output if it fails."""
     done = subprocess.run(
         command,
         env=os.environ | java.MAVEN,
@@ -79,20 +79,20 @@ def run(command: Sequence[str]) -> None:
         timeout=BUILD_S_MAX,
     )
     if done.returncode != 0:
-        raise ProgramError(f"{command[0]} has failed:\n{done.stdout}{done.stderr}")
+        raise ProgramError(f"{command[0]} failed:\n{done.stdout}{done.stderr}")
 
 
 def call_nodes(client: Sequence[str], nodes: Sequence[Daemon], **settings: object) -> str:
-    """Run a client against *nodes*; return what it says. Fails if one of its cases does.
+    """Run a client against *nodes*, and return its output. Fail if one of its cases fails.
 
-    *settings* are what its main file lists, such as token="secret".
+    *settings* become the environment variables listed in main.go, such as token="secret".
     """
     told = {
         "addresses": ",".join(f"localhost:{node.port}" for node in nodes),
         "ca": nodes[0].certificate.certificate_path,
         **settings,
     }
-    # It tells of connections that a node has ended.
+    # Make the Go client log connections that a node has closed.
     environment = {"GRPC_GO_LOG_SEVERITY_LEVEL": "error"}
     environment |= {f"REGATTA_{name.upper()}": str(value) for name, value in told.items()}
     done = subprocess.run(

@@ -1,7 +1,7 @@
-"""Clients as people have them: Go and Java, with the official clients' settings, on three nodes.
+"""Go and Java clients with the official clients' settings, against three nodes.
 
-The nodes ask for a certificate and a token. With REGATTA_IDLE=100s the clients say nothing for so
-long, to see whether they stay connected.
+The nodes require a certificate and a token. With REGATTA_IDLE=100s the clients stay idle for that
+long, to check that they remain connected.
 """
 
 import os
@@ -14,14 +14,16 @@ from testing.authority import Authority, Identified
 from testing.nodes import make_nodes, running
 from tests.integration.other_clients.programs import call_nodes, go_client, java_client
 
-# While they are silent, nothing but their own PINGs may happen to a connection.
+# While the clients are idle, only their own PINGs may affect a connection.
 AGES = () if "REGATTA_IDLE" in os.environ else ("--api.max-connection-age=1s",)
 TOKEN = "a secret"
 
 
 @pytest.mark.parametrize("client", [go_client, java_client])
 @pytest.mark.long
-def test_every_case_holds(tmp_path: Path, client: Callable[[], list[str]]) -> None:
+def test_go_and_java_clients_pass_all_cases(
+    tmp_path: Path, client: Callable[[], list[str]]
+) -> None:
     command = client()
     authority = Authority(tmp_path / "authority")
     own, caller = authority.node("localhost", "127.0.0.1"), authority.client("alice")

@@ -1,4 +1,4 @@
-"""Each method and each of its errors, as grpcio and grpcurl see them; `make clients` prints all."""
+"""Every method and error as seen by grpcio and grpcurl. `make clients` prints them all."""
 
 import subprocess
 from collections.abc import Callable, Iterator
@@ -17,8 +17,8 @@ from testing.prerequisites import grpcurl_path
 from testing.waiting import TIMEOUT_S
 from tests.integration.other_clients.contract import CASES, FINE, TABLE, TOKEN, Case
 
-STREAM_S = 1.0  # at the first try, for a stream that only the client ends
-shown_bytes_max = 300  # of a request or an answer
+STREAM_S = 1.0  # the timeout of the first attempt at a long-lived stream
+shown_bytes_max = 300  # of a request or a response
 
 Call = Callable[[Daemon, Case], tuple[str, str]]
 
@@ -35,12 +35,12 @@ def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
 
 
 def is_endless(case: Case) -> bool:
-    """Tell whether only the client ends such a call."""
+    """Return whether the case is a long-lived stream, which only the client ends."""
     return case.method == "Watch/Watch"
 
 
 def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
-    """Call a node with Python's library."""
+    """Run a case with grpcio."""
     name = f"{case.package}.{case.method}"
     method: Any = descriptor_pool.Default().FindMethodByName(name.replace("/", "."))
     request: Any = iter([case.request, *case.later]) if method.client_streaming else case.request
@@ -61,12 +61,12 @@ def by_grpcio(node: Daemon, case: Case) -> tuple[str, str]:
 
 
 def sent(as_stream: bool) -> str:
-    """Return what gRPC calls one message, or several."""
+    """Return gRPC's term for a single message or a stream of messages."""
     return "stream" if as_stream else "unary"
 
 
 def by_grpcurl(node: Daemon, case: Case) -> tuple[str, str]:
-    """Call a node with grpcurl, which knows no more than reflection tells."""
+    """Run a case with grpcurl, which knows the API only through reflection."""
     if is_endless(case) and case.outcome == FINE and run_grpcurl(node, case, STREAM_S).stdout:
         return "OK", ""
     done = run_grpcurl(node, case, TIMEOUT_S)
@@ -78,7 +78,7 @@ def by_grpcurl(node: Daemon, case: Case) -> tuple[str, str]:
 
 
 def run_grpcurl(node: Daemon, case: Case, timeout_s: float) -> subprocess.CompletedProcess[str]:
-    """Run grpcurl for a case, and print what one sees."""
+    """Run grpcurl for a case, and print the command and its output."""
     headers = [word for name, value in case.metadata for word in ("-H", f"{name}: {value}")]
     command = [
         *("grpcurl", "-cacert", str(node.certificate.certificate_path), *headers),
@@ -100,30 +100,30 @@ def run_grpcurl(node: Daemon, case: Case, timeout_s: float) -> subprocess.Comple
 
 
 def named(code: grpc.StatusCode) -> str:
-    """Return a code as Go calls it, such as NotFound."""
+    """Return Go's name for a status code, such as NotFound."""
     return code.name.title().replace("_", "")
 
 
 def shortened(text: str) -> str:
-    """Return a text that people may want to read."""
+    """Truncate a text for display."""
     is_short = len(text) <= shown_bytes_max
     return text.rstrip() if is_short else f"{text[:shown_bytes_max]}... ({len(text)} bytes)"
 
 
 @pytest.mark.parametrize("service", ["KV", "Watch", "Tables", "Cluster", "Maintenance"])
-def test_each_method_has_a_call_that_is_fine(service: str) -> None:
+def test_every_method_has_successful_case(service: str) -> None:
     methods = pb.DESCRIPTOR.services_by_name[service].methods
     fine = {case.method for case in CASES if case.outcome == FINE}
     fine |= {
         "Maintenance/Hold",
         "Maintenance/Promote",
-    }  # only at a follower: see tests/integration/replication
+    }  # these succeed only in a follower cluster: see tests/integration/replication
     assert {f"{service}/{method.name}" for method in methods} <= fine
 
 
 @pytest.mark.parametrize("call", [by_grpcio, by_grpcurl])
 @pytest.mark.long
-def test_every_call_ends_as_clients_expect(node: Daemon, call: Call) -> None:
+def test_every_case_returns_expected_status(node: Daemon, call: Call) -> None:
     wrong = []
     for case in CASES:
         code, text = call(node, case)

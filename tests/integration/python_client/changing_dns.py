@@ -1,6 +1,6 @@
-"""Moves a server to new addresses of its name. It needs mount and network namespaces of its own.
+"""Changes the addresses that a server's name resolves to. Needs mount and network namespaces.
 
-gRPC's library resolves names by itself, so a test cannot replace that within a process.
+The gRPC library has its own resolver, so a test cannot replace name resolution in-process.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ SIOCSIFFLAGS, IFF_UP = 0x8914, 1
 
 
 async def works(db: AsyncClient) -> bool:
-    """Return whether a call on a link and one of gRPC's library succeed."""
+    """Return whether requests succeed both on a link and through the gRPC library."""
     with suppress(Unavailable):
         await db.table("table").put("key", "value")
         return not [pair async for pair in db.table("table").scan()]

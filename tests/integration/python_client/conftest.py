@@ -1,4 +1,4 @@
-"""Fixtures of the tests of the Python client: a node, and a client that is connected to it."""
+"""Fixtures for the Python client's tests: a node, and a client that is connected to it."""
 
 from collections.abc import Iterator
 
@@ -13,7 +13,7 @@ certificate = fixtures.certificate
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Have each test run with the compiled modules and without, unless its module has ONE_WAY."""
+    """Run each test with and without the compiled modules, unless its module defines ONE_WAY."""
     if not hasattr(metafunc.module, "ONE_WAY"):
         ways = ["compiled", pytest.param("grpc", marks=pytest.mark.long)]
         metafunc.parametrize("way", ways, indirect=True, scope="module")
@@ -21,7 +21,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 @pytest.fixture(scope="module", autouse=True)
 def way(request: pytest.FixtureRequest) -> Iterator[None]:
-    """How clients make unary calls, also those of other processes."""
+    """Select the transport for unary calls, also for clients in child processes."""
     assert compiled.is_used
     with pytest.MonkeyPatch.context() as patch:
         if getattr(request, "param", "") == "grpc":
@@ -42,14 +42,14 @@ def node(
 
 @pytest.fixture
 def db(node: Daemon) -> Iterator[Client]:
-    """A client of it."""
+    """A client of the shared node."""
     with Client(**options(node)) as client:
         yield client
 
 
 @pytest.fixture
 def table(db: Client, request: pytest.FixtureRequest) -> Table:
-    """A table that no other test uses, with three pairs."""
+    """A table with three keys that no other test uses."""
     found = db.table(request.node.name)
     for key in ("a", "ab", "b"):
         found.put(key, f"value of {key}")

@@ -1,4 +1,4 @@
-"""A Flask application that answers from a mirror, for gunicorn and uWSGI."""
+"""A Flask application that serves values from a mirror, for gunicorn and uWSGI."""
 
 import os
 

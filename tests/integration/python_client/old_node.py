@@ -13,7 +13,7 @@ from testing.daemon import Certificate
 
 
 class OldNode(grpc.GenericRpcHandler):
-    """Ignores the fields of version 0.7, refuses conditions on revisions, and lacks new methods."""
+    """Ignores the fields of version 0.7, rejects conditions on revisions, and lacks new methods."""
 
     def __init__(self) -> None:
         self.address = ""

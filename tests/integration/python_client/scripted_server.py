@@ -1,4 +1,4 @@
-"""An HTTP/2 server that fails in ways in which proxies do, and counts the requests that it gets."""
+"""An HTTP/2 server that fails the way proxies do, and counts the requests that it receives."""
 
 import socket
 import threading
@@ -65,7 +65,7 @@ def go_away(last_stream: int, code: int = 0) -> bytes:
 
 
 class ScriptedServer:
-    """Responds to the first requests as *scripts* say, and to all others as *then* does."""
+    """Responds to the first requests with *scripts*, and to all later ones with *then*."""
 
     def __init__(
         self, *scripts: Script, then: Script = success, place: tuple[str, int] = ("127.0.0.1", 0)

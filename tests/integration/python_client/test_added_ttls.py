@@ -1,4 +1,4 @@
-"""Counters with a TTL, and touches that give keys their first one."""
+"""Counters with a TTL, and touches that add a TTL to a key."""
 
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -21,19 +21,19 @@ def test_concurrent_increments_share_one_window(table: Table) -> None:
     assert {pair.deadline_ms for pair in puts} == {table.get("hits").deadline_ms} != {0}
 
 
-def test_a_counter_starts_over_once_its_ttl_has_run_out(table: Table) -> None:
+def test_counter_restarts_after_ttl_expires(table: Table) -> None:
     table.increment("hits", 100, ttl_s=0.001)
     wait_until(lambda: table.increment("hits", 0, ttl_s=HOUR_S) == 0, "the next window")
     assert table.increment("hits", ttl_s=0.001) == 1
 
 
 @pytest.mark.parametrize("by", [1 << 63, -(1 << 63) - 1])
-def test_a_step_of_more_than_64_bits_is_refused(table: Table, by: int) -> None:
+def test_increment_beyond_64_bits_is_rejected(table: Table, by: int) -> None:
     with pytest.raises(ValueError, match="by: must be between"):
         table.increment("hits", by)
 
 
-def test_a_touch_adds_a_ttl_only_if_asked_to(table: Table) -> None:
+def test_touch_adds_ttl_only_with_add_ttl(table: Table) -> None:
     before = table.get("a")
     assert not table.touch("a", HOUR_S)
     assert not table.touch("missing", HOUR_S, add_ttl=True)
@@ -43,14 +43,14 @@ def test_a_touch_adds_a_ttl_only_if_asked_to(table: Table) -> None:
     assert after.deadline_ms > before.deadline_ms == 0
 
 
-def test_all_keys_get_a_ttl_only_if_everything_is_named(table: Table) -> None:
+def test_adding_ttl_to_all_keys_requires_everything(table: Table) -> None:
     with pytest.raises(ValueError, match="everything=True"):
         table.touch_range(ttl_s=HOUR_S, add_ttl=True)
     assert table.touch_range(ttl_s=HOUR_S, add_ttl=True, everything=True) == len(table)
 
 
 @pytest.mark.long
-def test_keys_that_got_a_ttl_in_several_steps_expire(table: Table) -> None:
+def test_keys_given_ttl_in_several_batches_expire(table: Table) -> None:
     count = limits.touch_step_pairs_max + 1
     table.update((f"old/{number}", "") for number in range(count))
     assert table.touch_range(prefix="old/", ttl_s=0.001, add_ttl=True) == count

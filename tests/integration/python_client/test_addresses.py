@@ -24,10 +24,10 @@ Resolve = Callable[..., None]
 
 @pytest.fixture
 def resolve(monkeypatch: pytest.MonkeyPatch) -> Resolve:
-    """Sets the ports of 127.0.0.1 that stand for the addresses of every name."""
+    """Make every name resolve to the given ports of 127.0.0.1."""
     for name in PROXIES:
         monkeypatch.delenv(name, raising=False)
-    monkeypatch.setattr("regatta_client.blocking.nodes.Nodes._grpc", None)  # it must not take over
+    monkeypatch.setattr("regatta_client.blocking.nodes.Nodes._grpc", None)  # no fallback to gRPC
     monkeypatch.setattr("regatta_client.aio.nodes.AsyncNodes._grpc", None)
 
     def set_ports(*ports: int) -> None:
@@ -55,10 +55,10 @@ def bad_port(request: pytest.FixtureRequest) -> Iterator[int]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("tls", ["verified", "insecure", "none"])
-def test_a_write_reaches_the_address_that_works(
+def test_write_reaches_working_address(
     node: Daemon, resolve: Resolve, bad_port: int, tls: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(dialer, "connect_timeout_s", 2 * TIMEOUT_S)  # it must not wait for that
+    monkeypatch.setattr(dialer, "connect_timeout_s", 2 * TIMEOUT_S)  # waiting for it would fail
     if tls == "none":
         with ScriptedServer() as server, Client(NAME, timeout_s=TIMEOUT_S) as db:
             resolve(bad_port, server.port)
@@ -72,7 +72,7 @@ def test_a_write_reaches_the_address_that_works(
         assert db.table("table").put("key", "value").revision
 
 
-def test_an_address_that_was_overtaken_is_tried_last(
+def test_address_that_lost_connection_race_is_tried_last(
     resolve: Resolve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dialer, "next_place_s", 0.01)
@@ -89,7 +89,7 @@ def test_an_address_that_was_overtaken_is_tried_last(
 
 
 @pytest.mark.long
-def test_an_address_that_hangs_after_the_handshake_is_left(
+def test_address_that_hangs_after_handshake_is_abandoned(
     resolve: Resolve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(settings, "silent_s_max", 0.0)
@@ -115,17 +115,17 @@ def test_an_address_that_hangs_after_the_handshake_is_left(
             assert wait_until(lambda: hanging.request_count, "the first call") <= 2
 
 
-def test_the_error_of_all_addresses_is_reported(resolve: Resolve) -> None:
+def test_error_is_reported_when_all_addresses_fail(resolve: Resolve) -> None:
     resolve(free_port(), free_port())
-    with Client(NAME) as db, pytest.raises(NoConnection, match="nobody listens there"):
+    with Client(NAME) as db, pytest.raises(NoConnection, match="connection refused"):
         db.table("table").put("key", "value")
 
 
 @pytest.mark.long
-def test_a_node_is_found_at_its_new_address(tmp_path: Path) -> None:
+def test_node_is_found_at_its_new_address(tmp_path: Path) -> None:
     isolated = ["unshare", "--map-root-user", "--mount", "--net"]
     if subprocess.call([*isolated, "true"]):
-        pytest.skip("needs unshare, and the right to use it")
+        pytest.skip("needs unshare, and permission to use it")
     command = [
         *isolated,
         sys.executable,

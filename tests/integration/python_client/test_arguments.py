@@ -1,4 +1,4 @@
-"""A wrong type is refused by the name of the argument, before anything is sent."""
+"""An argument of the wrong type is rejected by name, before anything is sent."""
 
 from datetime import timedelta
 from pathlib import Path
@@ -12,22 +12,22 @@ from regatta_client import Client, Scan, Table
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ({"timeout_s": None}, "`timeout_s` takes a number of seconds, and not None: math.inf is"),
-        ({"timeout_s": "5"}, "`timeout_s` takes a number of seconds, and not str"),
+        ({"timeout_s": None}, "`timeout_s` must be a number of seconds, not None: use math.inf"),
+        ({"timeout_s": "5"}, "`timeout_s` must be a number of seconds, not str"),
         ({"timeout_s": timedelta(seconds=5)}, r"not timedelta: write timeout_s\.total_seconds\(\)"),
-        ({"token": b"secret"}, "`token` takes text, and not bytes"),
-        ({"address": Path("/run/api.sock")}, "`address` takes a URL, or a list of them, and not"),
-        ({"address": ("localhost", 8443)}, "`address` takes a URL, or a list of them, and not int"),
-        ({"ca": "-----BEGIN CERTIFICATE-----"}, "`ca` takes the path of a file, and not what is"),
-        ({"ca": b"-----BEGIN CERTIFICATE-----"}, "`ca` takes the path of a file, and not what is"),
+        ({"token": b"secret"}, "`token` must be text, not bytes"),
+        ({"address": Path("/run/api.sock")}, "`address` must be a URL or a list of URLs, not"),
+        ({"address": ("localhost", 8443)}, "`address` must be a URL or a list of URLs, not int"),
+        ({"ca": "-----BEGIN CERTIFICATE-----"}, "`ca` must be the path of a file, not its content"),
+        ({"ca": b"-----BEGIN CERTIFICATE-----"}, "`ca` must be the path of a file, not its"),
     ],
 )
-def test_a_client_names_what_it_can_not_take(options: dict[str, Any], said: str) -> None:
+def test_client_type_error_names_argument(options: dict[str, Any], said: str) -> None:
     with pytest.raises(TypeError, match=said):
         Client(**options)
 
 
-def test_a_table_names_what_it_can_not_take(table: Table) -> None:
+def test_table_type_error_names_argument(table: Table) -> None:
     wrong: Any = "5"
     for name, call in {
         "max_age_s": lambda: table.get("a", max_age_s=wrong),
@@ -35,12 +35,12 @@ def test_a_table_names_what_it_can_not_take(table: Table) -> None:
         "limit": lambda: (list(table.scan(limit=wrong)), Scan(limit=wrong)),
         "max_pending": lambda: table.batch(max_pending=wrong),
     }.items():
-        with pytest.raises(TypeError, match=f"`{name}` takes a .*number.*, and not str"):
+        with pytest.raises(TypeError, match=f"`{name}` must be (a number.*|an integer), not str"):
             call()
     assert len(table) == 3
 
 
-def test_one_table_is_backed_up_and_restored_by_its_name(
+def test_backup_and_restore_accept_single_table_name(
     db: Client, table: Table, tmp_path: Path
 ) -> None:
     name = table.name.decode()

@@ -1,4 +1,4 @@
-"""Backups and restores by the client; tests/integration/daemon/test_backup.py has the commands that use it."""
+"""The client's backups and restores. daemon/test_backup.py tests the commands that use them."""
 
 import asyncio
 import json
@@ -28,7 +28,7 @@ from testing.waiting import TIMEOUT_S, wait_until
 
 
 class Notes(BackupListener):
-    """Keeps all that it is told."""
+    """Records all callbacks."""
 
     def __init__(self) -> None:
         self.sizes: list[tuple[str, int, int]] = []
@@ -47,7 +47,7 @@ class Notes(BackupListener):
 
 @pytest.fixture
 def filled(table: Table) -> Iterator[Table]:
-    """A table that has more than one message has room for."""
+    """A table that does not fit into one message."""
     with table.batch() as batch:
         for number in range(5000):
             batch.put(f"{number:05}", f"{number * 7919:0300}")
@@ -56,7 +56,7 @@ def filled(table: Table) -> Iterator[Table]:
 
 
 @pytest.mark.smoke
-def test_a_table_comes_back_from_a_backup_and_what_has_changed_since(
+def test_table_is_restored_from_full_and_incremental_backup(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
     name, notes = filled.name.decode(), Notes()
@@ -74,14 +74,14 @@ def test_a_table_comes_back_from_a_backup_and_what_has_changed_since(
     assert restored.key_count == changed.key_count == filled.count()
     assert notes.sizes[-1][1] == notes.sizes[-1][2]
     assert db.hash(filled.name) == before
-    # Now its log is another one.
+    # The restore has replaced the table's log, so an incremental backup is not possible.
     db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
-    assert [note.endswith("all of it is taken") for note in notes.notes] == [True]
+    assert [note.endswith("taking a full backup") for note in notes.notes] == [True]
     assert len(list(tmp_path.iterdir())) == 2
 
 
 @pytest.mark.long
-def test_the_old_names_of_a_listener_work(db: Client, filled: Table, tmp_path: Path) -> None:
+def test_old_listener_names_still_work(db: Client, filled: Table, tmp_path: Path) -> None:
     class Old(Watcher):
         """As in programs that were written for version 0.6."""
 
@@ -97,7 +97,7 @@ def test_the_old_names_of_a_listener_work(db: Client, filled: Table, tmp_path: P
 
 
 @pytest.mark.long
-def test_backups_of_the_original_can_be_restored(db: Client, filled: Table, tmp_path: Path) -> None:
+def test_go_regatta_backup_can_be_restored(db: Client, filled: Table, tmp_path: Path) -> None:
     db.backup(tmp_path, tables=[filled.name.decode()])
     before, path = db.hash(filled.name), tmp_path / "manifest.json"
     (table,) = json.loads(path.read_text())["tables"]
@@ -111,7 +111,7 @@ def test_backups_of_the_original_can_be_restored(db: Client, filled: Table, tmp_
 
 
 @pytest.mark.long
-def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Path) -> None:
+def test_backup_and_restore_work_with_asyncio(node: Daemon, filled: Table, tmp_path: Path) -> None:
     rewritten = []
 
     async def run() -> None:
@@ -131,7 +131,7 @@ def test_all_of_it_works_with_asyncio(node: Daemon, filled: Table, tmp_path: Pat
 
 
 @pytest.mark.long
-def test_a_new_backup_takes_the_place_of_the_old_one_or_leaves_it(
+def test_new_backup_replaces_old_one_only_on_success(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
     name = filled.name.decode()
@@ -146,7 +146,7 @@ def test_a_new_backup_takes_the_place_of_the_old_one_or_leaves_it(
 
 
 @pytest.mark.long
-def test_tables_are_deleted_and_made_while_they_are_backed_up(db: Client, tmp_path: Path) -> None:
+def test_tables_can_be_deleted_and_recreated_during_backup(db: Client, tmp_path: Path) -> None:
     large, small = db.table("large"), db.table("small")
     small.put("key", "value")
     with large.batch() as batch:
@@ -166,14 +166,14 @@ def test_tables_are_deleted_and_made_while_they_are_backed_up(db: Client, tmp_pa
     assert taken["large"] == 1
     assert "small" not in taken
     assert notes.notes == [
-        "large: the table was deleted while it was backed up; trying again",
-        "small was deleted meanwhile, and is not in the backup",
+        "large: the table was deleted while it was backed up; retrying",
+        "small was deleted during the backup, and is skipped",
     ]
 
 
 @pytest.mark.long
-def test_a_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Path) -> None:
-    with pytest.raises(ValueError, match="no backup is in"):
+def test_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: Path) -> None:
+    with pytest.raises(ValueError, match="no backup in"):
         db.backup(tmp_path, incremental=True)
     db.backup(tmp_path, tables=[filled.name.decode()])
     (path,) = tmp_path.glob("*.bak")
@@ -189,12 +189,12 @@ def test_a_damaged_backup_changes_nothing(db: Client, filled: Table, tmp_path: P
     manifest = tmp_path / "manifest.json"
     for damaged in ("[" * 100_000, re.sub(r'"index": \d+', '"index": "x"', manifest.read_text())):
         manifest.write_text(damaged)
-        with pytest.raises(ValueError, match="is no manifest"):
+        with pytest.raises(ValueError, match="invalid manifest"):
             db.backup(tmp_path, incremental=True)
 
 
 @pytest.mark.long
-def test_a_long_restore_that_breaks_is_given_as_much_time_as_a_short_one(
+def test_restore_retry_period_starts_at_interruption(
     db: Client, node: Daemon, table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     patience_s = 10.0
@@ -215,11 +215,11 @@ def test_a_long_restore_that_breaks_is_given_as_much_time_as_a_short_one(
 
     notes = Breaking()
     db.restore(tmp_path, listener=notes)
-    assert notes.notes[0].endswith("trying again")
+    assert notes.notes[0].endswith("retrying")
     assert db.hash(table.name) == before
 
 
-def test_a_restore_goes_on_at_the_frame_that_has_the_position(tmp_path: Path) -> None:
+def test_restore_resumes_at_frame_containing_position(tmp_path: Path) -> None:
     files = [tmp_path / "1", tmp_path / "2"]
     for path in files:
         path.write_bytes(cramjam.snappy.compress(bytes(150_000)))
@@ -234,13 +234,13 @@ def test_a_restore_goes_on_at_the_frame_that_has_the_position(tmp_path: Path) ->
 
 
 @pytest.mark.long
-def test_a_backup_that_begins_while_another_is_written_is_refused(
+def test_concurrent_backup_to_same_directory_is_rejected(
     db: Client, filled: Table, tmp_path: Path
 ) -> None:
     name = filled.name.decode()
 
     class Second(BackupListener):
-        """Begins another backup in the midst of the first."""
+        """Starts a second backup during the first."""
 
         def finished(self, table: CopiedTable) -> None:
             with pytest.raises(ValueError, match=f"another backup is being written to {tmp_path}"):
@@ -248,13 +248,13 @@ def test_a_backup_that_begins_while_another_is_written_is_refused(
 
     db.backup(tmp_path, tables=[name], listener=Second())
     db.restore(tmp_path)
-    db.backup(tmp_path, tables=[name])  # now there is none
+    db.backup(tmp_path, tables=[name])  # no other backup is running now
     assert {path.name for path in tmp_path.iterdir()} == {"manifest.json", f"{name}.1.bak"}
 
 
 @pytest.mark.long
 @pytest.mark.parametrize("harm", [Path.unlink, lambda path: path.write_bytes(b"less")])
-def test_an_incremental_backup_replaces_files_that_are_gone_or_damaged(
+def test_incremental_backup_replaces_missing_or_damaged_files(
     db: Client, filled: Table, tmp_path: Path, harm: Callable[[Path], object]
 ) -> None:
     name, notes = filled.name.decode(), Notes()
@@ -262,16 +262,14 @@ def test_an_incremental_backup_replaces_files_that_are_gone_or_damaged(
     harm(tmp_path / f"{name}.bak")
     filled.put("since", "")
     db.backup(tmp_path, tables=[name], incremental=True, listener=notes)
-    assert [note.endswith(": all of it is taken") for note in notes.notes] == [True]
+    assert [note.endswith(": taking a full backup") for note in notes.notes] == [True]
     before = db.hash(filled.name)
     db.restore(tmp_path)
     assert db.hash(filled.name) == before
 
 
 @pytest.mark.long
-def test_a_restored_pair_has_the_time_that_it_had_left(
-    db: Client, table: Table, tmp_path: Path
-) -> None:
+def test_restored_key_keeps_its_remaining_ttl(db: Client, table: Table, tmp_path: Path) -> None:
     name = table.name.decode()
     table.put("stays", "")
     table.put("ends", "1", ttl_s=10)

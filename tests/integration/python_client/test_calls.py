@@ -1,4 +1,4 @@
-"""The compiled modules without a socket: what servers and proxies may answer, and messages."""
+"""The compiled modules without a socket: responses of servers and proxies, and the codec."""
 
 import random
 from pathlib import Path
@@ -21,7 +21,7 @@ REFUSED_STREAM, CANCEL, ENHANCE_YOUR_CALM = 7, 8, 11
 
 
 class Joined:
-    """A session, and a server that does what the test says."""
+    """A session connected to a server that the test controls."""
 
     def __init__(self, settings: dict[int, int] | None = None) -> None:
         self.session = Session(HEADERS, 100_000)
@@ -58,7 +58,7 @@ def told(call: Call) -> tuple[str, str]:
 
 @pytest.mark.parametrize("size", [0, 1, 16_379, 16_380, 100_000])
 @pytest.mark.parametrize("window", [3, 65_535])
-def test_messages_go_in_frames_of_any_size(size: int, window: int) -> None:
+def test_messages_survive_any_frame_size(size: int, window: int) -> None:
     message = random.Random(size).randbytes(size if window > 3 else size % 100)
     joined = Joined({4: window})
     call = joined.begin(message)
@@ -73,7 +73,7 @@ def test_messages_go_in_frames_of_any_size(size: int, window: int) -> None:
     [(1e-9, b"1m"), (4.9993, b"5000m"), (61.234, b"61300m"), (86_400.5, b"86500S"),
      (2_592_000, b"2600000S"), (float("inf"), b"10000000S"), (0, None)],
 )  # fmt: skip
-def test_a_time_limit_is_rounded_up(timeout_s: float, sent: bytes | None) -> None:
+def test_timeout_header_is_rounded_up(timeout_s: float, sent: bytes | None) -> None:
     joined = Joined()
     joined.begin(timeout_s=timeout_s)
     headers = dict(joined.seen(ngh2.RequestReceived)[0].headers)
@@ -91,13 +91,13 @@ def test_a_time_limit_is_rounded_up(timeout_s: float, sent: bytes | None) -> Non
         (frame(b"a"), [(b"other", b"0")], "UNAVAILABLE", "without a gRPC status"),
         (b"", OK, "INTERNAL", "no complete message"),
         (frame(b"ab")[:-1], OK, "INTERNAL", "no complete message"),
-        (frame(b"a") * 2, OK, "INTERNAL", "not one uncompressed message"),
-        (frame(b"a", 1), OK, "INTERNAL", "not one uncompressed message"),
-        (b"<html>", OK, "INTERNAL", "not one uncompressed message"),
+        (frame(b"a") * 2, OK, "INTERNAL", "not one uncompressed gRPC message"),
+        (frame(b"a", 1), OK, "INTERNAL", "not one uncompressed gRPC message"),
+        (b"<html>", OK, "INTERNAL", "not one uncompressed gRPC message"),
         (frame(bytes(100_001))[:5], OK, "RESOURCE_EXHAUSTED", "(100001 vs. 100000)"),
     ],
 )  # fmt: skip
-def test_a_wrong_answer_fails_its_call_alone(body: bytes, trailers: list, code: str, text: str):
+def test_invalid_response_fails_only_its_call(body: bytes, trailers: list, code: str, text: str):
     joined = Joined()
     wrong, right = joined.begin(), joined.begin()
     joined.answer(body, trailers)
@@ -109,7 +109,7 @@ def test_a_wrong_answer_fails_its_call_alone(body: bytes, trailers: list, code: 
 @pytest.mark.parametrize(
     ("status", "code"), [(401, "UNAUTHENTICATED"), (404, "UNIMPLEMENTED"), (502, "UNAVAILABLE")]
 )
-def test_the_page_of_a_proxy_gets_the_code_of_its_status(status: int, code: str) -> None:
+def test_proxy_error_page_is_mapped_by_http_status(status: int, code: str) -> None:
     joined = Joined()
     call = joined.begin()
     joined.server.send_response(1, [(b":status", b"%d" % status)])
@@ -119,7 +119,7 @@ def test_the_page_of_a_proxy_gets_the_code_of_its_status(status: int, code: str)
 
 
 @pytest.mark.parametrize("error", [0, 2, REFUSED_STREAM, CANCEL, ENHANCE_YOUR_CALM])
-def test_a_reset_stream_may_be_sent_again_only_if_it_was_refused_before_its_end(error: int) -> None:
+def test_reset_stream_is_retryable_only_if_refused_before_fully_sent(error: int) -> None:
     joined = Joined({4: 10})
     whole, part = (joined.session.begin("/test/Call", bytes(size), 1.0, ()) for size in (5, 6))
     joined.session.output(1 << 20)
@@ -129,7 +129,7 @@ def test_a_reset_stream_may_be_sent_again_only_if_it_was_refused_before_its_end(
     assert isinstance(error_of_call(part, ""), NoConnection) == part.is_refused
 
 
-def test_calls_that_a_server_has_not_taken_are_told_from_those_in_doubt() -> None:
+def test_goaway_separates_unaccepted_calls_from_calls_in_doubt() -> None:
     joined = Joined({3: 2})
     taken, behind, waiting = joined.begin(), joined.begin(), joined.begin()
     joined.session.receive(bytes.fromhex("000008 07 00 00000000 00000001 00000000"))  # GOAWAY
@@ -139,19 +139,19 @@ def test_calls_that_a_server_has_not_taken_are_told_from_those_in_doubt() -> Non
     assert (taken.code, joined.session.finished) == (-1, False)
     joined.session.close()
     assert not taken.is_refused
-    assert "the connection broke" in told(taken)[1]
+    assert "the connection was lost" in told(taken)[1]
 
 
-def test_a_call_is_in_doubt_once_all_of_it_is_sent() -> None:
+def test_call_is_in_doubt_once_fully_sent() -> None:
     joined = Joined({4: 10})
-    joined.server = ngh2.Connection(ngh2.Role.SERVER)  # the first one would open its windows
+    joined.server = ngh2.Connection(ngh2.Role.SERVER)  # the first server would open its windows
     whole, part = (joined.session.begin("/test/Call", bytes(size), 1.0, ()) for size in (5, 6))
     joined.session.output(1 << 20)
     joined.session.close()
     assert (whole.is_refused, part.is_refused) == (False, True)
 
 
-def test_a_call_that_is_cancelled_before_it_is_sent_is_never_sent() -> None:
+def test_call_cancelled_before_sending_is_never_sent() -> None:
     joined = Joined({3: 1})
     first, second = joined.begin(b"first"), joined.begin(b"second")
     for call in second, first:
@@ -165,7 +165,7 @@ texts = st.binary(max_size=3) | st.sampled_from([bytes(size) for size in (120, 1
 
 
 @given(texts, st.lists(st.tuples(texts, st.none() | texts), min_size=1, max_size=4), st.booleans())
-def test_requests_are_those_of_protobuf(table: bytes, writes: list, linearizable: bool) -> None:
+def test_compiled_encoder_matches_protobuf(table: bytes, writes: list, linearizable: bool) -> None:
     keys = [key for key, _ in writes]
     for name, arguments in {
         "encode_get": (table, keys[0], linearizable),
@@ -176,14 +176,14 @@ def test_requests_are_those_of_protobuf(table: bytes, writes: list, linearizable
 
 
 @pytest.mark.parametrize("codec", [_messages, messages])
-def test_what_is_no_message_is_told(codec) -> None:
+def test_undecodable_response_raises_internal(codec) -> None:
     for decode in codec.decode_pair, codec.decode_pairs:
-        with pytest.raises(Internal, match="can't be decoded"):
+        with pytest.raises(Internal, match="cannot decode the response"):
             decode(b"\x1a\x05ab")
 
 
 @pytest.mark.parametrize("target", [client.conversations, client.answers])
-def test_no_answer_does_harm(target, tmp_path: Path) -> None:
+def test_random_responses_do_not_crash_client(target, tmp_path: Path) -> None:
     with target(tmp_path) as run:
         for seed in range(300):
             run(random.Random(seed))

@@ -1,4 +1,4 @@
-"""A client finds out that a connection is of no use any more, and opens another one."""
+"""A client detects a dead connection, and opens a new one."""
 
 import asyncio
 import socket
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.long
 
 
 class Proxy:
-    """Passes bytes on, until it forgets the connections that there are without closing them."""
+    """Forwards bytes, until forget() silently drops the existing connections."""
 
     def __init__(self, port: int) -> None:
         self._node_port = port
@@ -51,7 +51,7 @@ class Proxy:
                 if number >= self._forgotten:
                     target.sendall(data)
         except OSError:
-            pass  # it is closed
+            pass  # the socket is closed
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ def options(node: Daemon, timeout_s: float = 1.2) -> dict[str, Any]:
     return {"ca": node.certificate.certificate_path, "timeout_s": timeout_s}
 
 
-def test_a_forgotten_connection_costs_one_call(node: Daemon, proxy: Proxy) -> None:
+def test_silently_dropped_connection_fails_only_one_call(node: Daemon, proxy: Proxy) -> None:
     with Client(f"localhost:{proxy.port}", **options(node, 5.0)) as db:
         table = db.table("forgotten")
         table["key"] = "1"
@@ -76,7 +76,7 @@ def test_a_forgotten_connection_costs_one_call(node: Daemon, proxy: Proxy) -> No
             table["key"] = "2"  # writes are not retried, so this needs a new connection
 
 
-def test_a_connection_that_is_forgotten_between_calls_costs_none(
+def test_connection_dropped_while_idle_fails_no_call(
     node: Daemon, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(settings, "keepalive_s", 1.0)  # sooner than usual
@@ -89,7 +89,7 @@ def test_a_connection_that_is_forgotten_between_calls_costs_none(
         assert table["key"] == b"1"
 
 
-def test_a_caller_who_gives_up_finds_out_as_well(node: Daemon, proxy: Proxy) -> None:
+def test_cancelled_call_also_detects_dead_connection(node: Daemon, proxy: Proxy) -> None:
     timeout_s = settings.keepalive_s / 2  # before a keepalive can detect the dead connection
 
     async def use() -> None:
@@ -104,7 +104,7 @@ def test_a_caller_who_gives_up_finds_out_as_well(node: Daemon, proxy: Proxy) -> 
     asyncio.run(use())
 
 
-def test_a_client_for_asyncio_serves_one_loop_after_another(node: Daemon) -> None:
+def test_asyncio_client_works_in_successive_event_loops(node: Daemon) -> None:
     db = AsyncClient(f"localhost:{node.port}", **options(node))
 
     async def use(*, closes: bool) -> None:
@@ -118,7 +118,7 @@ def test_a_client_for_asyncio_serves_one_loop_after_another(node: Daemon) -> Non
         asyncio.run(use(closes=closes))
 
 
-def test_a_closed_client_connects_anew(node: Daemon) -> None:
+def test_closed_client_reconnects(node: Daemon) -> None:
     db = Client(f"localhost:{node.port}", **options(node))
     for _ in range(2):
         with db:

@@ -1,4 +1,4 @@
-"""Certificates and keys are read as people save them and put them together."""
+"""Certificates and keys are accepted in the forms in which users save and concatenate them."""
 
 import ssl
 import subprocess
@@ -28,7 +28,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
 
 
 @pytest.mark.parametrize("save", SAVED.values(), ids=SAVED)
-def test_a_file_is_read_as_it_was_saved(
+def test_pem_file_is_read_in_any_common_format(
     made: Certificate, tmp_path: Path, save: Callable[[str], bytes]
 ) -> None:
     for path, kind in (
@@ -39,7 +39,7 @@ def test_a_file_is_read_as_it_was_saved(
         assert credentials.read(tmp_path / "saved", "ca", kind) == path.read_bytes()
 
 
-def test_parts_need_no_line_between_them(made: Certificate, tmp_path: Path) -> None:
+def test_pem_blocks_need_no_newline_between_them(made: Certificate, tmp_path: Path) -> None:
     certificate, key = made.certificate_path.read_text(), made.key_path.read_text()
     (tmp_path / "both").write_text(certificate.rstrip() + key)
     assert (
@@ -49,7 +49,7 @@ def test_parts_need_no_line_between_them(made: Certificate, tmp_path: Path) -> N
 
 
 @pytest.mark.long
-def test_a_file_of_no_use_is_told_with_what_to_do(made: Certificate, tmp_path: Path) -> None:
+def test_unusable_pem_file_is_reported_with_remedy(made: Certificate, tmp_path: Path) -> None:
     binary, locked, old = (tmp_path / name for name in ("binary", "locked", "old"))
     binary.write_bytes(ssl.PEM_cert_to_DER_cert(made.certificate_path.read_text()))
     for target, traditional in ((locked, []), (old, ["-traditional"])):
@@ -61,8 +61,8 @@ def test_a_file_of_no_use_is_told_with_what_to_do(made: Certificate, tmp_path: P
             credentials.CERTIFICATE,
             "is not a PEM certificate, but DER or PFX: convert it with",
         ),
-        (locked, credentials.KEY, "is encrypted with a passphrase: `openssl pkey -in"),
-        (old, credentials.KEY, "is encrypted with a passphrase: `openssl pkey -in"),
+        (locked, credentials.KEY, "is encrypted with a passphrase: decrypt it with `openssl pkey"),
+        (old, credentials.KEY, "is encrypted with a passphrase: decrypt it with `openssl pkey"),
         (
             made.key_path,
             credentials.CERTIFICATE,

@@ -1,4 +1,4 @@
-"""A client of three nodes hardly notices when one of them is lost."""
+"""A client of three nodes keeps working when one of them fails."""
 
 import os
 import signal
@@ -36,10 +36,10 @@ def client(nodes: list[Daemon], *, linearizable: bool = True, timeout_s: float =
     )
 
 
-def test_reads_go_on_and_no_write_is_sent_twice_when_the_leader_is_killed(
+def test_reads_continue_and_no_write_is_duplicated_when_leader_is_killed(
     nodes: list[Daemon],
 ) -> None:
-    written: dict[bytes, bool] = {}  # and whether the client was told so
+    written: dict[bytes, bool] = {}  # whether each write was acknowledged
     is_over = threading.Event()
 
     def write(db: Client, name: int) -> None:
@@ -71,33 +71,33 @@ def test_reads_go_on_and_no_write_is_sent_twice_when_the_leader_is_killed(
         found = {pair.key: pair for pair in table.scan() if pair.key != b"first"}
     assert {key for key, is_told in written.items() if is_told} <= found.keys()
     assert list(written.values()).count(False) <= len(writers)
-    # A write that came twice has a later revision than the one that made the key.
+    # A duplicated write would have a mod_revision above its create_revision.
     assert all(pair.create_revision == pair.mod_revision for pair in found.values())
 
 
-def test_reads_go_on_beside_a_node_that_stands_still(nodes: list[Daemon]) -> None:
+def test_reads_continue_while_one_node_is_paused(nodes: list[Daemon]) -> None:
     with client(nodes, linearizable=False) as db:
         table = db.table("table")
         table.put("key", "value")
         for _ in nodes:
-            assert table["key"] == b"value"  # all are connected
+            assert table["key"] == b"value"  # connects to each node
         os.kill(nodes[2].process_id, signal.SIGSTOP)
         for _ in range(30):
             assert table["key"] == b"value"
 
 
-def test_a_client_reads_on_other_nodes_what_it_has_written(nodes: list[Daemon]) -> None:
+def test_client_reads_its_writes_on_other_nodes(nodes: list[Daemon]) -> None:
     with client(nodes, linearizable=False) as db:
         table = db.table("table")
         for number in range(200):
             table.put("key", str(number))
-            assert table["key"] == b"%d" % number  # of the next node
+            assert table["key"] == b"%d" % number  # served by the next node
             assert [pair.value for pair in table.scan()] == [b"%d" % number]
             table.put("key", "many")
             assert table.get_many(["key"])[0].value == b"many"
 
 
-def test_a_client_is_told_if_a_node_may_lack_what_is_newer(nodes: list[Daemon]) -> None:
+def test_max_age_read_fails_on_possibly_stale_node(nodes: list[Daemon]) -> None:
     with client(nodes[:1]) as db:
         db.table("table").put("key", "value")
         assert db.table("table").get("key", max_age_s=5) is not None
@@ -128,7 +128,7 @@ def test_a_client_is_told_if_a_node_may_lack_what_is_newer(nodes: list[Daemon]) 
 
 
 def put(table: Table, key: str | bytes, value: str) -> None:
-    """Store a pair, whatever becomes of the nodes: a write may come twice."""
+    """Store a key, retrying through node failures. The write may be applied twice."""
     while True:
         try:
             table.put(key, value)
@@ -137,7 +137,7 @@ def put(table: Table, key: str | bytes, value: str) -> None:
             continue
 
 
-def test_watches_and_mirrors_miss_nothing_while_nodes_are_restarted(nodes: list[Daemon]) -> None:
+def test_watches_and_mirrors_miss_nothing_during_rolling_restart(nodes: list[Daemon]) -> None:
     found: list[list[tuple[int, bytes, bytes | None]]] = [[] for _ in range(3)]
     is_over = threading.Event()
 
@@ -175,5 +175,5 @@ def test_watches_and_mirrors_miss_nothing_while_nodes_are_restarted(nodes: list[
     assert revisions == sorted(set(revisions))
     assert found == [found[0]] * 3
     values = [int(value) for _, _, value in found[0]]
-    # One that was written again after an error may have come twice, with a revision each time.
+    # A write that was retried after an error may appear twice, with different revisions.
     assert list(dict.fromkeys(values)) == list(range(max(values) + 1))

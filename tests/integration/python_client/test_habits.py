@@ -1,4 +1,4 @@
-"""A table does what Python's dict does, and names what it can't take."""
+"""A table behaves like a Python dict, and reports arguments of the wrong type."""
 
 import asyncio
 import datetime
@@ -17,7 +17,7 @@ from testing.waiting import TIMEOUT_S
 VALUES = [b"value of a", b"value of ab", b"value of b"]
 
 
-def test_a_table_is_used_like_a_dict(table: Table) -> None:
+def test_table_supports_dict_operations(table: Table) -> None:
     table["c"] = "new"
     assert (table["c"], "c" in table, len(table)) == (b"new", True, 4)
     del table["c"]
@@ -36,13 +36,13 @@ def test_a_table_is_used_like_a_dict(table: Table) -> None:
         table.pop("b")
 
 
-def test_an_empty_table_is_something(db: Client) -> None:
+def test_empty_table_is_truthy(db: Client) -> None:
     db.tables.create("empty")
     empty = db.table("empty")
     assert (bool(empty), len(empty), list(empty)) == (True, 0, [])
 
 
-def test_a_key_that_is_not_there_has_a_default(table: Table) -> None:
+def test_get_returns_default_for_missing_key(table: Table) -> None:
     assert table.get("none", "default") == "default"
     assert table.get("none", default=5, linearizable=False) == 5
     found = table.get("a", b"default")
@@ -50,15 +50,15 @@ def test_a_key_that_is_not_there_has_a_default(table: Table) -> None:
     assert found.value == b"value of a"
 
 
-def test_a_pair_is_stored_only_if_its_key_is_new(table: Table) -> None:
+def test_put_if_absent_and_setdefault_store_only_new_keys(table: Table) -> None:
     assert (table.put_if_absent("a", "other"), table["a"]) == (False, b"value of a")
     assert (table.put_if_absent("new", "first"), table["new"]) == (True, b"first")
     assert table.setdefault("new", "second") == b"first"
     assert table.setdefault("newer", "second") == table["newer"] == b"second"
 
 
-def test_keys_are_read_page_by_page(table: Table) -> None:
-    """Whoever takes them may write and read meanwhile, as long as it takes."""
+def test_iteration_reads_keys_page_by_page(table: Table) -> None:
+    """The loop may read and write the table meanwhile, and may take any amount of time."""
     longest = [b"k" * 1024, b"k" * 1023 + b"\xff", b"\xff" * 1024]
     table.update([(f"c{number:05}", "") for number in range(9000)])
     table.update([(key, "") for key in longest])
@@ -72,7 +72,7 @@ def test_keys_are_read_page_by_page(table: Table) -> None:
 
 
 @pytest.mark.parametrize("kind", [bytes, bytearray, memoryview])
-def test_bytes_of_each_kind_are_taken(table: Table, kind: Callable[[bytes], bytes]) -> None:
+def test_all_bytes_like_types_are_accepted(table: Table, kind: Callable[[bytes], bytes]) -> None:
     table[kind(b"key")] = kind(b"\0\xff")
     assert table[kind(b"key")] == b"\0\xff"
     assert table.txn(when=Key(kind(b"key")) == kind(b"\0\xff")).succeeded
@@ -83,38 +83,38 @@ def test_bytes_of_each_kind_are_taken(table: Table, kind: Callable[[bytes], byte
     ("wrong", "said"),
     [
         (None, "None"),
-        (5, r"int: str\(value\) makes text of it"),
-        (datetime.datetime(2026, 1, 1), r"datetime: str\(value\) makes text of it"),
-        (Path("file"), r"PosixPath: str\(value\) makes text of it"),
-        ({"a": 1}, r"dict: json\.dumps\(value\) makes text of it"),
+        (5, r"int: convert it with str\(value\)"),
+        (datetime.datetime(2026, 1, 1), r"datetime: convert it with str\(value\)"),
+        (Path("file"), r"PosixPath: convert it with str\(value\)"),
+        ({"a": 1}, r"dict: convert it with json\.dumps\(value\)"),
         (Key("a"), "Key"),
     ],
 )
-def test_a_wrong_type_is_told_with_what_is_taken(table: Table, wrong: Any, said: str) -> None:
-    """A message would have None for an empty value, and a comparison with it for `exists`."""
+def test_type_error_names_accepted_types(table: Table, wrong: Any, said: str) -> None:
+    """Protobuf would treat None as an empty value, and a comparison with None as `exists`."""
     for name, call in (("value", lambda: table.put("a", wrong)), ("key", lambda: table.get(wrong))):
-        expected = f"`{name}` takes bytes or text, and not {said.replace('value', name)}"
+        expected = f"`{name}` must be bytes or text, not {said.replace('value', name)}"
         with pytest.raises(TypeError, match=expected):
             call()
     assert table["a"] == b"value of a"
 
 
 @pytest.mark.parametrize("name", ["prefix", "start", "end"])
-def test_no_other_range_is_taken_for_a_wrong_type(table: Table, name: str) -> None:
+def test_range_bound_of_wrong_type_is_rejected(table: Table, name: str) -> None:
     for call in (table.count, table.delete_range):
-        with pytest.raises(TypeError, match=f"`{name}` takes bytes or text, and not int"):
+        with pytest.raises(TypeError, match=f"`{name}` must be bytes or text, not int"):
             call(**{name: 0})  # type: ignore[arg-type]
     assert len(table) == 3
 
 
-def test_what_a_read_has_returned_is_no_value(table: Table) -> None:
+def test_pair_as_value_and_slice_as_key_are_rejected_with_hint(table: Table) -> None:
     with pytest.raises(TypeError, match=r"not Pair: write value\.value"):
         table["b"] = table.get("a")  # type: ignore[assignment]
-    with pytest.raises(TypeError, match=r"not slice: scan\(start=…, end=…\) reads"):
+    with pytest.raises(TypeError, match=r"not slice: use scan\(start=…, end=…\) to read"):
         table["a":"b"]  # type: ignore[misc]
 
 
-def test_the_client_for_asyncio_has_what_can_be_awaited(node: Daemon) -> None:
+def test_asyncio_table_supports_only_awaitable_dict_operations(node: Daemon) -> None:
     async def use() -> None:
         address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
         async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as db:
@@ -160,7 +160,7 @@ except KeyboardInterrupt:
 """
 
 
-def test_ctrl_c_ends_a_program_while_it_begins_a_call(node: Daemon) -> None:
+def test_ctrl_c_ends_program_while_call_is_starting(node: Daemon) -> None:
     target = f"localhost:{node.port}", node.certificate.certificate_path
     command = sys.executable, "-c", INTERRUPTED, *target
     assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"ended\n"

@@ -34,7 +34,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 @pytest.fixture
 def client(tmp_path: Path) -> Path:
-    """The folder clients/python in a copy of the sources that was never built."""
+    """The directory clients/python in a copy of the sources that was never built."""
     clone = tmp_path / "a clone"
     built = shutil.ignore_patterns("*.so", "*.c", "__pycache__")
     for folder in ("tools", "clients/python", "ext"):
@@ -100,7 +100,7 @@ def files_of(wheel: Path) -> list[str]:
     return list(files)
 
 
-def test_a_git_url_gives_the_compiled_client(client: Path, tmp_path: Path, node: Daemon) -> None:
+def test_git_url_installs_compiled_client(client: Path, tmp_path: Path, node: Daemon) -> None:
     clone = client.parents[1]
     (client / "regatta_client/_link.cpython-39-x86_64-linux-gnu.so").write_text("stale")
     identity = ["-c", "user.name=Test", "-c", "user.email=test@example.com"]
@@ -116,9 +116,7 @@ def test_a_git_url_gives_the_compiled_client(client: Path, tmp_path: Path, node:
     assert call(pip(tmp_path / "venv", "install", wheel), node) == USES_COMPILED_MODULES
 
 
-def test_the_source_archive_compiles_also_for_an_editable_installation(
-    client: Path, tmp_path: Path, node: Daemon
-) -> None:
+def test_sdist_compiles_in_editable_install(client: Path, tmp_path: Path, node: Daemon) -> None:
     (client / "regatta_client/_stale.so").write_text("stale")
     before = set(client.parents[1].rglob("*"))
     name = output_of(*hook(f"build_sdist({str(tmp_path)!r})"), cwd=client).strip()
@@ -137,7 +135,7 @@ def test_the_source_archive_compiles_also_for_an_editable_installation(
 
 
 @pytest.mark.parametrize("flags", [[], ["--editable"]], ids=["copied", "editable"])
-def test_an_index_with_only_flit_core_gives_the_pure_client(
+def test_index_with_only_flit_core_installs_pure_client(
     client: Path, tmp_path: Path, flags: list[str]
 ) -> None:
     environment, index = tmp_path / "venv", tmp_path / "index"
@@ -186,7 +184,7 @@ def obstruct(obstacle: str, client: Path) -> tuple[str, dict[str, str]]:
         ("no output", "produced no output"),
     ],
 )
-def test_an_obstacle_gives_the_pure_client_unless_the_compiled_one_is_required(
+def test_failed_compilation_falls_back_to_pure_client_unless_compiled_is_required(
     client: Path, tmp_path: Path, obstacle: str, reason: str
 ) -> None:
     setup, variables = obstruct(obstacle, client)
@@ -206,7 +204,7 @@ def test_an_obstacle_gives_the_pure_client_unless_the_compiled_one_is_required(
     assert set(client.parents[1].rglob("*")) == before
 
 
-def test_pip_is_required_only_where_it_is_missing_and_would_be_used(client: Path) -> None:
+def test_pip_is_build_requirement_only_if_missing_and_needed(client: Path) -> None:
     without_pip = (
         "from build_backend import compiler\n"
         "compiler.find_spec, compiler.bundled_pip = lambda name: None, list"
@@ -217,7 +215,7 @@ def test_pip_is_required_only_where_it_is_missing_and_would_be_used(client: Path
     assert output_of(*command, cwd=client, **{VARIABLE: "pure"}) == "[]\n"
 
 
-def test_the_pure_client_can_be_requested_and_other_values_are_refused(
+def test_build_mode_pure_is_accepted_and_unknown_mode_is_rejected(
     client: Path, tmp_path: Path
 ) -> None:
     command = hook(f"build_wheel({str(tmp_path)!r})")
@@ -229,7 +227,7 @@ def test_the_pure_client_can_be_requested_and_other_values_are_refused(
     assert f"{VARIABLE} must be one of auto, compiled, pure" in done.stderr
 
 
-def test_the_warning_reaches_the_terminal_although_installers_capture_output(
+def test_warning_reaches_terminal_although_installer_captures_output(
     client: Path, tmp_path: Path
 ) -> None:
     controller, terminal = pty.openpty()

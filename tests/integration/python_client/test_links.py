@@ -1,4 +1,4 @@
-"""Links: in forked processes, when they end, and when they are slow to begin."""
+"""Links, the compiled client's connections: forks, shutdown, and slow connection setup."""
 
 import asyncio
 import os
@@ -55,17 +55,17 @@ def program(node: Daemon, rest: str) -> list:
     return [sys.executable, "-W", "error::ResourceWarning", "-c", BEGIN + rest, address, ca]
 
 
-def test_forked_processes_go_on_with_the_client_of_their_parent(node: Daemon) -> None:
+def test_forked_children_can_use_parent_client(node: Daemon) -> None:
     done = subprocess.run(program(node, FORKS), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert (done.stdout, done.stderr) == ("[0, 0, 0] b'1' False\n", "")
 
 
-def test_a_child_can_scan_after_its_parent_has(node: Daemon) -> None:
+def test_child_can_scan_after_parent_has_scanned(node: Daemon) -> None:
     command = program(node, f"assert list(table.scan())\n{FORKS}")
     assert subprocess.check_output(command, timeout=TIMEOUT_S) == b"[0, 0, 0] b'1' True\n"
 
 
-def test_a_call_can_be_made_while_the_program_ends(node: Daemon) -> None:
+def test_call_works_in_atexit_handler(node: Daemon) -> None:
     rest = """
 import atexit
 atexit.register(lambda: print(len(Client(sys.argv[1], ca=sys.argv[2]).members())))
@@ -73,7 +73,7 @@ atexit.register(lambda: print(len(Client(sys.argv[1], ca=sys.argv[2]).members())
     assert subprocess.check_output(program(node, rest), timeout=TIMEOUT_S) == b"1\n"
 
 
-def test_ctrl_c_ends_a_call_and_the_client_goes_on(node: Daemon) -> None:
+def test_client_is_usable_after_ctrl_c_interrupts_call(node: Daemon) -> None:
     rest = f"""
 import signal, threading
 os.kill({node.process_id}, signal.SIGSTOP)
@@ -91,7 +91,7 @@ except KeyboardInterrupt:
         os.kill(node.process_id, signal.SIGCONT)
 
 
-def test_closing_a_client_cancels_its_calls(node: Daemon) -> None:
+def test_closing_client_cancels_its_calls(node: Daemon) -> None:
     async def use() -> None:
         db = AsyncClient(**options(node))
         await db.status()
@@ -113,7 +113,7 @@ def test_closing_a_client_cancels_its_calls(node: Daemon) -> None:
         assert isinstance(call.exception(), Cancelled)
 
 
-def test_a_long_call_finds_out_that_its_node_is_gone(node: Daemon, monkeypatch) -> None:
+def test_keepalive_detects_dead_node_during_long_call(node: Daemon, monkeypatch) -> None:
     monkeypatch.setattr(settings, "keepalive_s", 0.5)
     monkeypatch.setattr(settings, "keepalive_timeout_s", 0.2)
     monkeypatch.setattr(async_direct, "look_s_max", 0.1)
@@ -131,7 +131,7 @@ def test_a_long_call_finds_out_that_its_node_is_gone(node: Daemon, monkeypatch) 
             db.table("gone").put("key", "1")
 
 
-def test_no_write_fails_or_comes_twice_while_connections_are_replaced(
+def test_no_write_fails_or_is_duplicated_while_connections_are_replaced(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     async def count(node: Daemon) -> None:
@@ -152,7 +152,7 @@ def test_no_write_fails_or_comes_twice_while_connections_are_replaced(
         assert sums == list(range(1, len(sums) + 1))
 
 
-def test_a_node_is_reached_whose_connection_takes_longer_than_a_call_may(node: Daemon) -> None:
+def test_node_is_reached_although_connecting_exceeds_call_timeout(node: Daemon) -> None:
     def pass_on(source: socket.socket, target: socket.socket) -> None:
         with suppress(OSError):
             while data := source.recv(1 << 16):
@@ -176,4 +176,4 @@ def test_a_node_is_reached_whose_connection_takes_longer_than_a_call_may(node: D
         address = f"127.0.0.1:{server.getsockname()[1]}"
         with Client(**options(node, 0.25) | {"address": address}) as db:
             assert not is_answered()
-            wait_until(is_answered, "an answer")
+            wait_until(is_answered, "a response")

@@ -38,7 +38,7 @@ OTHER_KEYS = [b"a", b"ab", b"b"]  # of the fixture `table`
 
 @pytest.fixture
 def pool(db: Client) -> Iterator[ThreadPoolExecutor]:
-    """Threads whose waits end with the test, also if it fails."""
+    """A thread pool whose waits end with the test, even if it fails."""
     with ThreadPoolExecutor(16) as threads:
         yield threads
         db.close()
@@ -70,7 +70,7 @@ def check_arrival_order(
 
 
 @pytest.mark.parametrize("name", [b"job", b"\xff" * 1024, b"\0", b"~waiters"], ids=range(4))
-def test_waiters_acquire_in_the_order_of_their_arrival(
+def test_waiters_acquire_in_arrival_order(
     node: Daemon, db: Client, table: Table, pool: ThreadPoolExecutor, name: bytes
 ) -> None:
     with Client(**options(node)) as second, Client(**options(node)) as third:
@@ -78,7 +78,7 @@ def test_waiters_acquire_in_the_order_of_their_arrival(
     assert list(table) == OTHER_KEYS
 
 
-def test_waiters_are_not_listed_with_the_locks_and_block_no_other_name(
+def test_waiter_keys_are_separate_from_locks_and_block_no_other_name(
     db: Client, table: Table, pool: ThreadPoolExecutor
 ) -> None:
     with lock_in(db, table):
@@ -89,7 +89,7 @@ def test_waiters_are_not_listed_with_the_locks_and_block_no_other_name(
             assert lock_in(db, table, name=name).acquire(0)
 
 
-def test_an_uncontended_lock_takes_two_writes(db: Client, table: Table) -> None:
+def test_uncontended_lock_takes_two_writes(db: Client, table: Table) -> None:
     before = table.revision
     with lock_in(db, table):
         assert list(table) == [*OTHER_KEYS, b"job"]
@@ -97,7 +97,7 @@ def test_an_uncontended_lock_takes_two_writes(db: Client, table: Table) -> None:
 
 
 @pytest.mark.parametrize("count", [20, pytest.param(1200, marks=pytest.mark.long)])
-def test_a_handover_takes_four_writes_however_many_wait(
+def test_handover_takes_four_writes_regardless_of_queue_length(
     node: Daemon, db: Client, table: Table, count: int
 ) -> None:
     async def take_turn(client: AsyncClient) -> None:
@@ -116,7 +116,7 @@ def test_a_handover_takes_four_writes_however_many_wait(
     assert table.put("last", "").revision - before <= 4 * count + 3
 
 
-def test_a_dead_waiter_holds_up_the_queue_until_its_key_expires(db: Client, table: Table) -> None:
+def test_dead_waiter_blocks_queue_until_its_key_expires(db: Client, table: Table) -> None:
     dead = queues_of(b"job")[0] + b"%016x-dead" % (2**64 - 1 - table.revision)
     table.put(dead, "", ttl_s=HOUR_S)
     lock = lock_in(db, table)
@@ -128,7 +128,7 @@ def test_a_dead_waiter_holds_up_the_queue_until_its_key_expires(db: Client, tabl
     assert list(table) == [*OTHER_KEYS, b"job"]
 
 
-def test_a_waiter_that_gives_up_lets_its_successor_move_up(node: Daemon, table: Table) -> None:
+def test_successor_moves_up_when_waiter_gives_up(node: Daemon, table: Table) -> None:
     async def run() -> None:
         async with AsyncClient(**options(node)) as one, AsyncClient(**options(node)) as other:
             clients = one, one, one, other
@@ -146,7 +146,7 @@ def test_a_waiter_that_gives_up_lets_its_successor_move_up(node: Daemon, table: 
     asyncio.run(run())
 
 
-def test_a_waiter_whose_key_is_deleted_gets_its_place_back(
+def test_waiter_whose_key_is_deleted_still_acquires(
     db: Client, table: Table, pool: ThreadPoolExecutor
 ) -> None:
     with lock_in(db, table):
@@ -157,7 +157,7 @@ def test_a_waiter_whose_key_is_deleted_gets_its_place_back(
 
 
 @pytest.mark.long
-def test_a_waiter_keeps_its_key_for_longer_than_its_ttl(
+def test_waiter_renews_its_key_beyond_ttl(
     db: Client, table: Table, pool: ThreadPoolExecutor
 ) -> None:
     with lock_in(db, table):
@@ -168,7 +168,7 @@ def test_a_waiter_keeps_its_key_for_longer_than_its_ttl(
 
 
 @pytest.mark.parametrize("is_contended", [False, True])
-def test_a_cancellation_at_any_point_leaves_no_key(
+def test_cancellation_at_any_point_leaves_no_key(
     node: Daemon, table: Table, is_contended: bool
 ) -> None:
     async def take_turn(db: AsyncClient) -> None:
@@ -216,7 +216,7 @@ def fail_once(
     monkeypatch.setattr(Table, "txn", txn)
 
 
-def test_a_lock_is_acquired_although_the_response_is_lost(
+def test_lock_is_acquired_although_response_is_lost(
     db: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lock = db.lock("job", table="new table", ttl_s=HOUR_S)
@@ -226,7 +226,7 @@ def test_a_lock_is_acquired_although_the_response_is_lost(
     assert lock.holder().create_revision == lock.token
 
 
-def test_acquire_and_release_outlast_several_transient_errors(
+def test_acquire_and_release_survive_several_transient_errors(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def txn(self: Table, **arguments: object) -> TxnResult:
@@ -242,7 +242,7 @@ def test_acquire_and_release_outlast_several_transient_errors(
     assert list(table) == OTHER_KEYS
 
 
-def test_a_waiter_acquires_although_the_response_is_lost(
+def test_waiter_acquires_although_response_is_lost(
     db: Client, table: Table, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     table.put("job", "same")
@@ -255,7 +255,7 @@ def test_a_waiter_acquires_although_the_response_is_lost(
 
 
 @pytest.mark.parametrize("error", [Unavailable("lost"), KeyboardInterrupt()])
-def test_a_lost_request_does_not_claim_another_holder_with_the_same_value(
+def test_lost_request_does_not_adopt_other_holder_with_same_value(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch, error: BaseException
 ) -> None:
     with lock_in(db, table) as holder:
@@ -266,7 +266,7 @@ def test_a_lost_request_does_not_claim_another_holder_with_the_same_value(
 
 
 @pytest.mark.parametrize("kind", [KeyboardInterrupt, Internal])
-def test_a_write_with_an_unknown_outcome_is_undone(
+def test_lock_write_with_unknown_outcome_is_undone(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch, kind: type[BaseException]
 ) -> None:
     fail_once(monkeypatch, kind("injected"), is_applied=True)
@@ -275,7 +275,7 @@ def test_a_write_with_an_unknown_outcome_is_undone(
     wait_until(lambda: list(table) == OTHER_KEYS, "no keys")
 
 
-def test_closing_the_client_ends_its_waiters_and_keeps_its_locks(
+def test_closing_client_cancels_waiters_and_keeps_lock_keys(
     node: Daemon, table: Table, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("regatta_client.blocking.holders.interrupted_wait_s", TIMEOUT_S)
@@ -294,7 +294,7 @@ def test_closing_the_client_ends_its_waiters_and_keeps_its_locks(
 
 
 @pytest.mark.long
-def test_a_subject_with_a_grant_on_a_prefix_can_wait(
+def test_subject_with_prefix_permission_can_wait_for_lock(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     long_name = "x" * 1000
@@ -313,7 +313,7 @@ def test_a_subject_with_a_grant_on_a_prefix_can_wait(
         Client(**options(node), token="secret") as db,
     ):
         check_arrival_order([db], root.table("locks"), pool, b"job")
-        with db.lock(long_name, ttl_s=HOUR_S):  # no queue fits behind it
+        with db.lock(long_name, ttl_s=HOUR_S):  # too long to append a queue's suffix
             turn = pool.submit(token_of_turn, db.lock(long_name, ttl_s=HOUR_S))
             assert not db.lock(long_name).acquire(0.2)
         assert turn.result(TIMEOUT_S)

@@ -15,7 +15,7 @@ from tests.integration.python_client.shared_node import options
 
 HOUR_S = 3600
 
-# The fork of the C library runs none of Python's hooks, as under uWSGI.
+# The C library's fork() runs none of Python's hooks, as under uWSGI.
 FORKING_PROGRAM = """
 import ctypes, os, sys, threading, time
 from regatta_client import Client
@@ -69,7 +69,7 @@ assert list(table) == [b"parent", b"tried"]
 """
 
 
-def test_threads_take_turns(db: Client) -> None:
+def test_threads_sharing_lock_take_turns(db: Client) -> None:
     lock, inside = db.lock("threads", ttl_s=HOUR_S), threading.Lock()
 
     def take_turn(_: int) -> int:
@@ -96,7 +96,7 @@ def test_tasks_take_turns_in_order_although_some_give_up(node: Daemon) -> None:
                 tasks = [asyncio.create_task(take_turn(number)) for number in range(5)]
                 assert not await asyncio.create_task(lock.acquire(0.01))
                 tasks[2].cancel()
-            tasks[0].cancel()  # just as its turn has come
+            tasks[0].cancel()  # just when it is this task's turn
             await asyncio.wait(tasks)
             assert order == [1, 3, 4]
             assert await lock.holder() is None
@@ -104,10 +104,10 @@ def test_tasks_take_turns_in_order_although_some_give_up(node: Daemon) -> None:
     asyncio.run(run())
 
 
-def test_only_the_holder_is_refused_and_any_thread_may_release(db: Client) -> None:
+def test_reacquire_by_holder_raises_and_any_thread_may_release(db: Client) -> None:
     lock = db.lock("again", ttl_s=HOUR_S)
     lock.acquire()
-    with pytest.raises(RuntimeError, match="held already"):
+    with pytest.raises(RuntimeError, match="already held"):
         lock.acquire()
     with ThreadPoolExecutor(1) as pool:
         assert not pool.submit(lock.acquire, 0).result()
@@ -117,7 +117,7 @@ def test_only_the_holder_is_refused_and_any_thread_may_release(db: Client) -> No
     lock.release()
 
 
-def test_a_block_that_has_released_early_leaves_the_next_holder_alone(db: Client) -> None:
+def test_with_block_that_released_early_does_not_release_next_holder(db: Client) -> None:
     with ThreadPoolExecutor(1) as pool, db.lock("early", ttl_s=HOUR_S) as lock:
         lock.release()
         assert pool.submit(lock.acquire).result()
@@ -125,7 +125,7 @@ def test_a_block_that_has_released_early_leaves_the_next_holder_alone(db: Client
     lock.release()
 
 
-def test_a_lost_lock_stays_with_its_thread_until_it_is_released(db: Client) -> None:
+def test_lost_lock_excludes_other_threads_until_released(db: Client) -> None:
     with ThreadPoolExecutor(1) as pool, db.lock("kept", ttl_s=HOUR_S) as lock:
         db.table("locks").delete("kept")
         assert lock.wait_until_lost(TIMEOUT_S)
@@ -134,11 +134,11 @@ def test_a_lost_lock_stays_with_its_thread_until_it_is_released(db: Client) -> N
 
 @pytest.mark.long
 @pytest.mark.parametrize("fork", ["hooks", "no hooks"])
-def test_a_forked_child_has_locks_and_sessions_of_its_own(
+def test_forked_child_has_its_own_locks_and_sessions(
     node: Daemon, fork: str, request: pytest.FixtureRequest
 ) -> None:
     if request.node.callspec.params["way"] == "grpc":
-        pytest.skip("gRPC's library may hang in a child while the parent uses it")
+        pytest.skip("the gRPC library may hang in a child while the parent uses it")
     arguments = f"localhost:{node.port}", node.certificate.certificate_path, fork
     command = sys.executable, "-W", "ignore", "-c", FORKING_PROGRAM, *arguments
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)

@@ -33,15 +33,15 @@ THREADS, STEPS = 8, 50
 HOUR_S = 3600
 
 
-def test_a_put_may_want_a_revision(table: Table) -> None:
+def test_put_with_if_revision_fails_on_mismatch(table: Table) -> None:
     first = table.put("key", "1", if_revision=0)
     assert table.put("key", "2", if_revision=first.revision, previous=True).previous.value == b"1"  # type: ignore[union-attr]
-    with pytest.raises(Aborted, match="another revision: nothing was written"):
+    with pytest.raises(Aborted, match="revision mismatch for b'key': nothing was written"):
         table.put("key", "3", if_revision=first.revision)
     assert table["key"] == b"2"
 
 
-def test_revisions_are_conditions(table: Table) -> None:
+def test_revisions_can_be_compared_in_conditions(table: Table) -> None:
     revision = table.revision
     conditions = {
         Key("b").mod_revision == revision: True,
@@ -52,11 +52,11 @@ def test_revisions_are_conditions(table: Table) -> None:
     }
     for condition, holds in conditions.items():
         assert table.txn(when=condition).succeeded is holds
-    with pytest.raises(TypeError, match="`revision` takes a whole number"):
+    with pytest.raises(TypeError, match="`revision` must be an integer"):
         Key("b").mod_revision == "1"  # noqa: B015
 
 
-def test_no_step_of_a_counter_is_lost(table: Table) -> None:
+def test_concurrent_increments_are_not_lost(table: Table) -> None:
     def count() -> None:
         for _ in range(STEPS):
             table.increment("counter")
@@ -73,7 +73,7 @@ def test_no_step_of_a_counter_is_lost(table: Table) -> None:
 
 
 @pytest.mark.usefixtures("no_polling")
-def test_one_holds_a_lock_at_a_time(db: Client) -> None:
+def test_lock_has_one_holder_at_a_time(db: Client) -> None:
     first, second = db.lock("one", ttl_s=HOUR_S), db.lock("one", ttl_s=HOUR_S, value="the second")
     with first:
         assert first.is_held
@@ -92,7 +92,7 @@ def test_one_holds_a_lock_at_a_time(db: Client) -> None:
     assert second.holder() is None
 
 
-def test_tokens_rise_and_fence(db: Client, table: Table) -> None:
+def test_tokens_increase_and_fence_stale_holders(db: Client, table: Table) -> None:
     locks = db.table("locks")
     tokens = []
     for _ in range(3):
@@ -104,7 +104,7 @@ def test_tokens_rise_and_fence(db: Client, table: Table) -> None:
     assert not locks.txn(when=mine, then=Put("result", "2")).succeeded
 
 
-def test_a_holder_notices_a_deletion_before_its_next_renewal(db: Client) -> None:
+def test_holder_notices_deletion_before_next_renewal(db: Client) -> None:
     with db.lock("lost", ttl_s=HOUR_S) as lock:
         db.table("locks").delete("lost")
         assert lock.wait_until_lost(TIMEOUT_S)
@@ -112,7 +112,7 @@ def test_a_holder_notices_a_deletion_before_its_next_renewal(db: Client) -> None
 
 
 @pytest.mark.parametrize("fault", ["restore", "delete"])
-def test_a_holder_notices_that_its_table_is_replaced(
+def test_holder_notices_that_table_is_replaced(
     db: Client, table: Table, tmp_path: Path, fault: str
 ) -> None:
     name = table.name.decode()
@@ -124,7 +124,7 @@ def test_a_holder_notices_that_its_table_is_replaced(
 
 
 @pytest.mark.long
-def test_a_lock_that_may_have_expired_is_not_renewed_again(node: Daemon, db: Client) -> None:
+def test_lock_that_may_have_expired_is_not_renewed(node: Daemon, db: Client) -> None:
     with db.lock("uncertain", ttl_s=4) as lock:
         with stopped(node):
             assert lock.wait_until_lost(TIMEOUT_S)
@@ -133,23 +133,23 @@ def test_a_lock_that_may_have_expired_is_not_renewed_again(node: Daemon, db: Cli
 
 
 @pytest.mark.usefixtures("frozen_time")
-def test_a_silent_node_leaves_a_third_of_the_ttl(table: Table) -> None:
+def test_renewal_at_silent_node_leaves_a_third_of_ttl(table: Table) -> None:
     for ttl_s in (2, 4, 15, HOUR_S):
         lease = Lease(table, b"key", 1, ttl_s, clock.monotonic())
         assert lease.until_s - (lease.due_s + lease._timeout_s() / 2) > ttl_s / 3
 
 
-def test_nobody_holds_a_lock_before_its_table_is_there(db: Client) -> None:
+def test_lock_has_no_holder_before_its_table_exists(db: Client) -> None:
     assert db.lock("name", table="missing").holder() is None
     assert db.election("name", table="missing").leader() is None
-    with pytest.raises(DeadlineExceeded, match=r"nobody leads after 0\.3 s"):
+    with pytest.raises(DeadlineExceeded, match=r"no leader was elected within 0\.3 s"):
         db.election("name", table="missing").wait_for_leader(0.3)
 
 
 @pytest.mark.long
-def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> None:
+def test_waiter_acquires_lock_when_table_is_deleted(db: Client) -> None:
     first, second = (db.lock("name", table="deleted", ttl_s=ttl_s) for ttl_s in (6, HOUR_S))
-    db.table("deleted").put("other", "")  # the new table's first token is a lower one
+    db.table("deleted").put("other", "")  # so that the new table's first token is lower
     first.acquire()
     waiter = threading.Thread(target=second.acquire)
     waiter.start()
@@ -162,7 +162,7 @@ def test_a_lock_goes_to_the_next_one_when_its_table_is_deleted(db: Client) -> No
 
 
 @pytest.mark.long
-def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
+def test_lock_survives_silent_node(node: Daemon) -> None:
     ca = node.certificate.certificate_path
     with socket.create_server(("127.0.0.1", 0)) as silent:
         ports = node.port, silent.getsockname()[1]
@@ -173,14 +173,14 @@ def test_a_lock_outlives_a_node_that_is_silent(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_a_loss_is_told_in_time_though_no_node_answers(node: Daemon) -> None:
+def test_lock_loss_is_reported_in_time_although_no_node_responds(node: Daemon) -> None:
     # The test hangs if the loss is reported only after a call has timed out.
     with Client(**options(node, HOUR_S)) as db, db.lock("told", ttl_s=1) as lock, stopped(node):
         assert lock.wait_until_lost()
 
 
 @pytest.mark.long
-def test_releasing_a_lost_lock_during_an_outage_is_no_error(node: Daemon) -> None:
+def test_releasing_lost_lock_during_outage_does_not_raise(node: Daemon) -> None:
     with Client(**options(node, 2)) as db:
         lock = db.lock("void", ttl_s=2)
         lock.acquire()
@@ -191,7 +191,7 @@ def test_releasing_a_lost_lock_during_an_outage_is_no_error(node: Daemon) -> Non
 
 
 @pytest.mark.long
-def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> None:
+def test_waiter_survives_node_restart(node: Daemon, db: Client) -> None:
     first, second = db.lock("outlasts", ttl_s=HOUR_S), db.lock("outlasts")
     first.acquire()
     waiter = threading.Thread(target=second.acquire)
@@ -205,20 +205,18 @@ def test_who_waits_for_a_lock_outlasts_a_restart(node: Daemon, db: Client) -> No
     waiter.join(TIMEOUT_S)
     assert second.is_held
     second.release()
-    first.release()  # else it would be renewed beside later tests
+    first.release()  # otherwise it would still be renewed during later tests
 
 
 @pytest.mark.usefixtures("frozen_time")
 @pytest.mark.parametrize(("count", "share"), [(1, 1 / 2), (2, 1 / 2), (3, 1 / 2), (5, 1 / 3)])
-def test_a_renewal_leaves_time_only_for_as_many_nodes_as_may_be_down(
-    count: int, share: float
-) -> None:
+def test_renewal_timeout_is_shared_only_by_majority_of_nodes(count: int, share: float) -> None:
     nodes = [Node(parse_address(f"localhost:{port + 1}")) for port in range(count)]
     tries = Tries(nodes, 3600, is_read=False, is_renewal=True)
     assert tries.until_s - clock.monotonic() == pytest.approx(3600 * share)
 
 
-def test_an_election_has_one_leader(node: Daemon) -> None:
+def test_election_has_one_leader(node: Daemon) -> None:
     async def run() -> None:
         address, ca = f"localhost:{node.port}", node.certificate.certificate_path
         async with AsyncClient(address, ca=ca, timeout_s=TIMEOUT_S) as client:
@@ -239,7 +237,7 @@ def test_an_election_has_one_leader(node: Daemon) -> None:
     asyncio.run(run())
 
 
-def test_with_block_calls_the_methods_of_a_subclass(db: Client) -> None:
+def test_with_block_calls_subclass_methods(db: Client) -> None:
     calls = []
 
     class Logged(locks.Lock):
@@ -258,7 +256,7 @@ def test_with_block_calls_the_methods_of_a_subclass(db: Client) -> None:
 
 
 @pytest.mark.parametrize("step", ["Holding", "_wait_for_mirrors", "release"])
-def test_an_interrupted_with_block_leaves_no_lock(db: Client, step: str, monkeypatch) -> None:
+def test_interrupted_with_block_leaves_no_lock(db: Client, step: str, monkeypatch) -> None:
     def interrupt(*_: object) -> None:
         raise KeyboardInterrupt
 

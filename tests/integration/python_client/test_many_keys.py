@@ -1,4 +1,4 @@
-"""Many keys with one call."""
+"""Reads and writes of many keys in one request."""
 
 import asyncio
 
@@ -11,7 +11,7 @@ from testing.waiting import TIMEOUT_S
 
 
 @pytest.mark.parametrize("linearizable", [True, False])
-def test_pairs_come_in_the_order_of_their_keys(table: Table, linearizable: bool) -> None:
+def test_get_many_returns_pairs_in_request_order(table: Table, linearizable: bool) -> None:
     table.put("ends", "", ttl_s=3600)
     keys = ["b", b"none", bytearray(b"a"), "b", "ends"]
     found = table.get_many(iter(keys), linearizable=linearizable)
@@ -20,7 +20,7 @@ def test_pairs_come_in_the_order_of_their_keys(table: Table, linearizable: bool)
     assert found[4].deadline_ms == table.get("ends").deadline_ms > 0
 
 
-def test_many_are_written_and_deleted_in_one_step(table: Table) -> None:
+def test_put_many_and_delete_many_are_atomic(table: Table) -> None:
     revision = table.put_many({"a": "1", "c": ""})
     assert [pair.mod_revision for pair in table.get_many(["a", "c"])] == [revision] * 2
     assert table.revision == revision
@@ -31,22 +31,22 @@ def test_many_are_written_and_deleted_in_one_step(table: Table) -> None:
     assert "d" not in table
 
 
-def test_no_keys_take_no_call() -> None:
+def test_empty_key_list_sends_no_request() -> None:
     table = Client("localhost:1").table("table")
     assert (table.get_many([]), table.put_many({}), table.delete_many(())) == ([], 0, 0)
 
 
-def test_what_is_no_list_of_keys_is_refused(table: Table) -> None:
+def test_keys_argument_must_be_list_of_keys(table: Table) -> None:
     for call in table.get_many, table.delete_many:
-        with pytest.raises(TypeError, match=r"`keys` takes a list of keys, and not str: write \["):
+        with pytest.raises(TypeError, match=r"`keys` must be a list of keys, not str: write \["):
             call("ab")
-        with pytest.raises(TypeError, match="`keys` takes a list of keys, and not None"):
+        with pytest.raises(TypeError, match="`keys` must be a list of keys, not None"):
             call(None)
-        with pytest.raises(TypeError, match="`key` takes bytes or text, and not int"):
+        with pytest.raises(TypeError, match="`key` must be bytes or text, not int"):
             call(["a", 1])
 
 
-def test_the_limits_are_those_of_a_transaction(db: Client, table: Table) -> None:
+def test_get_many_has_transaction_limits(db: Client, table: Table) -> None:
     assert all(table.get_many(["a"] * limits.txn_operations_max))
     with pytest.raises(InvalidArgument, match=r"--txn\.max-operations"):
         table.get_many(["a"] * (limits.txn_operations_max + 1))
@@ -57,7 +57,7 @@ def test_the_limits_are_those_of_a_transaction(db: Client, table: Table) -> None
         db.table("none").get_many(["a"])
 
 
-def test_all_are_read_at_one_moment(node: Daemon) -> None:
+def test_get_many_reads_from_one_snapshot(node: Daemon) -> None:
     keys = [f"{number}" for number in range(50)]
 
     async def use() -> None:

@@ -1,4 +1,4 @@
-"""Mirrors of the Python client: tables in the memory of a program, which follow all changes."""
+"""The Python client's mirrors: in-memory copies of tables that follow all changes."""
 
 import asyncio
 import gc
@@ -39,7 +39,7 @@ from tests.integration.python_client.shared_node import options, stopped
 
 @pytest.fixture
 def db(node: Daemon) -> Iterator[Client]:
-    """A client that reads what it has written."""
+    """A client with read_your_writes."""
     ca = node.certificate.certificate_path
     with Client(
         f"localhost:{node.port}", ca=ca, read_your_writes=True, timeout_s=TIMEOUT_S
@@ -47,7 +47,7 @@ def db(node: Daemon) -> Iterator[Client]:
         yield client
 
 
-def test_a_mirror_has_all_pairs_and_each_write_of_its_client(table: Table) -> None:
+def test_mirror_has_all_keys_and_every_write_of_its_client(table: Table) -> None:
     changes: list[tuple[bytes, bytes | None]] = []
     with table.mirror(on_change=lambda *change: changes.append(change)) as mirror:
         assert dict(mirror) == dict(table.items()) == {b"a": b"value of a", **mirror}
@@ -67,7 +67,7 @@ def test_a_mirror_has_all_pairs_and_each_write_of_its_client(table: Table) -> No
         assert changes[4:] == [(b"b", None), (b"a", None), (b"c", None)]
 
 
-def test_a_mirror_of_a_range_leaves_out_other_keys(table: Table) -> None:
+def test_range_mirror_omits_other_keys(table: Table) -> None:
     with table.mirror(prefix="a") as by_prefix, table.mirror(start="ab") as from_start:
         table.put("aa", "")
         table.put("c", "")
@@ -75,7 +75,7 @@ def test_a_mirror_of_a_range_leaves_out_other_keys(table: Table) -> None:
         assert list(from_start) == [b"ab", b"b", b"c"]
 
 
-def test_a_mirror_is_read_like_a_dict(table: Table) -> None:
+def test_mirror_supports_dict_reads(table: Table) -> None:
     with table.mirror() as mirror:
         assert isinstance(mirror, Mapping)
         assert mirror["a"] == mirror[b"a"] == mirror[bytearray(b"a")] == mirror.get("a")
@@ -86,12 +86,12 @@ def test_a_mirror_is_read_like_a_dict(table: Table) -> None:
                 mirror[key]
         with pytest.raises(TypeError, match="key"):
             mirror[5]
-        for key, _ in mirror.items():  # what is read stays as it is
+        for key, _ in mirror.items():  # a snapshot, which the deletes do not affect
             table.delete(key)
         assert (len(mirror), list(mirror.keys()), list(mirror.values())) == (0, [], [])
 
 
-def test_a_mirror_waits_for_a_revision_and_tells_its_age(table: Table, node: Daemon) -> None:
+def test_mirror_waits_for_revision_and_reports_age(table: Table, node: Daemon) -> None:
     ca = node.certificate.certificate_path
     begun_s = time.monotonic()
     with (
@@ -111,7 +111,7 @@ def test_a_mirror_waits_for_a_revision_and_tells_its_age(table: Table, node: Dae
         assert mirror["a"] == b"new"
 
 
-def test_a_mirror_tells_its_age_also_while_changes_come(table: Table) -> None:
+def test_mirror_age_is_updated_while_changes_arrive(table: Table) -> None:
     with table.mirror() as mirror:
 
         def is_renewed(since_s: float) -> bool:
@@ -122,7 +122,7 @@ def test_a_mirror_tells_its_age_also_while_changes_come(table: Table) -> None:
             wait_until(partial(is_renewed, time.monotonic()), "a progress report")
 
 
-def test_a_listener_may_fail_and_write(table: Table, caplog: pytest.LogCaptureFixture) -> None:
+def test_on_change_may_raise_and_write(table: Table, caplog: pytest.LogCaptureFixture) -> None:
     def copy(key: bytes, value: bytes | None) -> None:
         if key == b"a":
             table.put("copy", value)
@@ -135,7 +135,7 @@ def test_a_listener_may_fail_and_write(table: Table, caplog: pytest.LogCaptureFi
     assert caplog.text.count("ValueError: no more") == 2
 
 
-def test_there_is_no_mirror_of_what_can_not_be_read(db: Client, node: Daemon) -> None:
+def test_mirror_fails_if_table_cannot_be_read(db: Client, node: Daemon) -> None:
     with pytest.raises(NotFound, match="table not found"):
         db.table("nowhere").mirror()
     lost = Client("http://localhost:1", timeout_s=TIMEOUT_S)
@@ -146,7 +146,7 @@ def test_there_is_no_mirror_of_what_can_not_be_read(db: Client, node: Daemon) ->
         db.table("table").mirror(timeout_s=0)
 
 
-def test_another_state_is_seen_at_once(table: Table, tmp_path: Path, db: Client) -> None:
+def test_restored_state_appears_atomically(table: Table, tmp_path: Path, db: Client) -> None:
     keys = [f"{number:05}" for number in range(5000)]
     table.delete_range(everything=True)
     table.update({key: "old" for key in keys})
@@ -168,7 +168,7 @@ def test_another_state_is_seen_at_once(table: Table, tmp_path: Path, db: Client)
         assert changes == {b"more": None, b"a": b"last"} | {key.encode(): b"old" for key in keys}
 
 
-def test_a_mirror_keeps_its_pairs_until_a_deleted_table_is_made_anew(db: Client) -> None:
+def test_mirror_keeps_contents_until_deleted_table_is_recreated(db: Client) -> None:
     table = db.table("comes back")
     table.put("old", "")
     with table.mirror() as mirror:
@@ -184,25 +184,25 @@ def test_a_mirror_keeps_its_pairs_until_a_deleted_table_is_made_anew(db: Client)
 @pytest.fixture
 def forkable() -> None:
     if not compiled.is_used:
-        pytest.skip("gRPC's library may crash in a child if a thread was using it at the fork")
+        pytest.skip("the gRPC library may crash in a child if a thread was using it at the fork")
 
 
 def in_child(check: Callable[[], bool]) -> bool:
-    """Return what a function returns in a forked process."""
-    gc.disable()  # in the fork it would wait for threads of other tests' clients
+    """Run *check* in a forked process, and return its result."""
+    gc.disable()  # in the child, it would wait for threads of other tests' clients
     child = os.fork()
     if child == 0:
         is_right = False
         try:
             is_right = check()
         finally:
-            os._exit(0 if is_right else 1)  # else it would go on with the tests
+            os._exit(0 if is_right else 1)  # otherwise the child would continue with the tests
     gc.enable()
     return os.waitpid(child, 0)[1] == 0
 
 
 @pytest.mark.usefixtures("forkable")
-def test_a_mirror_follows_in_a_forked_process_and_in_its_parent(table: Table) -> None:
+def test_mirror_follows_in_both_child_and_parent(table: Table) -> None:
     changes = []
 
     def check() -> bool:
@@ -219,7 +219,7 @@ def test_a_mirror_follows_in_a_forked_process_and_in_its_parent(table: Table) ->
 
 
 @pytest.mark.usefixtures("forkable")
-def test_a_child_gets_the_callbacks_that_were_pending_at_the_fork(table: Table, node) -> None:
+def test_child_gets_callbacks_pending_at_fork(table: Table, node) -> None:
     parent, entered, release, seen = os.getpid(), threading.Event(), threading.Event(), []
 
     def on_change(key: bytes, _: bytes | None) -> None:
@@ -240,7 +240,7 @@ def test_a_child_gets_the_callbacks_that_were_pending_at_the_fork(table: Table, 
 
 
 @pytest.mark.usefixtures("forkable")
-def test_a_child_of_a_callback_gets_no_callbacks(table: Table) -> None:
+def test_child_forked_by_callback_gets_no_callbacks(table: Table) -> None:
     keys, results = [], []
 
     def check() -> bool:
@@ -257,7 +257,7 @@ def test_a_child_of_a_callback_gets_no_callbacks(table: Table) -> None:
         assert results == [True]
 
 
-def test_a_callback_sees_the_whole_transaction(table: Table) -> None:
+def test_callback_sees_whole_transaction(table: Table) -> None:
     seen = []
     with table.mirror(on_change=lambda *_: seen.append(mirror.snapshot())) as mirror:
         revision = table.txn(then=[Put("a", "1"), Delete("ab"), Put("b", "2")]).revision
@@ -265,7 +265,7 @@ def test_a_callback_sees_the_whole_transaction(table: Table) -> None:
 
 
 @pytest.mark.parametrize("in_place_max", [10**6, 10], ids=["in place", "in a copy"])
-def test_a_large_delete_is_seen_at_once(table: Table, in_place_max: int, monkeypatch) -> None:
+def test_large_delete_appears_atomically(table: Table, in_place_max: int, monkeypatch) -> None:
     monkeypatch.setattr(mirrored, "deleted_in_place_max", in_place_max)
     table.put_many({f"c{number}": "" for number in range(5000)})
     sizes = set()
@@ -279,7 +279,7 @@ def test_a_large_delete_is_seen_at_once(table: Table, in_place_max: int, monkeyp
         assert list(mirror) == [b"a"]
 
 
-def test_a_mirror_that_is_not_required_starts_before_its_table(db: Client) -> None:
+def test_optional_mirror_starts_before_table_exists(db: Client) -> None:
     table, changes = db.table("not yet"), {}
     with table.mirror(required=False, on_change=changes.__setitem__) as mirror:
         assert isinstance(mirror.error, NotFound)
@@ -291,7 +291,7 @@ def test_a_mirror_that_is_not_required_starts_before_its_table(db: Client) -> No
     assert table.mirror(required=False).is_loaded
 
 
-def test_a_mirror_that_is_not_required_starts_without_a_node(table: Table, node: Daemon) -> None:
+def test_optional_mirror_starts_without_node(table: Table, node: Daemon) -> None:
     with Client("http://localhost:1") as lost, lost.table("t").mirror(required=False) as mirror:
         assert isinstance(mirror.error, NoConnection)
         assert not mirror.is_loaded
@@ -302,12 +302,14 @@ def test_a_mirror_that_is_not_required_starts_without_a_node(table: Table, node:
     assert mirror["a"] == b"value of a"
 
 
-def test_a_mirror_that_is_not_required_still_refuses_a_wrong_request(db: Client) -> None:
+def test_optional_mirror_still_rejects_invalid_request(db: Client) -> None:
     with pytest.raises(InvalidArgument, match="table must be set"):
         db.table("").mirror(required=False)
 
 
-def test_an_async_callback_is_awaited_or_refused(table: Table, node: Daemon) -> None:
+def test_async_callback_is_awaited_by_asyncio_client_and_rejected_by_blocking_client(
+    table: Table, node: Daemon
+) -> None:
     seen = []
 
     async def on_change(key: bytes, _: bytes | None) -> None:
@@ -319,7 +321,7 @@ def test_an_async_callback_is_awaited_or_refused(table: Table, node: Daemon) -> 
             mirror = await db.table(table.name).mirror(on_change=on_change)
             await mirror.wait_for(table.put_many({"x": "", "y": ""}), TIMEOUT_S)
             assert seen == [b"x", b"y"]
-            db._nodes.after_fork()  # gRPC's library may crash in a real child of an event loop
+            db._nodes.after_fork()  # the gRPC library may crash in a real child of an event loop
             assert mirror.is_closed
             assert "fork" in str(mirror.error)
 
@@ -328,7 +330,7 @@ def test_an_async_callback_is_awaited_or_refused(table: Table, node: Daemon) -> 
         table.mirror(on_change=on_change)
 
 
-def test_an_async_callback_may_cancel_and_await_tasks_that_write(table: Table, node) -> None:
+def test_async_callback_may_cancel_and_await_tasks_that_write(table: Table, node) -> None:
     async def main() -> None:
         async def on_change(key: bytes, _: bytes | None) -> None:
             if key == b"x":
@@ -348,7 +350,7 @@ def test_an_async_callback_may_cancel_and_await_tasks_that_write(table: Table, n
 
 @pytest.mark.long
 @pytest.mark.parametrize("kind", ["lock", "session"])
-def test_a_key_is_renewed_while_its_write_waits_for_a_mirror(db: Client, table, kind: str) -> None:
+def test_key_is_renewed_while_its_write_waits_for_mirror(db: Client, table, kind: str) -> None:
     lock, session = db.lock("key", table=table.name, ttl_s=6), db.session(ttl_s=6)
 
     def on_change(key: bytes, value: bytes | None) -> None:
@@ -365,7 +367,7 @@ def test_a_key_is_renewed_while_its_write_waits_for_a_mirror(db: Client, table, 
 
 
 @pytest.mark.long
-def test_the_age_includes_the_time_in_buffers(table: Table, node: Daemon) -> None:
+def test_mirror_age_includes_time_in_buffers(table: Table, node: Daemon) -> None:
     ages = []
 
     def on_change(key: bytes, _: bytes | None) -> None:
@@ -383,7 +385,7 @@ def test_the_age_includes_the_time_in_buffers(table: Table, node: Daemon) -> Non
     assert ages[0] > -0.5  # the report before the write is still older than the write
 
 
-def test_tasks_have_mirrors(node: Daemon) -> None:
+def test_asyncio_client_supports_mirrors(node: Daemon) -> None:
     async def main() -> None:
         ca = node.certificate.certificate_path
         async with AsyncClient(
@@ -406,18 +408,18 @@ def test_tasks_have_mirrors(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_a_mirror_leaves_a_node_that_stands_still(tmp_path: Path) -> None:
+def test_mirror_fails_over_from_paused_node(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         addresses = [f"localhost:{node.port}" for node in nodes]
         ca = nodes[0].certificate.certificate_path
         with Client(addresses, ca=ca, timeout_s=3.0) as db, Client(addresses[1], ca=ca) as other:
             table = other.table("table")
             table.put("key", "0")
-            mirror = db.table("table").mirror()  # the first node has the first turn
+            mirror = db.table("table").mirror()  # connects to the first node
             os.kill(nodes[0].process_id, signal.SIGSTOP)
             stopped_s = time.monotonic()
-            # Its error lasts only until the next node answers, which may be too short to see.
+            # Its error lasts only until the next node responds, which may be too short to see.
             wait_until(lambda: time.monotonic() - mirror.age_s > stopped_s + 1.0, "another node")
-            assert time.monotonic() - stopped_s > 2.0, "it was not at the node that stands still"
+            assert time.monotonic() - stopped_s > 2.0, "the mirror was not at the paused node"
             mirror.wait_for(table.put("key", "1").revision, TIMEOUT_S)
             assert (mirror["key"], mirror.error) == (b"1", None)

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.long
 
 KEYS = [f"key {number:03}" for number in range(150)]
 SMALL = (0, 0, 0, 1000, 100_000)  # paddings of values
-LARGE = (1000, 200_000)  # split a backlog into many responses, whatever they leave out
+LARGE = (1000, 200_000)  # split a backlog into many responses, even if changes are omitted
 
 
 class Model:
@@ -133,17 +133,19 @@ def site(tmp_path: Path, certificate: Certificate) -> Iterator[Site]:
     yield from sites(tmp_path, certificate)
 
 
-def test_mirrors_with_a_backlog_slow_callbacks_and_forks(node: Daemon, db, tmp_path) -> None:
+def test_mirrors_match_model_with_backlog_slow_callbacks_and_forks(
+    node: Daemon, db, tmp_path
+) -> None:
     model = Model(db.table(TABLE), seed=1)
     with observed(model, tmp_path, node) as observer:
-        with observer.paused():  # for far more than the sockets hold
+        with observer.paused():  # the backlog far exceeds the socket buffers
             model.write(250, LARGE)
         for _ in range(3):
             observer.fork()
             model.write(50)
 
 
-def test_mirrors_through_failovers(site: Site, tmp_path: Path) -> None:
+def test_mirrors_match_model_through_failovers(site: Site, tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         site.certificate = nodes[0].certificate
         model = Model(site.client(*nodes).table(TABLE), seed=2)
@@ -156,7 +158,9 @@ def test_mirrors_through_failovers(site: Site, tmp_path: Path) -> None:
                 node.start()
 
 
-def test_mirrors_at_a_lagging_follower_and_through_its_promotion(site: Site, tmp_path) -> None:
+def test_mirrors_match_model_at_lagging_follower_cluster_and_through_promotion(
+    site: Site, tmp_path
+) -> None:
     core = site.node("core")
     site.start(core, region := site.node("region", leaders=(core,)))
     there, here = site.client(core), site.client(region)
@@ -167,7 +171,7 @@ def test_mirrors_at_a_lagging_follower_and_through_its_promotion(site: Site, tmp
         here.hold()
         model.write(100)
         observer.fork()
-        core.kill_9()  # the mirrors try the follower, which is behind them
+        core.kill_9()  # the mirrors try the follower cluster, which lags behind them
         core.start()
         here.release()
         model.write(50)
@@ -176,7 +180,7 @@ def test_mirrors_at_a_lagging_follower_and_through_its_promotion(site: Site, tmp
         model.write(100)  # these are lost
         observer.fork()
         core.kill_9()
-        wait_until(lambda: problem_of(here), "the loss of the leader")
+        wait_until(lambda: problem_of(here), "the loss of the leader cluster")
         model.lose_after(here.promote()[TABLE])
         model.table = here.table(TABLE)
         model.write(50)

@@ -1,4 +1,4 @@
-"""The client reaches nodes in every way, and says what to do when it can't."""
+"""The client connects over every transport, and explains connection failures."""
 
 import socket
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.integration.python_client.connecting import reaches
 
 @pytest.mark.long
 @pytest.mark.parametrize("scheme", ["http", "unix", "unixs"])
-def test_a_client_speaks_what_the_node_speaks(
+def test_client_connects_with_each_scheme(
     tmp_path: Path, certificate: Certificate, scheme: str
 ) -> None:
     place = f"127.0.0.1:{free_port()}" if scheme == "http" else str(tmp_path / "api.sock")
@@ -30,9 +30,9 @@ def test_a_client_speaks_what_the_node_speaks(
 
 
 @pytest.mark.long
-def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
+def test_insecure_client_accepts_any_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
-    other = authority.node("kv.example.com")  # signed by an authority, and for another host
+    other = authority.node("kv.example.com")  # signed by a CA, and for another host
     flags = [f"--api.cert-filename={other}/server.crt", f"--api.key-filename={other}/server.key"]
     node = Daemon(tmp_path, Certificate.make(tmp_path), *flags)
     node.launch()
@@ -44,7 +44,7 @@ def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
         assert reaches(f"127.0.0.1:{node.port}", insecure=True)
     finally:
         node.kill_9()
-    with pytest.raises(NoConnection, match="nobody listens there"):
+    with pytest.raises(NoConnection, match="connection refused"):
         reaches(f"localhost:{node.port}", insecure=True)
 
 
@@ -52,7 +52,7 @@ def test_an_insecure_client_takes_any_certificate(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("days", "reason"), [((-9, -1), "has expired"), ((1, 9), "is not yet valid")]
 )
-def test_a_certificate_of_another_time_is_told(
+def test_expired_or_not_yet_valid_certificate_is_reported(
     tmp_path: Path, days: tuple[int, int], reason: str
 ) -> None:
     certificate = Certificate.make(tmp_path, *days)
@@ -68,13 +68,13 @@ def test_a_certificate_of_another_time_is_told(
 
 
 @pytest.mark.long
-def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate) -> None:
+def test_client_authenticates_with_token(tmp_path: Path, certificate: Certificate) -> None:
     rights = files.write_all(tmp_path / "access.yaml")
     ca = certificate.certificate_path
     with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
         address = f"https://localhost:{node.port}"
         assert reaches(address, ca=ca, token="operator")
-        with Client(address, ca=ca, token="operator") as db:  # calls of all kinds bring it
+        with Client(address, ca=ca, token="operator") as db:  # streaming calls send it, too
             db.backup(tmp_path)
             ((name, key_count, revision),) = db.restore(tmp_path)
             assert (name, key_count) == ("orders", 1)
@@ -83,35 +83,35 @@ def test_a_node_knows_clients_by_token(tmp_path: Path, certificate: Certificate)
             reaches(address, ca=ca, token="reader")
         with pytest.raises(Unauthenticated):
             reaches(address, ca=ca)
-    with pytest.raises(ValueError, match="others could read it"):
+    with pytest.raises(ValueError, match=r"cannot send a token to .* unencrypted"):
         reaches("http://localhost:1", token="operator")
-    with pytest.raises(ValueError, match=r"`token` has more than .*: token\.strip\(\)"):
+    with pytest.raises(ValueError, match=r"`token` must contain only .* with token\.strip\(\)"):
         reaches("https://localhost:1", token="operator\n")
 
 
 @pytest.mark.long
-def test_a_node_knows_clients_by_certificate(tmp_path: Path) -> None:
+def test_client_authenticates_with_certificate(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "authority")
     own, client = authority.node("localhost", "127.0.0.1"), authority.client("orders")
     certificate = Identified(own / "server.crt", own / "server.key", client)
     with Daemon(tmp_path, certificate, f"--api.ca-filename={own / 'ca.crt'}") as node:
         address, ca = f"https://localhost:{node.port}", client / "ca.crt"
         assert reaches(address, ca=ca, cert=client / "client.crt", key=client / "client.key")
-        with pytest.raises(Unauthenticated, match="or asks for one"):
+        with pytest.raises(Unauthenticated, match="or requires one"):
             reaches(address, ca=ca)
 
 
 @pytest.mark.long
-def test_what_is_wrong_with_a_connection_is_told(node: Daemon, tmp_path: Path) -> None:
+def test_connection_error_names_cause(node: Daemon, tmp_path: Path) -> None:
     other = Certificate.make(tmp_path).certificate_path
     ca = node.certificate.certificate_path
     for address, trusted, reason in (
-        (f"https://localhost:{free_port()}", ca, "nobody listens there. Is the node running"),
-        (f"unix://{tmp_path}/none.sock", None, "there is no such socket"),
-        ("https://none.invalid:1", ca, "the host has no address"),
-        (f"https://localhost:{node.port}", other, "its certificate is not trusted. `ca` names"),
-        (f"https://localhost:{node.rest_port}", ca, "it speaks no TLS there"),
-        (f"http://localhost:{node.port}", None, "begin with https://"),
+        (f"https://localhost:{free_port()}", ca, "connection refused. Is the node running"),
+        (f"unix://{tmp_path}/none.sock", None, "the socket does not exist"),
+        ("https://none.invalid:1", ca, "cannot resolve the host name"),
+        (f"https://localhost:{node.port}", other, "its certificate is not trusted. Set `ca`"),
+        (f"https://localhost:{node.rest_port}", ca, "the port does not use TLS"),
+        (f"http://localhost:{node.port}", None, "Try https://"),
     ):
         with pytest.raises(NoConnection) as caught:
             reaches(address, ca=trusted)
@@ -120,7 +120,7 @@ def test_what_is_wrong_with_a_connection_is_told(node: Daemon, tmp_path: Path) -
 
 
 @pytest.mark.long
-def test_files_that_belong_to_something_else_are_told(node: Daemon, tmp_path: Path) -> None:
+def test_wrong_or_mismatched_tls_files_are_reported(node: Daemon, tmp_path: Path) -> None:
     own, other = node.certificate, Certificate.make(tmp_path)
     address, ca = f"127.0.0.1:{node.port}", own.certificate_path
     with pytest.raises(ValueError, match="is not a PEM certificate"):
@@ -130,9 +130,9 @@ def test_files_that_belong_to_something_else_are_told(node: Daemon, tmp_path: Pa
 
 
 @pytest.mark.long
-def test_a_client_goes_past_a_node_that_is_not_there(node: Daemon, tmp_path: Path) -> None:
+def test_client_skips_unreachable_node(node: Daemon, tmp_path: Path) -> None:
     addresses = [f"https://localhost:{free_port()}", f"https://localhost:{node.port}"]
-    for number in range(2):  # either is asked first
+    for number in range(2):  # each address is tried first once
         with Client(addresses, ca=node.certificate.certificate_path) as db:
             for _ in range(number):
                 db.status()
@@ -143,14 +143,14 @@ def test_a_client_goes_past_a_node_that_is_not_there(node: Daemon, tmp_path: Pat
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-def test_a_write_does_not_wait_long_for_a_connection(scheme: str) -> None:
+def test_write_fails_quickly_if_handshake_hangs(scheme: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"{scheme}://127.0.0.1:{silent.getsockname()[1]}"
-        with pytest.raises(NoConnection, match="it doesn't answer"):
+        with pytest.raises(NoConnection, match="connection timed out"):
             reaches(address, timeout_s=TIMEOUT_S)
 
 
-def test_no_time_at_all_is_a_time_limit_too() -> None:
+def test_zero_timeout_expires_immediately() -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         db = Client(f"http://127.0.0.1:{silent.getsockname()[1]}")
         with db, pytest.raises(DeadlineExceeded):
@@ -160,6 +160,6 @@ def test_no_time_at_all_is_a_time_limit_too() -> None:
 @pytest.mark.parametrize(
     "address", ["", [], "localhost", "https://localhost", "ftp://localhost:1", "http://a:1/path"]
 )
-def test_what_is_no_address_is_refused_at_once(address: str | list[str]) -> None:
+def test_invalid_address_is_rejected_by_constructor(address: str | list[str]) -> None:
     with pytest.raises(ValueError, match="address"):
         Client(address)

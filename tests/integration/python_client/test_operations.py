@@ -1,4 +1,4 @@
-"""Conditions of a transaction: Python must not drop one, or take something else for one."""
+"""Transaction conditions: none is silently dropped, and no other object is accepted as one."""
 
 import operator
 from collections.abc import Callable
@@ -32,18 +32,18 @@ NOT_COMPARED: dict[str, Callable[[], Any]] = {
 
 
 @pytest.mark.parametrize("join", JOINED.values(), ids=JOINED)
-def test_joined_conditions_are_refused_with_what_to_write(join: Callable[[], Any]) -> None:
-    with pytest.raises(TypeError, match=r"list conditions that must all be true, as in when=\["):
+def test_combined_conditions_are_rejected_with_remedy(join: Callable[[], Any]) -> None:
+    with pytest.raises(TypeError, match=r"list the conditions, as in when=\["):
         join()
 
 
 @pytest.mark.parametrize("compare", NOT_COMPARED.values(), ids=NOT_COMPARED)
-def test_other_comparisons_are_refused_with_those_there_are(compare: Callable[[], Any]) -> None:
+def test_unsupported_comparison_is_rejected_with_alternatives(compare: Callable[[], Any]) -> None:
     with pytest.raises(TypeError, match=r"exists\(\)"):
         compare()
 
 
-def test_one_condition_and_one_operation_need_no_list(table: Table) -> None:
+def test_single_condition_or_operation_needs_no_list(table: Table) -> None:
     done = table.txn(when=Key("a") == "value of a", then=Put("a", "1"), otherwise=Get("a"))
     assert (done.succeeded, table["a"]) == (True, b"1")
     assert table.txn(when=[Key("a").exists, Key("b").exists()]).succeeded
@@ -53,20 +53,18 @@ def test_one_condition_and_one_operation_need_no_list(table: Table) -> None:
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
-        ({"when": [None]}, "`when` takes a list of conditions .*, and not None"),
+        ({"when": [None]}, "`when` must be a list of conditions .*, not None"),
         ({"when": ["a"]}, "`when` .* not str"),
         ({"when": "a"}, "`when` .* not str"),
-        ({"then": None}, "`then` takes a list of Get, .*, and not None"),
+        ({"then": None}, "`then` must be a list of Get, .*, not None"),
         ({"then": [Key("a").exists()]}, "`then` .* not Existence"),
         ({"otherwise": {"a": "1"}}, "`otherwise` .* not str"),
     ],
 )
-def test_a_transaction_names_what_it_can_not_take(
-    table: Table, wrong: dict[str, Any], said: str
-) -> None:
+def test_txn_type_error_names_argument(table: Table, wrong: dict[str, Any], said: str) -> None:
     with pytest.raises(TypeError, match=said):
         table.txn(**wrong)
 
 
-def test_conditions_compare_with_each_other() -> None:
+def test_conditions_support_equality() -> None:
     assert (Key("a") == "1") == Condition(b"a", "EQUAL", b"1")

@@ -1,4 +1,4 @@
-"""The package of the client: what is made, what is shown, and what it needs."""
+"""The client package: generated modules, the README, public names and dependencies."""
 
 import ast
 import inspect
@@ -61,7 +61,7 @@ async def use_later(table: AsyncTable) -> list[bytes]:
 
 
 def run(*command: str | Path, where: Path = ROOT) -> str:
-    """Run a command to its end, and return what it says."""
+    """Run a command, and return its output."""
     done = subprocess.run(command, cwd=where, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     assert not done.stderr
@@ -82,7 +82,7 @@ def test_generated_modules_are_up_to_date(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_readme_shows_what_its_examples_print(node: Daemon, tmp_path: Path) -> None:
+def test_readme_examples_print_documented_output(node: Daemon, tmp_path: Path) -> None:
     (tmp_path / "hack").mkdir()
     shutil.copy(node.certificate.certificate_path, tmp_path / "hack/server.crt")
     assert len(EXAMPLES) == (CLIENT / "README.md").read_text().count("```python")
@@ -92,7 +92,7 @@ def test_the_readme_shows_what_its_examples_print(node: Daemon, tmp_path: Path) 
 
 
 @pytest.mark.long
-def test_type_checkers_find_nothing_in_the_examples(tmp_path: Path) -> None:
+def test_examples_pass_type_checkers(tmp_path: Path) -> None:
     paths = [ROOT / "docs/examples/client.py"]
     programs = [*(code for code, _ in EXAMPLES), PROGRAM_WITH_OLD_NAMES, PROGRAM_WITH_HABITS]
     for number, code in enumerate(programs):
@@ -104,7 +104,7 @@ def test_type_checkers_find_nothing_in_the_examples(tmp_path: Path) -> None:
     run(sys.executable, "-m", "pyright", "--pythonpath", sys.executable, PACKAGE, *paths)
 
 
-def test_every_public_name_is_where_type_checkers_look_for_it() -> None:
+def test_every_public_name_is_visible_to_type_checkers() -> None:
     tree = ast.parse(Path(regatta_client.__file__).read_text())
     shown = {
         alias.name: node.module.removeprefix("regatta_client.")
@@ -118,7 +118,7 @@ def test_every_public_name_is_where_type_checkers_look_for_it() -> None:
         assert getattr(regatta_client, name).__name__ == OLD_NAMES.get(name, name)
 
 
-def test_the_readme_names_every_public_call_and_its_options() -> None:
+def test_readme_documents_every_public_method_and_option() -> None:
     text = (CLIENT / "README.md").read_text()
     named = set(re.findall(r"\w+", " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))))
     db = regatta_client.Client()
@@ -137,7 +137,7 @@ def test_the_readme_names_every_public_call_and_its_options() -> None:
 
 
 @pytest.mark.long
-def test_the_client_needs_no_server_and_loads_nothing_before_it_is_used() -> None:
+def test_client_needs_no_server_package_and_imports_lazily() -> None:
     modules = [
         ".".join(path.relative_to(CLIENT).with_suffix("").parts)
         for path in (CLIENT / "regatta_client").rglob("*.py")
@@ -151,11 +151,11 @@ def test_the_client_needs_no_server_and_loads_nothing_before_it_is_used() -> Non
     run(sys.executable, "-c", program)
 
 
-def test_client_and_server_have_their_messages_in_one_process() -> None:
+def test_client_and_server_protobuf_modules_coexist() -> None:
     ours, theirs = messages.PutRequest(key=b"key"), messages_of_the_node.PutRequest(key=b"key")
     assert ours.SerializeToString() == theirs.SerializeToString()
     assert ours == theirs
 
 
-def test_client_and_server_have_one_version() -> None:
+def test_client_and_server_have_same_version() -> None:
     assert regatta_client.__version__ == regatta.__version__

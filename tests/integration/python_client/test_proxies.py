@@ -1,4 +1,4 @@
-"""Which nodes a client reaches past the proxy that the environment names."""
+"""Which nodes a client reaches through the forward proxy configured in the environment."""
 
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from tests.integration.python_client.connecting import reaches
 
 @pytest.fixture(autouse=True)
 def _proxy(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The environment names a proxy that is not there."""
+    """Configure a proxy that is not running."""
     for name in (*PROXIES, *EXCEPTIONS):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{free_port()}")
@@ -26,11 +26,11 @@ def _proxy(monkeypatch: pytest.MonkeyPatch) -> None:
         *("[::1]", "[::]", "[::ffff:127.0.0.1]"),
     ],
 )
-def test_this_machine_is_never_reached_through_a_proxy(host: str) -> None:
+def test_loopback_address_bypasses_proxy(host: str) -> None:
     assert proxy_variable(parse_address(f"https://{host}:8443")) == ""
 
 
-def test_a_name_that_the_system_has_for_this_machine_needs_no_proxy(
+def test_loopback_name_in_hosts_file_bypasses_proxy(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(proxies, "HOSTS", tmp_path / "hosts")
@@ -41,7 +41,7 @@ def test_a_name_that_the_system_has_for_this_machine_needs_no_proxy(
     assert proxy_variable(parse_address("https://kv.test:8443")) == "https_proxy"
 
 
-def test_a_socket_is_never_reached_through_a_proxy() -> None:
+def test_unix_socket_bypasses_proxy() -> None:
     assert proxy_variable(parse_address("unix:///run/api.sock")) == ""
 
 
@@ -75,12 +75,12 @@ def test_no_proxy_is_respected(
     assert asked == ("" if is_covered else "https_proxy")
 
 
-def test_a_node_on_this_machine_is_reached_where_a_proxy_is_named(node: Daemon) -> None:
+def test_local_node_is_reachable_although_proxy_is_set(node: Daemon) -> None:
     for host in ("localhost", "127.0.0.1"):
         assert reaches(f"https://{host}:{node.port}", ca=node.certificate.certificate_path)
 
 
-def test_a_proxy_that_fails_is_named() -> None:
-    reason = "through the proxy that https_proxy names: nobody listens there. no_proxy=kv.invalid"
+def test_connection_error_names_failed_proxy() -> None:
+    reason = "through the proxy set in https_proxy: connection refused. Set no_proxy=kv.invalid"
     with pytest.raises(NoConnection, match=reason):
         reaches("https://kv.invalid:8443")

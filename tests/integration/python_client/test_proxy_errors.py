@@ -1,4 +1,4 @@
-"""What the client makes of responses that come from a proxy instead of a node."""
+"""How the client handles responses that come from a proxy instead of a node."""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -85,7 +85,7 @@ def silence(_: int) -> bytes:
 
 
 @pytest.mark.parametrize("failure", LOST)
-def test_a_lost_response_is_retried_unless_the_call_is_a_write(call: Call, failure: str) -> None:
+def test_lost_response_is_retried_except_for_writes(call: Call, failure: str) -> None:
     with ScriptedServer(LOST[failure]) as server:
         with pytest.raises(Unavailable, match=IN_DOUBT):
             call(server.address, "put", "key", "value")
@@ -96,7 +96,7 @@ def test_a_lost_response_is_retried_unless_the_call_is_a_write(call: Call, failu
             assert server.request_count == 2
 
 
-def test_a_read_has_more_tries_behind_a_proxy_and_mentions_no_write(call: Call) -> None:
+def test_read_gets_more_retries_behind_proxy_and_error_mentions_no_write(call: Call) -> None:
     with ScriptedServer(then=page(502)) as server:
         with pytest.raises(Unavailable) as caught:
             call(server.address, "get", "key")
@@ -119,20 +119,20 @@ def test_a_read_has_more_tries_behind_a_proxy_and_mentions_no_write(call: Call) 
         (431, ResourceExhausted, "headers are too large"),
     ],
 )
-def test_a_rejection_has_a_remedy(call: Call, status: int, kind: type, words: str) -> None:
+def test_proxy_rejection_has_remedy(call: Call, status: int, kind: type, words: str) -> None:
     with ScriptedServer(page(status)) as server, pytest.raises(kind, match=words) as caught:
         call(server.address, "put", "key", "value")
     assert caught.value.text.endswith(f"(HTTP {status}): nothing was written")
     assert caught.value.remedy
 
 
-def test_a_read_outlasts_a_proxy_that_has_no_routes_yet(call: Call) -> None:
+def test_read_is_retried_while_proxy_has_no_routes(call: Call) -> None:
     with ScriptedServer(page(404), page(404)) as server:
         assert call(server.address, "get", "key") is None
 
 
 @pytest.mark.parametrize(("code", "kind"), [(1, Cancelled), (2, RegattaError), (13, Internal)])
-def test_an_error_of_the_node_keeps_its_class(call: Call, code: int, kind: type) -> None:
+def test_node_error_keeps_its_class(call: Call, code: int, kind: type) -> None:
     text = "leader error: Received RST_STREAM with error code 2"
     with ScriptedServer(grpc_status(code, text)) as server, pytest.raises(RegattaError) as caught:
         call(server.address, "get", "key")
@@ -149,21 +149,21 @@ def test_an_error_of_the_node_keeps_its_class(call: Call, code: int, kind: type)
         (3, "key must be set"),
     ],
 )
-def test_an_outcome_that_the_node_knows_is_left_alone(call: Call, code: int, text: str) -> None:
+def test_write_outcome_stated_by_node_is_not_changed(call: Call, code: int, text: str) -> None:
     with ScriptedServer(grpc_status(code, text)) as server, pytest.raises(RegattaError) as caught:
         call(server.address, "put", "key", "value")
     assert caught.value.text == text
 
 
 @pytest.mark.long
-def test_a_write_that_runs_out_of_time_is_in_doubt(call: Call) -> None:
+def test_timed_out_write_is_in_doubt(call: Call) -> None:
     with ScriptedServer(silence) as server, pytest.raises(DeadlineExceeded) as caught:
         call(server.address, "put", "key", "value", timeout_s=0.5)
     assert caught.value.text.endswith(IN_DOUBT) or not server.request_count
 
 
 @pytest.mark.long
-def test_safe_calls_are_retried_if_a_proxy_passes_them_to_a_node_that_hangs(call: Call) -> None:
+def test_idempotent_calls_are_retried_if_proxy_picks_hanging_node(call: Call) -> None:
     with ScriptedServer() as server:
         for address, safe, timeout_s in (
             (server.address, ("scan",), 0.3),
@@ -175,15 +175,15 @@ def test_safe_calls_are_retried_if_a_proxy_passes_them_to_a_node_that_hangs(call
             assert not server.scripts
 
 
-def test_a_proxy_without_http2_is_named(call: Call) -> None:
+def test_proxy_without_http2_is_reported(call: Call) -> None:
     with ScriptedServer() as server:
         server.greeting = b"HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"
         with pytest.raises(NoConnection, match="A proxy must enable HTTP/2"):
             call(server.address, "put", "key", "value")
 
 
-def test_a_write_is_sent_again_until_a_server_accepts_it(call: Call) -> None:
-    count = 30 if compiled.is_used else 1  # gRPC's library resends a call once
+def test_write_is_resent_until_server_accepts_it(call: Call) -> None:
+    count = 30 if compiled.is_used else 1  # the gRPC library resends a call once
     with ScriptedServer(*[lambda _: go_away(0)] * count) as server:
         call(server.address, "put", "key", "value")
         assert server.request_count == count + 1
@@ -191,7 +191,7 @@ def test_a_write_is_sent_again_until_a_server_accepts_it(call: Call) -> None:
 
 @pytest.mark.usefixtures("frozen_time")
 @pytest.mark.parametrize("has_dead_node", [False, True])
-def test_resending_backs_off_and_ends_at_the_time_limit(
+def test_resending_backs_off_and_stops_at_timeout(
     monkeypatch: pytest.MonkeyPatch, has_dead_node: bool
 ) -> None:
     monkeypatch.setattr(tries, "resend_wait_s_max", 0.1)

@@ -1,4 +1,4 @@
-"""Clients behind real proxies, which have the configurations of the manual."""
+"""Clients behind real proxies that use the configurations from the manual."""
 
 import asyncio
 import re
@@ -28,7 +28,7 @@ from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.python_client.shared_node import options, stopped
 
 pytestmark = pytest.mark.long
-CALL_S = 3.0  # for which a node that hangs holds a call
+CALL_S = 3.0  # how long a hanging node can block a call
 OUTCOME = re.compile("may still take effect|nothing was written|^no connection to")
 
 
@@ -45,7 +45,7 @@ class Workload:
         self.acknowledged: list[list[bytes]] = [[], []]  # the keys that each client has written
         self.watched: list[list[bytes]] = [[], []]
         self.mirrors: list[Any] = []
-        self.read_errors: dict[RegattaError, float] = {}  # and after how many seconds
+        self.read_errors: dict[RegattaError, float] = {}  # with the duration of each failed read
         self.write_errors: list[RegattaError] = []
 
     def run_blocking(self) -> None:
@@ -129,7 +129,7 @@ def shared_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Daem
 
 @pytest.fixture
 def direct(shared_nodes: list[Daemon]) -> Iterator[Client]:
-    """A client without a proxy, of a cluster that runs whatever the test before has done to it."""
+    """A client without a proxy. Nodes that an earlier test stopped are restarted first."""
     for node in shared_nodes:
         if not node.is_running():
             node.start()
@@ -148,7 +148,7 @@ def direct(shared_nodes: list[Daemon]) -> Iterator[Client]:
         for kind, has_tls in [(Nginx, True), (HAProxy, False), (Traefik, True)]
     ],
 )
-def test_clients_outlast_failures_of_nodes_and_of_the_proxy(
+def test_clients_survive_node_and_proxy_failures(
     shared_nodes: list[Daemon], direct: Client, tmp_path: Path, kind: type, has_tls: bool
 ) -> None:
     def check() -> None:
@@ -172,7 +172,7 @@ def test_clients_outlast_failures_of_nodes_and_of_the_proxy(
             load.wait_for_progress(check)
             restarted.restart()
             load.wait_for_progress(check)
-            # So far a read may only fail because a busy machine has used up its time.
+            # So far a read may only have failed by timing out on a busy machine.
             assert all(took_s > CALL_S / 2 for took_s in list(load.read_errors.values()))
             with stopped(hanging):
                 load.wait_for_progress(check)
@@ -194,7 +194,7 @@ def test_clients_outlast_failures_of_nodes_and_of_the_proxy(
 
 
 @needs(HAProxy)
-def test_a_write_that_haproxy_refuses_after_forwarding_it_is_not_sent_again(
+def test_write_refused_by_haproxy_after_forwarding_is_not_resent(
     shared_nodes: list[Daemon], direct: Client, tmp_path: Path
 ) -> None:
     proxy = HAProxy(tmp_path, shared_nodes[:2])
@@ -208,7 +208,7 @@ def test_a_write_that_haproxy_refuses_after_forwarding_it_is_not_sent_again(
 
 
 @needs(Nginx)
-def test_a_burst_of_writes_passes_the_request_limit_of_a_connection(
+def test_write_burst_survives_request_limit_per_connection(
     node: Daemon, db: Client, tmp_path: Path
 ) -> None:
     async def count() -> list[int]:
@@ -225,7 +225,9 @@ def test_a_burst_of_writes_passes_the_request_limit_of_a_connection(
 @pytest.mark.parametrize(
     "kind", [pytest.param(kind, marks=needs(kind)) for kind in (Nginx, HAProxy, Traefik)]
 )
-def test_large_requests_and_rest_pass_the_proxy(node: Daemon, tmp_path: Path, kind: type) -> None:
+def test_large_requests_and_rest_pass_through_proxy(
+    node: Daemon, tmp_path: Path, kind: type
+) -> None:
     with (
         kind(tmp_path, [node]) as proxy,
         Client(**proxy.client_options(), timeout_s=TIMEOUT_S) as db,
@@ -255,7 +257,7 @@ def test_large_requests_and_rest_pass_the_proxy(node: Daemon, tmp_path: Path, ki
         ),
     ],
 )
-def test_a_wrong_setting_of_nginx_is_named(
+def test_error_identifies_wrong_nginx_setting(
     node: Daemon, tmp_path: Path, old: str, new: str, kind: type, words: str
 ) -> None:
     proxy = Nginx(tmp_path, [node])

@@ -1,4 +1,4 @@
-"""What a client has written, also if the node loses it: a restore takes a table back."""
+"""The client's record of written revisions, also when a table goes back to an earlier one."""
 
 from collections.abc import Iterator
 
@@ -21,7 +21,7 @@ def tables(
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", READS)
-def test_a_table_that_was_made_anew_is_read(tables: dict[str, Table], name: str) -> None:
+def test_recreated_table_is_readable(tables: dict[str, Table], name: str) -> None:
     table = tables[name]
     assert READS[name](table) == b"new"
     # Later reads do not wait for the lost revision.
@@ -29,20 +29,20 @@ def test_a_table_that_was_made_anew_is_read(tables: dict[str, Table], name: str)
     assert table["key"] == b"new"
 
 
-def test_the_newest_revision_counts_in_whichever_order_they_come() -> None:
+def test_newest_revision_wins_regardless_of_response_order() -> None:
     revisions = Revisions()
     revisions.note(TABLE, 5, known=0)
     revisions.note(TABLE, 4, known=0)
-    revisions.note(TABLE, 0, known=5)  # has only read
+    revisions.note(TABLE, 0, known=5)  # a read-only transaction
     assert revisions.newest(TABLE) == 5
 
 
-def test_a_write_with_an_earlier_revision_shows_that_the_table_went_back() -> None:
+def test_write_with_lower_revision_resets_newest_revision() -> None:
     revisions = Revisions()
     revisions.note(TABLE, 20, known=0)
     revisions.note(TABLE, 4, known=20)
     assert revisions.newest(TABLE) == 4
-    revisions.note(TABLE, 6, known=20)  # began before that was known
+    revisions.note(TABLE, 6, known=20)  # started before the reset was noticed
     revisions.note(TABLE, 5, known=20)
     assert revisions.newest(TABLE) == 6
     revisions.forget(TABLE, 4)

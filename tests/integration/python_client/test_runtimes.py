@@ -73,7 +73,7 @@ if not child:
     os._exit(0)
 assert os.waitpid(child, 0)[1] == 0
 """
-# The first address closes each connection before the handshake, as a node does that is stopping.
+# The first address closes each connection before the handshake, like a node that is stopping.
 FAILED_HANDSHAKE = """
 import socket
 def refuse():
@@ -118,7 +118,7 @@ def run(variables: dict[str, str], *parts: str) -> subprocess.CompletedProcess:
 
 @pytest.mark.parametrize("program", [COOPERATE, FORK], ids=["waits", "fork"])
 @pytest.mark.parametrize("library", PATCHES)
-def test_green_threads_work_or_fail_with_the_remedy(variables, library: str, program: str) -> None:
+def test_green_threads_work_or_fail_with_remedy(variables, library: str, program: str) -> None:
     done = run(variables, PATCHES[library], CONNECT, program)
     if library == "eventlet" and not compiled.is_used:
         assert "use the compiled client" in done.stderr.splitlines()[-1]
@@ -127,21 +127,21 @@ def test_green_threads_work_or_fail_with_the_remedy(variables, library: str, pro
         assert "Traceback" not in done.stderr
 
 
-def test_a_greenlet_keeps_watching_in_both_processes_of_a_fork(variables) -> None:
+def test_greenlet_keeps_watching_in_parent_and_child(variables) -> None:
     if not compiled.is_used:
-        pytest.skip("gRPC's library may hang in a forked child")
+        pytest.skip("the gRPC library may hang in a forked child")
     done = run(variables, PATCHES["gevent"], "import gevent", CONNECT, FORK_IN_WATCH)
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_a_watch_under_eventlet_survives_a_failed_handshake(variables) -> None:
+def test_watch_under_eventlet_survives_failed_handshake(variables) -> None:
     if not compiled.is_used:
         pytest.skip("eventlet needs the compiled client for watches")
     done = run(variables, PATCHES["eventlet"], CONNECT, FAILED_HANDSHAKE)
     assert done.returncode == 0, done.stderr
 
 
-def test_gevent_counts_as_unused_while_it_is_imported(monkeypatch) -> None:
+def test_gevent_counts_as_unused_while_being_imported(monkeypatch) -> None:
     monkeypatch.setitem(sys.modules, "gevent.monkey", ModuleType("gevent.monkey"))
     assert not green.uses_gevent()
 
@@ -156,12 +156,12 @@ def test_gevent_runs_more_watches_than_its_pool_has_threads(variables) -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
-def test_gevent_may_patch_after_the_first_call(variables) -> None:
+def test_gevent_may_patch_after_first_call(variables) -> None:
     done = run(variables, CONNECT, "table.get('a')", PATCHES["gevent"], COOPERATE)
     assert done.returncode == 0, done.stderr
 
 
-def test_a_thread_that_began_before_gevent_patched_ends_silently(variables) -> None:
+def test_thread_started_before_gevent_patch_exits_silently(variables) -> None:
     begin = "mirror = table.mirror()\nthreads = len(os.listdir('/proc/self/task'))"
     end = (
         "mirror.close()\nwhile len(os.listdir('/proc/self/task')) >= threads:\n    time.sleep(0.01)"
@@ -171,7 +171,7 @@ def test_a_thread_that_began_before_gevent_patched_ends_silently(variables) -> N
     assert "Traceback" not in done.stderr
 
 
-def test_a_restore_under_eventlet_fails_with_the_remedy(variables, tmp_path: Path) -> None:
+def test_restore_under_eventlet_fails_with_remedy(variables, tmp_path: Path) -> None:
     program = f"db.backup({str(tmp_path)!r}, tables=[table.name.decode()])\nprint('saved')"
     done = run(variables, PATCHES["eventlet"], CONNECT, program, f"db.restore({str(tmp_path)!r})")
     assert done.stdout == "saved\n"
@@ -203,7 +203,7 @@ def ask(port: int, path: str) -> dict:
 
 
 def workers_with(port: int, value: str, path: str = "/") -> set[int]:
-    """Wait until two workers have answered with a value."""
+    """Wait until two workers have returned *value*."""
     workers = set()
 
     def are_two() -> bool:
@@ -217,12 +217,12 @@ def workers_with(port: int, value: str, path: str = "/") -> set[int]:
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_the_mirror_of_each_worker_follows(variables, table: Table, server: str, capfd) -> None:
+def test_mirror_is_updated_in_every_worker(variables, table: Table, server: str, capfd) -> None:
     with serving(SERVERS[server], variables) as port:
         workers = workers_with(port, "value of a")
         table.put("a", "new")
         assert workers_with(port, "new") == workers_with(port, "new", "/stored") == workers
-        if server != "uwsgi":  # which replaces no worker without a master
+        if server != "uwsgi":  # without a master, uWSGI does not replace workers
             os.kill(min(workers), signal.SIGKILL)
             table.put("a", "newest")
             assert workers_with(port, "newest") != workers

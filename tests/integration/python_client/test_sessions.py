@@ -1,4 +1,4 @@
-"""Sessions: their own keys, those of others, outages and the end."""
+"""Sessions: their own keys, keys of other owners, outages and closing."""
 
 import asyncio
 import time
@@ -16,18 +16,18 @@ HOUR_S = 3600
 
 
 @pytest.mark.long
-def test_a_session_keeps_pairs_as_long_as_it_lives(db: Client, table: Table) -> None:
+def test_session_keeps_keys_alive_until_closed(db: Client, table: Table) -> None:
     with db.session(ttl_s=3) as session:
         assert session.put(table, "mine", "1")
-        assert not session.put(table, "a", "1")  # it is there
-        time.sleep(7.5)  # one renewal is not enough for that
+        assert not session.put(table, "a", "1")  # the key exists
+        time.sleep(7.5)  # long enough to need several renewals
         assert table["mine"] == b"1"
         assert not session.is_lost
     assert "mine" not in table
 
 
 @pytest.mark.long
-def test_a_session_keeps_more_keys_than_one_job_renews(
+def test_session_renews_more_keys_than_one_job_handles(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("regatta_client.blocking.leases.job_keys_per_s", 0)
@@ -43,7 +43,7 @@ def test_a_session_keeps_more_keys_than_one_job_renews(
         assert table.count(prefix="mine") == len(keys)
 
 
-def test_a_session_updates_its_own_keys(db: Client, table: Table) -> None:
+def test_session_updates_its_own_keys(db: Client, table: Table) -> None:
     with db.session(HOUR_S) as session:
         assert session.put(table, "mine", "1")
         assert session.put(db.table(table.name), "mine", "2")
@@ -53,9 +53,7 @@ def test_a_session_updates_its_own_keys(db: Client, table: Table) -> None:
     assert "mine" not in table
 
 
-def test_a_session_replaces_a_key_that_its_owner_then_leaves_alone(
-    db: Client, table: Table
-) -> None:
+def test_replaced_key_is_not_touched_by_old_owner(db: Client, table: Table) -> None:
     with db.session(HOUR_S) as new:
         with db.session(HOUR_S) as idle, db.session(HOUR_S) as busy:
             idle.put(table, "1", "old")
@@ -71,14 +69,14 @@ def test_a_session_replaces_a_key_that_its_owner_then_leaves_alone(
 
 
 @pytest.mark.long
-def test_a_renewal_notices_that_a_key_was_replaced(db: Client, table: Table) -> None:
+def test_renewal_notices_replaced_key(db: Client, table: Table) -> None:
     with db.session(3) as old, db.session(HOUR_S) as new:
         old.put(table, "key", "old")
         new.put(table, "key", "new", if_exists="replace")
         assert old.wait_until_gone(TIMEOUT_S)
 
 
-def test_a_session_waits_for_a_key(
+def test_session_put_waits_until_key_is_free(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("regatta_client.blocking.session.look_s", HOUR_S)
@@ -90,11 +88,11 @@ def test_a_session_waits_for_a_key(
         table.delete("a")
         assert waiting.result(TIMEOUT_S)
         assert table["a"] == b"mine"
-        with pytest.raises(ValueError, match="`if_exists` takes"):
+        with pytest.raises(ValueError, match="`if_exists` must be"):
             session.put(table, "a", "mine", if_exists="steal")
 
 
-def test_close_deletes_the_other_keys_if_one_fails(
+def test_close_deletes_remaining_keys_if_one_delete_fails(
     db: Client, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail_for_first(self: Table, **arguments):
@@ -114,9 +112,7 @@ def test_close_deletes_the_other_keys_if_one_fails(
 
 
 @pytest.mark.long
-def test_a_session_survives_an_outage_longer_than_its_ttl(
-    node: Daemon, db: Client, table: Table
-) -> None:
+def test_session_survives_outage_longer_than_ttl(node: Daemon, db: Client, table: Table) -> None:
     with db.session(ttl_s=6) as session:
         session.put(table, "mine", "1")
         with stopped(node):
@@ -128,7 +124,7 @@ def test_a_session_survives_an_outage_longer_than_its_ttl(
 
 
 @pytest.mark.long
-def test_closing_the_client_ends_all_renewals(node: Daemon, db: Client, table: Table) -> None:
+def test_closing_client_stops_all_renewals(node: Daemon, db: Client, table: Table) -> None:
     with Client(**options(node)) as client:
         session, lock = client.session(ttl_s=2), client.lock("lock", table=table.name, ttl_s=2)
         session.put(client.table(table.name), "mine", "1")
@@ -138,9 +134,7 @@ def test_closing_the_client_ends_all_renewals(node: Daemon, db: Client, table: T
     wait_until(lambda: "mine" not in table and "lock" not in table, "the expiry")
 
 
-def test_a_cancelled_put_leaves_no_key_that_the_session_does_not_know(
-    node: Daemon, table: Table
-) -> None:
+def test_cancelled_put_leaves_no_untracked_key(node: Daemon, table: Table) -> None:
     async def run() -> None:
         async with AsyncClient(**options(node)) as db, db.session(HOUR_S) as session:
             own = db.table(table.name)

@@ -1,4 +1,4 @@
-"""One client for many threads or tasks."""
+"""One client shared by many threads or tasks."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +13,7 @@ from tests.integration.python_client.shared_node import options, stopped
 pytestmark = pytest.mark.long
 
 
-def test_each_thread_gets_its_own_answers(table: Table) -> None:
+def test_each_thread_gets_its_own_responses(table: Table) -> None:
     def use(name: int) -> None:
         for number in range(30):
             table[f"thread {name}"] = value = b"%d %d" % (name, number)
@@ -23,7 +23,7 @@ def test_each_thread_gets_its_own_answers(table: Table) -> None:
         list(threads.map(use, range(12)))
 
 
-def test_more_tasks_than_a_connection_has_streams_get_their_own_answers(node: Daemon) -> None:
+def test_tasks_beyond_stream_limit_get_their_own_responses(node: Daemon) -> None:
     pairs = {b"%d" % number: b"%d!" % number for number in range(limits.streams_max + 500)}
     pairs |= {bytes([size]): bytes([size]) * limits.value_bytes_max for size in range(1, 4)}
 
@@ -36,13 +36,13 @@ def test_more_tasks_than_a_connection_has_streams_get_their_own_answers(node: Da
     assert asyncio.run(use()) == list(pairs.values())
 
 
-def test_a_request_that_is_too_large_costs_no_later_call(table: Table) -> None:
+def test_oversized_request_does_not_affect_later_calls(table: Table) -> None:
     with pytest.raises(ResourceExhausted, match="larger than max"):
         table.put("key", bytes(3 * limits.request_bytes_max))
     assert table["a"] == b"value of a"
 
 
-def test_each_task_has_its_own_time_limit(node: Daemon) -> None:
+def test_each_task_has_its_own_timeout(node: Daemon) -> None:
     async def use() -> None:
         async with AsyncClient(**options(node)) as db:
             await db.status()

@@ -8,7 +8,7 @@ from regatta_client.values import includes
 ONE_WAY = True
 
 
-def test_deleted_ranges_match_those_of_a_set() -> None:
+def test_range_deletes_match_set_model() -> None:
     chance = random.Random(5)
     keys, expected = SortedKeys(), set()
     for first, end in [(0, 300), (300, 3000), (3000, 3300), (3300, 6000)]:

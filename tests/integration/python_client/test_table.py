@@ -1,4 +1,4 @@
-"""Each call of the client does to a node what it says."""
+"""The client's basic operations against a real node."""
 
 import asyncio
 import math
@@ -36,7 +36,7 @@ def write_two(batch: Batch, *names: Any) -> None:
         batch.put(name, "value")
 
 
-def test_a_pair_is_written_read_and_deleted(table: Table) -> None:
+def test_key_is_written_read_and_deleted(table: Table) -> None:
     first = table.put("key", "Grüße")
     assert table.get("key") == Pair(b"key", "Grüße".encode(), first.revision, first.revision)
     second = table.put(b"key", b"\0\xff", previous=True)
@@ -48,14 +48,14 @@ def test_a_pair_is_written_read_and_deleted(table: Table) -> None:
     assert table.revision == second.revision + 2
 
 
-def test_a_key_that_is_not_there_is_a_key_error(table: Table) -> None:
+def test_missing_key_raises_key_error(table: Table) -> None:
     with pytest.raises(KeyError, match="key not found: b'none'") as caught:
         table["none"]
     assert isinstance(caught.value, KeyNotFound)
     assert caught.value.code == "NOT_FOUND"
 
 
-def test_keys_are_chosen_by_prefix_or_from_one_to_another(table: Table) -> None:
+def test_keys_are_selected_by_prefix_or_range(table: Table) -> None:
     table.put(b"\xff\xff", "")
     assert keys(table) == [b"a", b"ab", b"b", b"\xff\xff"]
     assert keys(table, prefix="a") == [b"a", b"ab"]
@@ -68,17 +68,17 @@ def test_keys_are_chosen_by_prefix_or_from_one_to_another(table: Table) -> None:
 
 
 @pytest.mark.parametrize("which", [{}, {"prefix": ""}, {"start": ""}, {"prefix": "a", "end": "b"}])
-def test_a_range_is_deleted_only_if_it_is_named(table: Table, which: dict[str, str]) -> None:
+def test_delete_range_requires_explicit_range(table: Table, which: dict[str, str]) -> None:
     with pytest.raises(ValueError, match="prefix"):
         table.delete_range(**which)  # type: ignore[arg-type]
-    with pytest.raises(ValueError, match="no key is less"):
+    with pytest.raises(ValueError, match="end: must be greater than"):
         table.delete_range(start="a", end="\0")
     assert table.delete_range(prefix="a") == 2
     assert keys(table) == [b"b"]
     assert table.delete_range(everything=True) == 1
 
 
-def test_a_scan_has_more_than_a_page_and_may_be_left(table: Table) -> None:
+def test_scan_spans_pages_and_can_be_abandoned(table: Table) -> None:
     with table.batch() as batch:
         for number in range(20):
             batch.put(f"c{number:02}", b"x" * (1 << 20))
@@ -88,7 +88,7 @@ def test_a_scan_has_more_than_a_page_and_may_be_left(table: Table) -> None:
         break
 
 
-def test_a_transaction_does_one_of_two_things(table: Table) -> None:
+def test_transaction_runs_then_or_otherwise(table: Table) -> None:
     conditions = [Key("a") == "value of a", Key("b") > "value", Key("ab").exists()]
     done = table.txn(
         when=conditions,
@@ -109,7 +109,7 @@ def test_a_transaction_does_one_of_two_things(table: Table) -> None:
     assert [pair.key for pair in other.results[1].pairs] == [b"a", b"ab"]
 
 
-def test_a_batch_writes_in_order_and_drops_what_is_pending_after_an_error(table: Table) -> None:
+def test_batch_writes_in_order_and_discards_pending_writes_on_error(table: Table) -> None:
     with table.batch(max_pending=10) as batch:
         for number in range(25):
             batch.put("same", str(number))
@@ -122,18 +122,18 @@ def test_a_batch_writes_in_order_and_drops_what_is_pending_after_an_error(table:
         assert (batch.count, "never" in table) == (0, False)
 
 
-def test_a_batch_has_room_for_text_of_any_script(table: Table) -> None:
+def test_batch_counts_size_of_non_ascii_text_in_bytes(table: Table) -> None:
     with table.batch() as batch:
         for number in range(6):
             batch.put(f"text {number}", "\N{CHRISTMAS TREE}" * 300_000)
     assert table.count(prefix="text") == 6
 
 
-def test_a_time_limit_may_be_endless(table: Table) -> None:
+def test_timeout_may_be_infinite(table: Table) -> None:
     assert table.delete_range(prefix="a", timeout_s=math.inf) == 2
 
 
-def test_tables_are_made_listed_and_deleted(db: Client) -> None:
+def test_tables_are_created_listed_and_deleted(db: Client) -> None:
     number = db.tables.create("made")
     assert ("made", number) in db.tables.list()
     with pytest.raises(InvalidArgument, match="table already exists"):
@@ -144,7 +144,7 @@ def test_tables_are_made_listed_and_deleted(db: Client) -> None:
     assert caught.value.address.startswith("https://localhost:")
 
 
-def test_a_client_tells_of_nodes_and_tables(db: Client, node: Daemon, table: Table) -> None:
+def test_client_reports_members_status_and_hash(db: Client, node: Daemon, table: Table) -> None:
     (member,) = db.members()
     assert member.client_urls == [f"https://127.0.0.1:{node.port}"]
     status = db.status()
@@ -159,7 +159,7 @@ def test_a_client_tells_of_nodes_and_tables(db: Client, node: Daemon, table: Tab
     assert db.hash(table.name) != before
 
 
-def test_the_client_for_asyncio_has_the_same_calls(node: Daemon) -> None:
+def test_asyncio_client_has_same_methods(node: Daemon) -> None:
     async def use() -> None:
         address, ca = f"https://localhost:{node.port}", node.certificate.certificate_path
         async with AsyncClient(address, ca=ca, compression="gzip", timeout_s=TIMEOUT_S) as db:
@@ -182,7 +182,7 @@ def test_the_client_for_asyncio_has_the_same_calls(node: Daemon) -> None:
     asyncio.run(use())
 
 
-def test_the_client_for_asyncio_reads_a_table_in_pages(
+def test_asyncio_client_iterates_table_in_pages(
     node: Daemon, table: Table, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("regatta_client.aio.table.page_pairs", 2)

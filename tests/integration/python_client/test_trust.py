@@ -1,4 +1,4 @@
-"""Without `ca` a client trusts what the system does, as Python finds it."""
+"""Without `ca`, a client trusts the system's CA certificates, as Python finds them."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ from tests.integration.python_client.connecting import reaches
 
 @pytest.fixture(scope="module")
 def company(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Daemon]:
-    """A node with a certificate of a company's authority."""
+    """A node with a certificate signed by a private CA."""
     files = Authority(tmp_path_factory.mktemp("company")).node("localhost", "127.0.0.1")
     certificate = Certificate(files / "server.crt", files / "server.key")
     node = Daemon(files, certificate)
@@ -33,7 +33,7 @@ def _environment(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.long
-def test_a_file_of_the_system_is_trusted(company: Daemon, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_system_ca_file_is_trusted(company: Daemon, monkeypatch: pytest.MonkeyPatch) -> None:
     address = f"https://localhost:{company.port}"
     with pytest.raises(NoConnection, match="its certificate is not trusted"):
         reaches(address)
@@ -41,25 +41,25 @@ def test_a_file_of_the_system_is_trusted(company: Daemon, monkeypatch: pytest.Mo
     monkeypatch.setenv("SSL_CERT_FILE", ca)
     assert reaches(address)
     monkeypatch.delenv("SSL_CERT_FILE")
-    # Where a system keeps it that Python was not built for.
+    # The CA bundle of a system that this Python was not built for.
     monkeypatch.setattr(trust, "FILES", ("/none", ca))
     assert reaches(address)
 
 
 @pytest.mark.long
-def test_a_directory_of_the_system_is_trusted(
+def test_system_ca_directory_is_trusted(
     company: Daemon, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     ca = company.directory / "ca.crt"
     name = subprocess.check_output(["openssl", "x509", "-hash", "-noout", "-in", ca], text=True)
     monkeypatch.setenv("SSL_CERT_DIR", os.pathsep.join(["/none", str(tmp_path)]))
-    shutil.copy(ca, tmp_path / "ca.crt")  # OpenSSL doesn't look at that name
+    shutil.copy(ca, tmp_path / "ca.crt")  # OpenSSL ignores this file name
     with pytest.raises(NoConnection, match="its certificate is not trusted"):
         reaches(f"https://localhost:{company.port}")
     shutil.copy(ca, tmp_path / f"{name.strip()}.0")
     assert reaches(f"https://localhost:{company.port}")
 
 
-def test_what_grpc_is_told_to_trust_comes_first(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_grpc_roots_variable_takes_precedence(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(trust.GRPC_VARIABLE, "roots.pem")
     assert trust.system_roots() is None

@@ -1,4 +1,4 @@
-"""The client does not let an old node ignore a field, and tries other nodes for what one lacks."""
+"""The client never lets an old node ignore a field, and fails over if a node lacks a feature."""
 
 import asyncio
 import random
@@ -53,7 +53,7 @@ def client(certificate: Certificate, *nodes: OldNode | Daemon, token: str | None
 
 @pytest.mark.parametrize("passes_probes", [False, True])
 @pytest.mark.parametrize(("write", "field"), WRITES)
-def test_an_old_node_does_not_apply_a_write_with_a_new_field(
+def test_old_node_does_not_apply_write_with_new_field(
     certificate: Certificate, old: OldNode, write: Write, field: str, passes_probes: bool
 ) -> None:
     old.passes_probes = passes_probes
@@ -62,7 +62,7 @@ def test_an_old_node_does_not_apply_a_write_with_a_new_field(
     assert old.writes == []
 
 
-def test_the_asyncio_client_refuses_a_ttl_and_a_lock_at_an_old_node(
+def test_asyncio_client_rejects_ttl_and_lock_at_old_node(
     certificate: Certificate, old: OldNode
 ) -> None:
     async def write() -> None:
@@ -86,8 +86,8 @@ def test_ordinary_calls_are_not_probed(certificate: Certificate, old: OldNode) -
     assert [path.rpartition("/")[2] for path in old.paths] == ["Put", "Range", "Txn"]
 
 
-def test_calls_go_past_an_old_node(certificate: Certificate, old: OldNode, node: Daemon) -> None:
-    def table() -> Table:  # of a new client, which asks the old node first
+def test_calls_skip_old_node(certificate: Certificate, old: OldNode, node: Daemon) -> None:
+    def table() -> Table:  # from a new client, which tries the old node first
         clients.append(client(certificate, old, node))
         return clients[-1].table("mixed")
 
@@ -107,7 +107,7 @@ def test_calls_go_past_an_old_node(certificate: Certificate, old: OldNode, node:
         db.close()
 
 
-def test_each_node_is_asked_once_for_a_method_that_all_lack(
+def test_each_node_is_tried_once_for_method_that_all_lack(
     certificate: Certificate, old: OldNode
 ) -> None:
     with old_node(certificate) as other, client(certificate, old, other) as db:
@@ -119,7 +119,7 @@ def test_each_node_is_asked_once_for_a_method_that_all_lack(
 
 
 @pytest.mark.parametrize("step", [1, -1])
-def test_an_unreachable_node_is_reported_if_the_others_lack_the_method(
+def test_unreachable_node_is_reported_if_others_lack_method(
     certificate: Certificate, old: OldNode, step: int
 ) -> None:
     addresses = [old.address, f"https://127.0.0.1:{free_port()}"][::step]
@@ -130,9 +130,7 @@ def test_an_unreachable_node_is_reported_if_the_others_lack_the_method(
     assert len(old.paths) == 2
 
 
-def test_a_read_with_a_maximum_age_is_linearizable_at_an_old_node(
-    certificate: Certificate, old: OldNode
-) -> None:
+def test_max_age_read_is_linearizable_at_old_node(certificate: Certificate, old: OldNode) -> None:
     with client(certificate, old) as db:
         table = db.table("table")
         assert table.get("a", linearizable=False).value == b"stale"
@@ -140,7 +138,7 @@ def test_a_read_with_a_maximum_age_is_linearizable_at_an_old_node(
         assert [pair.value for pair in table.scan(max_age_s=5)] == [b"fresh"]
 
 
-def test_an_old_node_restores_only_backups_without_ttls(
+def test_old_node_restores_only_backups_without_ttls(
     certificate: Certificate, old: OldNode, db: Client, tmp_path: Path
 ) -> None:
     chance = random.Random(1)
@@ -164,7 +162,7 @@ def test_an_old_node_restores_only_backups_without_ttls(
 
 
 @pytest.mark.long
-def test_a_ttl_needs_no_permission_to_read_and_no_spare_operation(
+def test_ttl_write_needs_no_read_permission_and_no_spare_operation(
     certificate: Certificate, tmp_path: Path
 ) -> None:
     rights = files.write_all(tmp_path / "access.yaml")

@@ -1,4 +1,4 @@
-"""Watches of the Python client: changes as they happen, whatever becomes of the node."""
+"""The Python client's watches, also through node failures."""
 
 import asyncio
 import os
@@ -48,7 +48,7 @@ def connect(node: Daemon) -> Client:
 
 
 def first_known(table: Table, since: int) -> Change:
-    """Return the first change after a revision, or after a gap where the log has no more."""
+    """Return the first change after *since*, or the oldest one in the log if that is gone."""
     try:
         return next(table.watch(since=since))
     except OutOfRange as error:
@@ -61,7 +61,7 @@ def own_node(tmp_path, certificate: Certificate) -> Iterator[Daemon]:
         yield node
 
 
-def test_changes_come_from_the_beginning_of_the_block_on(table: Table) -> None:
+def test_watch_starts_when_block_is_entered(table: Table) -> None:
     with table.watch() as watch:
         written = table.put("a", "new")
         table.delete("b")
@@ -81,7 +81,7 @@ def test_changes_come_from_the_beginning_of_the_block_on(table: Table) -> None:
         ({}, [b"a", b"ab", b"b"]),
     ],
 )
-def test_keys_are_chosen_as_for_a_scan(table: Table, which: dict[str, str], keys: list) -> None:
+def test_watch_selects_keys_like_scan(table: Table, which: dict[str, str], keys: list) -> None:
     with table.watch(**which) as watch:
         for key in ("a", "ab", "b"):
             table.put(key, "new")
@@ -90,7 +90,7 @@ def test_keys_are_chosen_as_for_a_scan(table: Table, which: dict[str, str], keys
         assert take(watch, len(keys)) == [(key, b"") for key in keys]
 
 
-def test_what_can_not_be_watched_is_refused(db: Client, table: Table) -> None:
+def test_invalid_watch_is_rejected(db: Client, table: Table) -> None:
     for wrong in (
         {"key": ""},
         {"key": "a", "prefix": "a"},
@@ -106,7 +106,7 @@ def test_what_can_not_be_watched_is_refused(db: Client, table: Table) -> None:
         pass
 
 
-def test_deletes_name_the_keys_or_a_large_range(table: Table) -> None:
+def test_deletes_report_keys_or_bounds_of_large_range(table: Table) -> None:
     table.update({f"c{number}": "" for number in range(1001)})
     with table.watch(start="aa") as watch:
         table.delete_range(prefix="a")
@@ -118,14 +118,14 @@ def test_deletes_name_the_keys_or_a_large_range(table: Table) -> None:
     assert [all_others.concerns(key) for key in (b"a", b"aa", b"b")] == [False, True, True]
 
 
-def test_another_watch_goes_on_after_a_change(table: Table) -> None:
+def test_watch_resumes_from_position_of_change(table: Table) -> None:
     with table.watch() as watch:
         table.put("a", "1")
         table.txn(then=[Put("a", "2"), Delete("b"), Put("c", "2")])
         table.put("a", "3")
         changes = list(islice(watch, 5))
     for count, change in enumerate(changes, 1):
-        done = 1 if 1 <= count < 4 else count  # changes of one revision are done together
+        done = 1 if 1 <= count < 4 else count  # a revision only counts as done with its last change
         for since in (change.position, str(change.position)):
             rest = changes[done:]
             assert list(islice(table.watch(since=since), len(rest))) == rest
@@ -137,7 +137,7 @@ def test_another_watch_goes_on_after_a_change(table: Table) -> None:
     ]
 
 
-def test_a_change_comes_that_is_far_behind_those_of_other_keys(table: Table) -> None:
+def test_change_arrives_after_large_backlog_of_other_keys(table: Table) -> None:
     since = table.revision
     for _ in range(8):
         table.put("other", bytes(500_000))
@@ -145,7 +145,7 @@ def test_a_change_comes_that_is_far_behind_those_of_other_keys(table: Table) -> 
     assert take(table.watch("a", since=since), 1) == [(b"a", b"new")]
 
 
-def test_the_steps_of_a_watch_are_seen(table: Table) -> None:
+def test_updates_yield_state_markers_progress_and_changes(table: Table) -> None:
     begun_s = time.monotonic()
     updates = table.watch(state=True, progress_s=0.1).updates()
     begin, state, end, progress = islice(updates, 4)
@@ -162,7 +162,7 @@ def test_the_steps_of_a_watch_are_seen(table: Table) -> None:
 
 
 @pytest.mark.long
-def test_a_watch_goes_on_when_its_node_comes_back(own_node: Daemon) -> None:
+def test_watch_resumes_after_node_restart(own_node: Daemon) -> None:
     found = []
     with connect(own_node) as db:
         table = db.table("table")
@@ -174,19 +174,19 @@ def test_a_watch_goes_on_when_its_node_comes_back(own_node: Daemon) -> None:
                 table.put("key", f"before {number}")
                 stop()
                 own_node.start()
-                assert table.exists("key")  # writes are not tried again until there is a connection
+                assert table.exists("key")  # reads are retried until connected; writes are not
                 table.put("key", f"after {number}")
             listener.join()
     assert [value for _, value in found] == [b"before 0", b"after 0", b"before 1", b"after 1"]
 
 
 @pytest.mark.usefixtures("frozen_time")
-def test_nobody_is_watched_where_nobody_listens() -> None:
+def test_watch_fails_if_connection_is_refused() -> None:
     with Client("http://localhost:1", timeout_s=TIMEOUT_S) as db, pytest.raises(NoConnection):
         next(db.table("table").watch())
 
 
-def test_changes_before_a_restored_table_are_gone(table: Table, db: Client, tmp_path) -> None:
+def test_restore_resends_state_or_raises_out_of_range(table: Table, db: Client, tmp_path) -> None:
     db.backup(tmp_path, tables=[table.name.decode()])
     table.put("later", "")
     with table.watch(state=True) as watch, table.watch() as without_state:
@@ -199,7 +199,7 @@ def test_changes_before_a_restored_table_are_gone(table: Table, db: Client, tmp_
             next(without_state)
 
 
-def test_a_revision_that_is_gone_is_not_waited_for(table: Table) -> None:
+def test_watch_does_not_wait_for_nonexistent_revision(table: Table) -> None:
     for state in (False, True):
         watch = table.watch(since=table.revision + 1000, state=state)
         if state:
@@ -210,7 +210,9 @@ def test_a_revision_that_is_gone_is_not_waited_for(table: Table) -> None:
 
 
 @pytest.mark.long
-def test_changes_that_the_log_no_longer_has_are_gone(tmp_path, certificate: Certificate) -> None:
+def test_watch_from_compacted_revision_fails_or_resends_state(
+    tmp_path, certificate: Certificate
+) -> None:
     with Daemon(tmp_path, certificate, *SHORT_LOGS) as node, connect(node) as db:
         table = db.table("table")
         first = table.put("key", "0").revision
@@ -225,7 +227,7 @@ def test_changes_that_the_log_no_longer_has_are_gone(tmp_path, certificate: Cert
 
 
 @pytest.mark.long
-def test_a_table_that_was_made_anew_is_another_one(own_node: Daemon) -> None:
+def test_position_is_invalid_for_recreated_table(own_node: Daemon) -> None:
     with connect(own_node) as db:
         for _ in range(2):  # the second table has later revisions
             db.table("table").put("key", "value")
@@ -246,7 +248,7 @@ def test_a_table_that_was_made_anew_is_another_one(own_node: Daemon) -> None:
 
 
 @pytest.mark.parametrize("end", [Watch.close, lambda watch: watch.db.close()])
-def test_watches_end_when_they_are_closed(db: Client, table: Table, end) -> None:
+def test_watches_end_when_closed(db: Client, table: Table, end) -> None:
     found = []
     watches = [table.watch() for _ in range(3)]
     threads = []
@@ -264,7 +266,7 @@ def test_watches_end_when_they_are_closed(db: Client, table: Table, end) -> None
         assert not thread.is_alive()
 
 
-def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
+def test_asyncio_watches_work_and_can_be_cancelled(node: Daemon) -> None:
     async def watch(db: AsyncClient, found: list[Change]) -> None:
         async for change in db.table("tasks").watch(state=True):
             found.append(change)
@@ -293,7 +295,7 @@ def test_tasks_watch_and_are_cancelled(node: Daemon) -> None:
     asyncio.run(main())
 
 
-def test_a_wait_with_a_timeout_loses_nothing(table: Table) -> None:
+def test_timed_out_wait_loses_nothing(table: Table) -> None:
     with table.watch(progress_s=TIMEOUT_S) as watch:
         assert watch.next_update(0).kind == "progress"
         assert watch.next_update(0) is watch.next_update(0.01) is None
@@ -304,7 +306,7 @@ def test_a_wait_with_a_timeout_loses_nothing(table: Table) -> None:
 
 
 @pytest.mark.parametrize("iterate", [aiter, AsyncWatch.updates])
-def test_a_cancelled_wait_loses_nothing(table: Table, node: Daemon, iterate) -> None:
+def test_cancelled_wait_loses_nothing(table: Table, node: Daemon, iterate) -> None:
     async def main() -> None:
         async with AsyncClient(**options(node)) as db:
             own, found = db.table(table.name), []
@@ -323,7 +325,7 @@ def test_a_cancelled_wait_loses_nothing(table: Table, node: Daemon, iterate) -> 
     asyncio.run(main())
 
 
-def test_a_watch_resumes_in_another_event_loop(table: Table, node: Daemon) -> None:
+def test_watch_resumes_in_another_event_loop(table: Table, node: Daemon) -> None:
     watch = AsyncClient(**options(node)).table(table.name).watch(since=table.revision)
 
     async def take_one() -> bytes:
@@ -334,7 +336,7 @@ def test_a_watch_resumes_in_another_event_loop(table: Table, node: Daemon) -> No
         assert asyncio.run(take_one()) == key
 
 
-def test_an_exception_from_a_signal_handler_loses_nothing(table: Table) -> None:
+def test_exception_from_signal_handler_loses_nothing(table: Table) -> None:
     def interrupt(*_: object) -> None:
         raise InterruptedError
 
@@ -350,7 +352,7 @@ def test_an_exception_from_a_signal_handler_loses_nothing(table: Table) -> None:
 
 
 @pytest.mark.parametrize("iterate", [iter, Watch.updates])
-def test_frequent_exceptions_from_a_signal_handler_lose_nothing(table: Table, iterate) -> None:
+def test_frequent_exceptions_from_signal_handler_lose_nothing(table: Table, iterate) -> None:
     class Interrupted(BaseException):
         pass
 
@@ -385,14 +387,14 @@ def test_frequent_exceptions_from_a_signal_handler_lose_nothing(table: Table, it
     assert interruptions
 
 
-def test_more_watches_than_links_get_their_changes(table: Table, monkeypatch) -> None:
+def test_watches_beyond_link_limit_get_their_changes(table: Table, monkeypatch) -> None:
     monkeypatch.setattr(direct, "streams_max", 2)
     watches = [table.watch().__enter__() for _ in range(4)]
     table.put("a", "new")
     assert [next(watch).value for watch in watches] == [b"new"] * 4
 
 
-def test_a_watch_that_is_dropped_leaves_its_connection_to_other_calls(table: Table) -> None:
+def test_dropped_watch_returns_its_connection_to_pool(table: Table) -> None:
     def count_sockets() -> int:
         return len(os.listdir("/proc/self/fd"))
 
@@ -406,7 +408,7 @@ def test_a_watch_that_is_dropped_leaves_its_connection_to_other_calls(table: Tab
 
 
 @pytest.mark.long
-def test_a_watch_leaves_a_node_that_has_lost_its_quorum(tmp_path) -> None:
+def test_watch_leaves_node_without_quorum(tmp_path) -> None:
     with cluster(tmp_path) as nodes, connect(nodes[0]) as db:
         db.table("table").put("a", "")
         with Client(**options(nodes[0], timeout_s=2.0)) as hasty:
@@ -420,7 +422,7 @@ def test_a_watch_leaves_a_node_that_has_lost_its_quorum(tmp_path) -> None:
 
 
 @pytest.mark.long
-def test_a_watch_begins_although_its_first_node_hangs(table: Table, node, own_node) -> None:
+def test_watch_starts_although_first_node_hangs(table: Table, node, own_node) -> None:
     addresses = [f"localhost:{one.port}" for one in (own_node, node)]
     with Client(addresses, ca=node.certificate.certificate_path, timeout_s=2.0) as db:
         db.members(), db.members()  # connects to both

@@ -1,4 +1,4 @@
-"""Helpers for tests of the queues of locks."""
+"""Helpers for tests of lock queues."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def no_polling(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def waiters(table: Table) -> list[bytes]:
-    """Return the values of all waiters in a table; those of one lock in the order of arrival."""
+    """Return the values of all waiters in a table, in arrival order for each lock."""
     return [pair.value for pair in table.scan() if b"~waiters/" in pair.key][::-1]
 
 

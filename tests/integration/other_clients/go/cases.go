@@ -24,20 +24,20 @@ const (
 	valueSize = 1_300 // 12.4 MiB in all
 )
 
-var everything = []byte{0} // as key with itself as range_end
+var everything = []byte{0} // selects all keys when used as both key and range_end
 
 var cases = []struct {
 	claim string
 	run   func(*nodes) error
 }{
-	{"a new table is known to every node at once", tablesAreKnown},
-	{"what one node wrote is read through the others", pairsAreRead},
-	{"calls go to one node after the other", nodesTakeTurns},
+	{"a new table is visible on every node at once", tablesAreKnown},
+	{"a write to one node is readable on the others", pairsAreRead},
+	{"requests go to the nodes round-robin", nodesTakeTurns},
 	{"a transaction compares and writes", transactionsCompare},
-	{"errors have the codes that clients go by", errorsHaveCodes},
-	{"10,000 pairs and 12 MiB come in pages of one moment", pagesAreWhole},
-	{"the cluster tells who belongs to it, and how its tables are", clusterIsDescribed},
-	{"a silent client stays connected", silenceIsFine},
+	{"errors have the codes that clients rely on", errorsHaveCodes},
+	{"10,000 keys and 12 MiB arrive in pages from one snapshot", pagesAreWhole},
+	{"the cluster reports its members and table status", clusterIsDescribed},
+	{"an idle client stays connected", silenceIsFine},
 }
 
 func within() (context.Context, context.CancelFunc) {
@@ -113,7 +113,7 @@ func pairsAreRead(n *nodes) error {
 			return err
 		}
 		if string(written.GetPrevKv().GetValue()) != before {
-			return fmt.Errorf("the pair was %v before, not %.20q", written.PrevKv, before)
+			return fmt.Errorf("the previous value was %v, not %.20q", written.PrevKv, before)
 		}
 		for range n.count {
 			answer, err := n.read("go", "key")
@@ -121,7 +121,7 @@ func pairsAreRead(n *nodes) error {
 				return err
 			}
 			if answer.Count != 1 || string(answer.Kvs[0].Value) != value {
-				return fmt.Errorf("wrote %.20q, read %d pairs", value, answer.Count)
+				return fmt.Errorf("wrote %.20q, read %d keys", value, answer.Count)
 			}
 		}
 		before = value
@@ -227,7 +227,7 @@ func pagesAreWhole(n *nodes) error {
 		}
 	}
 	if unpackedCount.Load() == 0 {
-		return errors.New("no answer was compressed")
+		return errors.New("no response was compressed")
 	}
 	return nil
 }
@@ -260,7 +260,7 @@ func (n *nodes) readPages(table string) error {
 		}
 	}
 	if count != pairCount || size != pairCount*valueSize || pageCount < 3 {
-		return fmt.Errorf("%d pairs with %d bytes in %d pages", count, size, pageCount)
+		return fmt.Errorf("%d keys with %d bytes in %d pages", count, size, pageCount)
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func clusterIsDescribed(n *nodes) error {
 		var major, minor int
 		_, err = fmt.Sscanf(answer.Version, "%d.%d", &major, &minor)
 		if err != nil || major == 0 && minor < 5 {
-			return fmt.Errorf("clients take version %q for an old one", answer.Version)
+			return fmt.Errorf("clients treat version %q as too old", answer.Version)
 		}
 		table := answer.Tables["go-pages"]
 		if table == nil || table.Leader == "0" || len(answer.Config.Fields) == 0 {

@@ -1,13 +1,13 @@
-// Command clients calls a cluster as Regatta's Go client does, and says of each case that it holds.
+// Command clients uses a cluster as Regatta's Go client does, and prints each case that passes.
 //
-// It compresses every message with snappy, sends each call to the next node, waits for 30 seconds at
-// most, and asks every 30 seconds whether the nodes are there. The environment says how to reach them:
+// It compresses every message with snappy, sends requests round-robin with a timeout of 30 seconds,
+// and pings the nodes every 30 seconds. It is configured by these environment variables:
 //
-//	REGATTA_ADDRESSES    host:port of each node, with commas between them
-//	REGATTA_CA           certificate of who has signed theirs
-//	REGATTA_CERTIFICATE  of this client, and REGATTA_KEY its key; none by default
-//	REGATTA_TOKEN        sent with each call; none by default
-//	REGATTA_IDLE         how long the last case waits without a call, such as 100s; 0s by default
+//	REGATTA_ADDRESSES    comma-separated host:port of each node
+//	REGATTA_CA           CA certificate used to verify the nodes
+//	REGATTA_CERTIFICATE  the client certificate, with its key in REGATTA_KEY; none by default
+//	REGATTA_TOKEN        sent with each request; none by default
+//	REGATTA_IDLE         how long the last case stays idle, such as 100s; 0s by default
 package main
 
 import (
@@ -33,6 +33,6 @@ func main() {
 }
 
 func fail(claim string, err error) {
-	fmt.Fprintf(os.Stderr, "not true: %s: %v\n", claim, err)
+	fmt.Fprintf(os.Stderr, "failed: %s: %v\n", claim, err)
 	os.Exit(1)
 }

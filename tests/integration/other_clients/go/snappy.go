@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc/encoding"
 )
 
-// framedSnappy is the encoding of that name: a stream of frames with checksums, not a single block.
+// framedSnappy is the "snappy" encoding: a stream of frames with checksums, not a single block.
 type framedSnappy struct{}
 
-var unpackedCount atomic.Int64 // answers that came in it
+var unpackedCount atomic.Int64 // responses that arrived compressed
 
 func init() { encoding.RegisterCompressor(framedSnappy{}) }
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Calls a cluster as Regatta's Java client does. It is built into the folder that ${built} names. -->
+<!-- Uses a cluster as Regatta's Java client does. It is built into the directory ${built}. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>regatta.tests</groupId>

@@ -28,7 +28,7 @@ import regatta.v1.TableInfo;
 import regatta.v1.TablesGrpc;
 import regatta.v1.TxnRequest;
 
-/** What must hold for a client; each case throws if it does not. */
+/** The test cases. Each throws an exception if it fails. */
 final class Cases {
   record Case(String claim, Callable<Void> run) {}
 
@@ -47,14 +47,14 @@ final class Cases {
 
   List<Case> all() {
     return List.of(
-        new Case("a new table is known to every node at once", this::tablesAreKnown),
-        new Case("what one node wrote is read through the others", this::pairsAreRead),
-        new Case("calls go to one node after the other", this::nodesTakeTurns),
+        new Case("a new table is visible on every node at once", this::tablesAreKnown),
+        new Case("a write to one node is readable on the others", this::pairsAreRead),
+        new Case("requests go to the nodes round-robin", this::nodesTakeTurns),
         new Case("a transaction compares and writes", this::transactionsCompare),
-        new Case("errors have the codes that clients go by", this::errorsHaveCodes),
-        new Case("10,000 pairs and 12 MiB come in pages of one moment", this::pagesAreWhole),
-        new Case("the cluster tells who belongs to it, and how its tables are", this::isDescribed),
-        new Case("a silent client stays connected", this::silenceIsFine));
+        new Case("errors have the codes that clients rely on", this::errorsHaveCodes),
+        new Case("10,000 keys and 12 MiB arrive in pages from one snapshot", this::pagesAreWhole),
+        new Case("the cluster reports its members and table status", this::isDescribed),
+        new Case("an idle client stays connected", this::silenceIsFine));
   }
 
   private static <S extends AbstractStub<S>> S with(S stub) {
@@ -123,7 +123,7 @@ final class Cases {
     var deleted = kv().deleteRange(DeleteRangeRequest.newBuilder()
         .setTable(copyFromUtf8("java")).setKey(copyFromUtf8("key")).setCount(true).build());
     check(deleted.getDeleted() == 1, deleted);
-    check(read("java", "key").getCount() == 0, "the pair is still there");
+    check(read("java", "key").getCount() == 0, "the key still exists");
     return null;
   }
 
@@ -184,7 +184,7 @@ final class Cases {
     for (int i = 0; i < nodeCount; i++) {
       readPages();
     }
-    check(FramedSnappy.UNPACKED.get() > 0, "no answer was compressed");
+    check(FramedSnappy.UNPACKED.get() > 0, "no response was compressed");
     return null;
   }
 
@@ -204,7 +204,7 @@ final class Cases {
       }
     }
     var isWhole = count == PAIR_COUNT && size == (long) PAIR_COUNT * VALUE_SIZE && pageCount >= 3;
-    check(isWhole, count + " pairs with " + size + " bytes in " + pageCount + " pages");
+    check(isWhole, count + " keys with " + size + " bytes in " + pageCount + " pages");
   }
 
   private Void isDescribed() {

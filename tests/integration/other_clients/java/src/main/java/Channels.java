@@ -49,7 +49,7 @@ final class Channels {
     return made.build();
   }
 
-  /** Resolves any name with the scheme "nodes" to all of them. */
+  /** Resolves any name with the scheme "nodes" to all node addresses. */
   private static final class Nodes extends NameResolverProvider {
     private final List<EquivalentAddressGroup> addresses;
 
@@ -98,7 +98,7 @@ final class Channels {
     }
   }
 
-  /** Sends the version of the API that the client knows with each call, and a token if there is one. */
+  /** Sends the client's API version with each request, and the token if there is one. */
   static final class Introduction extends CallCredentials {
     @Override
     public void applyRequestMetadata(RequestInfo call, Executor executor, MetadataApplier target) {

@@ -1,9 +1,9 @@
 import java.util.List;
 
 /**
- * Calls a cluster as Regatta's Java client does, and says of each case that it holds.
+ * Uses a cluster as Regatta's Java client does, and prints each case that passes.
  *
- * <p>The environment says how to reach the nodes; it is that of the program in Go, see main.go.
+ * <p>It reads the same environment variables as the Go program; see main.go.
  */
 public final class Clients {
   public static void main(String[] arguments) throws Exception {

@@ -8,7 +8,7 @@ import org.xerial.snappy.SnappyFramedOutputStream;
 
 /** The encoding "snappy": a stream of frames with checksums, not a single block. */
 final class FramedSnappy implements Codec {
-  /** Answers that came in it. */
+  /** The number of responses that arrived compressed. */
   static final AtomicInteger UNPACKED = new AtomicInteger();
 
   @Override
