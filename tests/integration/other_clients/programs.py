@@ -17,7 +17,7 @@ from testing.go import go_program, run_go
 from testing.program import ProgramError
 
 HERE = Path(__file__).parent
-ROOT = HERE.parents[1]
+ROOT = HERE.parents[2]
 MESSAGES = ("regatta/pb/mvcc.proto", "regatta/pb/regatta.proto")
 RUN_TIMEOUT_S = 280.0
 

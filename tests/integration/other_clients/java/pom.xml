@@ -6,7 +6,7 @@
   <artifactId>clients</artifactId>
   <version>1</version>
   <properties>
-    <built>${project.basedir}/../../../build/clients/java</built>
+    <built>${project.basedir}/../../../../build/clients/java</built>
     <maven.compiler.source>17</maven.compiler.source>
     <maven.compiler.target>17</maven.compiler.target>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
@@ -45,7 +45,7 @@
         <configuration>
           <protocVersion>${protobuf.version}</protocVersion>
           <sourceDirectories>
-            <sourceDirectory>${project.basedir}/../../../proto</sourceDirectory>
+            <sourceDirectory>${project.basedir}/../../../../proto</sourceDirectory>
           </sourceDirectories>
           <binaryMavenPlugins>
             <binaryMavenPlugin>
