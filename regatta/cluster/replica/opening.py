@@ -74,8 +74,8 @@ def check_members(members: ConfState, node: int, cluster: ClusterConfig) -> None
         return
     if node not in stored:
         raise StartError(
-            f"these directories belong to one of nodes {listed(sorted(stored))}, but this is "
-            f"node {node}",
+            f"these directories do not belong to node {node}: "
+            f"their cluster's members are {listed(sorted(stored))}",
             "Start the node with its original id.",
         )
     if len(stored) == 1:
