@@ -36,7 +36,7 @@ PAGES = [
 ]
 LINK = re.compile(r"\]\(([^)#:]*)(?:#([^)]*))?\)")
 HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
-MAKEFILE = (ROOT / "Makefile").read_text()
+MAKEFILE = "".join(path.read_text() for path in [ROOT / "Makefile", *ROOT.glob("tools/make/*.mk")])
 # A piece of a page, and the name of the file that it is meant for.
 PIECE = re.compile(r"(?:^`(\S+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COLOUR = re.compile(r"\x1b\[[\d;]*m")  # which Maven sets and ends
@@ -202,6 +202,16 @@ def test_links_flags_and_targets_lead_somewhere(page: Path) -> None:
             assert name in map(anchor, HEADING.findall(path.read_text())), f"{target}#{name}"
     for name in re.findall(r"--([a-z]+\.[a-z.-]+[a-z])", text):
         assert name in FLAGS.by_name, name
+
+
+def test_make_help_lists_ten_targets_and_help_all_the_others() -> None:
+    def listed(target: str) -> set[str]:
+        output = subprocess.check_output(["make", "-s", target], cwd=ROOT, text=True)
+        return set(re.findall(r"^  (\S+) ", output, re.MULTILINE))
+
+    documented = set(re.findall(r"^([a-z0-9-]+):.* ## ", MAKEFILE, re.MULTILINE))
+    assert len(listed("help")) == 10
+    assert listed("help-all") == documented - {"help", "help-all"}
 
 
 def test_the_index_has_every_page() -> None:

@@ -66,6 +66,7 @@ def test_files_that_a_page_names_are_there(page: Path) -> None:
 
 def test_every_folder_of_tests_is_described() -> None:
     rows = ROWS.findall((ROOT / "tests/README.md").read_text())
-    described = {name for names, _ in rows for name in re.findall(r"`(\w+)`", names)}
-    there = {path.parent.name for path in (ROOT / "tests").glob("*/*.py")}
+    described = {name for names, _ in rows for name in re.findall(r"^`([\w/]+)`$", names)}
+    tests = ROOT / "tests"
+    there = {str(path.parent.relative_to(tests)) for path in tests.glob("*/**/*.py")} - {"faults"}
     assert described == there

@@ -1,0 +1,17 @@
+# Benchmarks; bench/README.md describes them.
+
+# Needs two cores and the OpenSSL headers. ARGS="--server=NAME,URL,CERTIFICATE" adds another server.
+bench-load: $(DEV) ## compare reads and writes with a plain Python server
+	.venv/bin/python -m bench.load.table --runs=$(or $(RUNS),3) $(ARGS)
+
+bench-kafka: $(DEV) ## measure how fast tables catch up with topics; needs Java and Maven, 20 minutes
+	.venv/bin/python -m bench.kafka.compare $(ARGS)
+
+bench-micro: $(DEV) ## measure single components
+	.venv/bin/python -m pytest -s bench/micro
+
+bench-latency: $(DEV) ## check upper bounds on latency and CPU time; needs an idle machine
+	.venv/bin/python -m pytest bench/latency $(ARGS)
+
+annotate: .venv/.built ## show where Cython calls into Python, in build/cython-html
+	REGATTA_ANNOTATE=1 $(SETUP) --version

@@ -1,0 +1,44 @@
+# Generated files. They are committed, so that a build needs none of the generators.
+
+PROTOC := .venv/bin/python -m grpc_tools.protoc -Iproto
+PROTOS := $(wildcard proto/regatta/pb/*.proto)
+# The Python client works without the server, so it has its own copy of the messages that it needs.
+CLIENT_MESSAGES := maintenance mvcc regatta replication
+UPGRADE ?= --upgrade
+
+proto: .venv/.requirements-dev ## generate regatta/pb and the client's messages from proto/
+	$(call GENERATE,.,$(CLIENT))
+
+# Writes to $(1)/regatta/pb and $(2)/regatta_client/pb.
+define GENERATE
+	$(PROTOC) --python_out=$(1) --pyi_out=$(1) $(PROTOS)
+	@for name in $(foreach name,$(CLIENT_MESSAGES),$(name)_pb2.py $(name)_pb2.pyi); do \
+	  sed 's/regatta\.pb/regatta_client.pb/g' $(1)/regatta/pb/$$name >$(2)/regatta_client/pb/$$name || exit 1; done
+endef
+
+verify-proto: .venv/.requirements-dev ## check that the generated messages are up to date
+	rm -rf build/proto && mkdir -p build/proto/regatta_client/pb
+	$(call GENERATE,build/proto,build/proto)
+	@for file in build/proto/regatta/pb/*; do diff -u "regatta/pb/$${file##*/}" "$$file" || exit 1; done
+	@for file in build/proto/regatta_client/pb/*; do \
+	  diff -u "$(CLIENT)/regatta_client/pb/$${file##*/}" "$$file" || exit 1; done
+
+python-client: .venv/.requirements-dev ## generate the blocking Python client from the asyncio client
+	.venv/bin/python $(CLIENT)/make_blocking.py
+
+dashboard: .venv/.built ## generate deploy/grafana/regatta.json, and validate it; needs Go
+	.venv/bin/python tools/dashboard.py >deploy/grafana/regatta.json
+	go run -C tools/dashboard_check . $(CURDIR)/deploy/grafana/regatta.json
+
+openapi: .venv/.built ## generate docs/openapi/regatta.json
+	.venv/bin/python tools/openapi.py >docs/openapi/regatta.json
+
+# Pins tools/requirements/*.in for Python 3.11 and newer, with the hashes of all files of a version.
+PIN = build/lock/bin/uv pip compile -q --universal --python-version 3.11 --generate-hashes --no-annotate \
+  --custom-compile-command "make lock"
+lock: ## pin the newest versions of all packages; UPGRADE= keeps the pinned versions
+	$(PYTHON) -m venv --clear build/lock
+	build/lock/bin/pip install -q uv
+	$(PIN) $(UPGRADE) -o tools/requirements/runtime.txt tools/requirements/runtime.in
+	$(PIN) $(UPGRADE) -o tools/requirements/build.txt tools/requirements/build.in
+	$(PIN) $(UPGRADE) -o tools/requirements/dev.txt -c tools/requirements/runtime.txt -c tools/requirements/build.txt tools/requirements/*.in
