@@ -135,7 +135,7 @@ def increments(method: str) -> list[Case]:
         case("a number"),
         case("a TTL", key=b"number with a TTL", ttl_ms=3_600_000),
         case("more than 100 years", (BAD, "ttl_ms must be at most"), ttl_ms=1 << 50),
-        case("no number", (PRECONDITION, "the value is not a whole number"), key=b"key"),
+        case("no number", (PRECONDITION, "the value is not a 64-bit integer"), key=b"key"),
         case("no table", NO_TABLE_NAME, table=b"", key=b""),
         case("no key", NO_KEY, key=b""),
         case("key of 1025 bytes", too_long("key", "key", 1025, 1024), key=TOO_LONG),
@@ -168,7 +168,7 @@ def watches() -> list[Case]:
     later = "UNAVAILABLE", "this node has revision"
     other = "OUT_OF_RANGE", "since_revision: the table only has revision"
     replaced = "OUT_OF_RANGE", "the table was restored or reset"
-    no_incarnation = BAD, "incarnation must be that of an earlier response, with 16 bytes"
+    no_incarnation = BAD, "incarnation must be the 16 bytes from an earlier response"
     return [
         case("from now on"),
         case("state and changes", state=True, newest_only=True, linearizable=True),
@@ -259,7 +259,7 @@ def backups() -> list[Case]:
         case("Restore", "a damaged backup", damaged, info, broken),
         case("Restore", "no info", (BAD, "first message should contain info"), sound),
         case("Restore", "info twice", (BAD, "chunk expected"), info, info),
-        reset("a node that is alone", (PRECONDITION, "no other node has"), table=TABLE),
+        reset("a standalone node", (PRECONDITION, "there is no other node to copy"), table=TABLE),
         reset("no table", NO_TABLE_NAME),
         reset("unknown table", NO_TABLE, table=b"none"),
     ]
@@ -304,16 +304,16 @@ CASES = [
     Case("Members/List", "all", pb.ListMembersRequest()),
     Case(
         *("Members/Remove", "a standalone node", pb.RemoveMemberRequest(id=1)),
-        (PRECONDITION, "this node is alone"),
+        (PRECONDITION, "this node runs standalone"),
     ),
     Case("Maintenance/Hash", "all", pb.HashRequest()),
     Case(
         *("Maintenance/Promote", "not a follower cluster", pb.PromoteRequest()),
-        (PRECONDITION, "this cluster has no table of another one"),
+        (PRECONDITION, "this cluster has no followed table"),
     ),
     Case(
         *("Maintenance/Hold", "not a follower cluster", pb.HoldRequest()),
-        (PRECONDITION, "this cluster has no table of another one"),
+        (PRECONDITION, "this cluster has no followed table"),
     ),
     *backups(),
     Case("Maintenance/Reset", "all", pb.ResetRequest()),

@@ -166,7 +166,7 @@ def test_tables_can_be_deleted_and_recreated_during_backup(db: Client, tmp_path:
     assert taken["large"] == 1
     assert "small" not in taken
     assert notes.notes == [
-        "large: the table was deleted while it was backed up; retrying",
+        "large: the table was deleted during the backup; retrying",
         "small was deleted during the backup, and is skipped",
     ]
 

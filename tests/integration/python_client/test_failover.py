@@ -111,7 +111,9 @@ def test_max_age_read_fails_on_possibly_stale_node(nodes: list[Daemon]) -> None:
             lambda: table.count(max_age_s=0.01),
             lambda: list(table.scan(max_age_s=0.01, timeout_s=2.0)),
         ):
-            with pytest.raises(Unavailable, match=r"may lack what was written .* over 0\.01 s ago"):
+            with pytest.raises(
+                Unavailable, match=r"may be missing writes .* more than 0\.01 s ago"
+            ):
                 read()
         for age_s in (None, 3600):
             assert [pair.value for pair in table.scan(linearizable=False, max_age_s=age_s)]
@@ -122,7 +124,7 @@ def test_max_age_read_fails_on_possibly_stale_node(nodes: list[Daemon]) -> None:
         asked = nodes[0].asking(*command, "--max-age=10ms", "--timeout=2")
         done = subprocess.run(asked, capture_output=True, text=True, check=False)
         assert done.returncode == NO_ANSWER
-        assert "this node may lack what was written to the table over 0.01 s ago" in done.stderr
+        assert "may be missing writes to the table made more than 0.01 s ago" in done.stderr
     asked = nodes[0].asking("get", "table", "key", "--max-age=1h")
     assert subprocess.check_output(asked) == b"value"
 

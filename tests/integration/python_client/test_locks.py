@@ -68,7 +68,7 @@ def test_concurrent_increments_are_not_lost(table: Table) -> None:
         thread.join()
     assert table.increment("counter", -1) == THREADS * STEPS - 1
     assert table["counter"] == b"%d" % (THREADS * STEPS - 1)
-    with pytest.raises(FailedPrecondition, match="not a whole number"):
+    with pytest.raises(FailedPrecondition, match="not a 64-bit integer"):
         table.increment("a")
 
 

@@ -151,7 +151,7 @@ def test_client_reports_members_status_and_hash(db: Client, node: Daemon, table:
     assert status.id == member.id
     (listed,) = db.membership.list()
     assert (listed.id, listed.is_there, listed.unfinished) == (int(member.id), True, [])
-    with pytest.raises(FailedPrecondition, match="this node is alone"):
+    with pytest.raises(FailedPrecondition, match="this node runs standalone"):
         db.membership.remove(listed.id)
     assert status.tables[table.name.decode()].applied_index == table.revision
     before = db.hash(table.name)
