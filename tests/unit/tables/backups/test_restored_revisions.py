@@ -20,11 +20,11 @@ from tests.unit.cluster.replica.ttls import FUTURE_MS, content_of
 from tests.unit.storage.random_commands import add_ttl
 from tests.unit.tables.backups.streams import backup, messages, put_back, with_end
 
-AHEAD = limits.raised_revision_max  # of the clock
+AHEAD = limits.raised_revision_max  # a revision that is ahead of the clock
 
 
 async def token(engine: Engine, table: bytes = TABLE, key: bytes = b"lock") -> int:
-    """Write a key a moment from now, and return its revision."""
+    """Write a key after a short delay, and return its revision."""
     await asyncio.sleep(0.01)
     return (await propose(engine, await engine.tables.for_write(table), put(key))).revision
 
@@ -36,7 +36,7 @@ def revision_of(engine: Engine) -> int:
 
 @pytest.mark.parametrize("begin", [1, 3 * REVISION_BLOCK, AHEAD], ids=["new", "promoted", "ahead"])
 @pytest.mark.parametrize("target", ["missing", "lower", "deleted"])
-def test_each_restore_of_a_backup_continues_above_all_earlier_clusters(
+def test_each_restore_continues_above_all_earlier_clusters(
     tmp_path: Path, begin: int, target: str
 ) -> None:
     async def run() -> None:
@@ -48,7 +48,7 @@ def test_each_restore_of_a_backup_continues_above_all_earlier_clusters(
             if begin > 1:
                 await lost.tables.raise_revision(TABLE, begin)
                 chunks = await backup(lost)
-            last = max([await token(lost) for _ in range(20)])  # which the backup lacks
+            last = max([await token(lost) for _ in range(20)])  # not in the backup
         for name in "first", "second":
             async with engine_in(tmp_path / name) as engine:
                 if target != "missing":
@@ -72,7 +72,7 @@ def moment_of(chunks: list) -> dict[str, object]:
     return {"since_index": chunks[-1].index, "incarnation": chunks[-1].incarnation}
 
 
-def test_a_chain_of_restores_does_not_run_ahead_of_the_clock(tmp_path: Path) -> None:
+def test_repeated_restores_do_not_run_ahead_of_clock(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             for _ in range(5):
@@ -84,7 +84,7 @@ def test_a_chain_of_restores_does_not_run_ahead_of_the_clock(tmp_path: Path) -> 
     virtual_time.run(run())
 
 
-def test_backups_of_a_restored_table_are_as_of_its_revisions(tmp_path: Path) -> None:
+def test_backups_of_restored_table_use_its_revisions(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await token(engine)
@@ -96,14 +96,14 @@ def test_backups_of_a_restored_table_are_as_of_its_revisions(tmp_path: Path) -> 
             assert chunks[-1].index == revision
             for floor in revision + 2, AHEAD:
                 await engine.tables.raise_revision(TABLE, floor)
-                with pytest.raises(FailedPrecondition, match="take a whole backup"):
+                with pytest.raises(FailedPrecondition, match="take a full backup"):
                     await backup(engine, **moment_of(chunks))
             assert await put_back(engine, chunks) == 2
 
     virtual_time.run(run())
 
 
-def test_a_resumed_restore_keeps_the_floor_from_the_start_of_its_backup(tmp_path: Path) -> None:
+def test_resumed_restore_keeps_floor_from_start_of_backup(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path / "lost") as lost:
             await token(lost)
@@ -124,7 +124,7 @@ def test_a_resumed_restore_keeps_the_floor_from_the_start_of_its_backup(tmp_path
 
 
 @pytest.mark.parametrize("ahead_ms", [86_400_000, 1 << 62])
-def test_a_backup_from_the_future_sets_a_bounded_floor(tmp_path: Path, ahead_ms: int) -> None:
+def test_backup_with_future_timestamp_sets_bounded_floor(tmp_path: Path, ahead_ms: int) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await token(engine)
@@ -156,5 +156,5 @@ def test_older_members_get_neither_floors_nor_added_ttls(
 
 
 @pytest.mark.parametrize("revision", [0, 3 * REVISION_BLOCK, AHEAD])
-def test_a_recovery_skips_billions_of_lost_writes(revision: int) -> None:
+def test_recovery_skips_billions_of_revisions(revision: int) -> None:
     assert revision + 10**9 < recovered_floor(revision) < 2**53

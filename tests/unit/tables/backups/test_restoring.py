@@ -1,4 +1,4 @@
-"""Backups and restores in one process: damage, full disks, and restores that meet."""
+"""In-process backups and restores: damage, full disks, and concurrent restores."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -21,7 +21,7 @@ from tests.unit.tables.backups.streams import backup, messages, put_back, with_e
 
 
 async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
-    """Restore all but the end."""
+    """Stage all records, and leave the restore unfinished."""
     with pytest.raises(InvalidArgument, match="chunk expected"):
         await restore(
             engine,
@@ -32,14 +32,14 @@ async def begin_restore(engine: Engine, chunks: list[SnapshotChunk]) -> None:
 
 
 async def ask(engine: Engine) -> PieceAnswer:
-    """Ask as another node does that needs a copy of the table."""
+    """Request the first snapshot chunk of the table, as another node would."""
     group = engine.snapshot().find(TABLE)
     assert group is not None
     question = PieceRequest(group=group.group, table=TABLE)
     return PieceAnswer.FromString(await engine.peers.answer(question.SerializeToString()))
 
 
-def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(tmp_path: Path) -> None:
+def test_stalled_restore_is_cancelled_for_snapshot_transfer(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -50,7 +50,7 @@ def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(tmp_path: Path)
             await asyncio.sleep(limits.restore_idle_s_max - 0.1)
             assert (await ask(engine)).problem == "the table is being restored"
             await asyncio.sleep(0.2)
-            await ask(engine)  # aborts the restore
+            await ask(engine)  # cancels the restore
             await asyncio.sleep(0.1)
             assert not (await ask(engine)).problem
             assert pairs(engine) == {b"key": b"value"}
@@ -58,13 +58,13 @@ def test_what_stands_still_gives_way_to_a_node_that_needs_a_copy(tmp_path: Path)
     virtual_time.run(run())
 
 
-def test_a_backup_with_other_pairs_than_it_should_have_changes_nothing(tmp_path: Path) -> None:
+def test_restore_with_wrong_key_count_changes_nothing(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"old"))
             chunks = await backup(engine)
             await write(engine, put(b"new"))
-            with pytest.raises(InvalidArgument, match="should have 2 pairs, and has 1"):
+            with pytest.raises(InvalidArgument, match="should have 2 keys, but has 1"):
                 await put_back(engine, chunks, key_count=2)
             assert pairs(engine) == {b"old": b"value", b"new": b"value"}
             assert not (await ask(engine)).problem
@@ -74,7 +74,7 @@ def test_a_backup_with_other_pairs_than_it_should_have_changes_nothing(tmp_path:
     asyncio.run(run())
 
 
-def test_changes_since_a_backup_are_known_until_the_table_is_another_one(tmp_path: Path) -> None:
+def test_incremental_backup_works_until_table_is_restored(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"1"), put(b"2"))
@@ -84,13 +84,13 @@ def test_changes_since_a_backup_are_known_until_the_table_is_another_one(tmp_pat
             changes = await backup(engine, **moment)
             assert sum(chunk.len for chunk in changes) < 100
             assert await put_back(engine, whole + changes) == 3
-            with pytest.raises(FailedPrecondition, match="take a whole backup"):
+            with pytest.raises(FailedPrecondition, match="take a full backup"):
                 await backup(engine, **moment)
 
     asyncio.run(run())
 
 
-def test_a_restore_gives_way_to_another_one(tmp_path: Path) -> None:
+def test_restore_is_superseded_by_another_restore(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key", bytes(100)))
@@ -110,7 +110,7 @@ def test_a_restore_gives_way_to_another_one(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_disk_that_is_nearly_full_gets_its_room_back(
+def test_staged_keys_are_dropped_on_full_disk_or_give_up(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
@@ -131,7 +131,7 @@ def test_a_disk_that_is_nearly_full_gets_its_room_back(
     asyncio.run(run())
 
 
-def test_a_damaged_table_is_mended_by_its_backup(tmp_path: Path) -> None:
+def test_restore_repairs_damaged_table(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -150,7 +150,7 @@ def test_a_damaged_table_is_mended_by_its_backup(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_who_wants_a_copy_is_told_of_damage(tmp_path: Path) -> None:
+def test_snapshot_request_reports_damage(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key", b"MARKER"))
@@ -161,7 +161,7 @@ def test_who_wants_a_copy_is_told_of_damage(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_question_makes_no_table(tmp_path: Path) -> None:
+def test_querying_or_cancelling_restore_creates_no_table(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             for options in ({"asks": True}, {"gives_up": True}):

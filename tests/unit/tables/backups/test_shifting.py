@@ -34,12 +34,12 @@ class Rig:
 
     def __init__(self, engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
         self.engine = engine
-        self.now_ms = FUTURE_MS  # the expirer has the real time, so nothing expires
+        self.now_ms = FUTURE_MS  # the expirer uses the real time, so nothing expires
         self.swapped_ms = 0
-        self.shifts: list[Command] = []  # the parts that were proposed to shift expiry times
+        self.shifts: list[Command] = []  # the commands proposed to shift expiry times
         self.around: Callable[[Command, Commit], Awaitable[Applied]] = lambda _, commit: commit()
         self.chunks: list[SnapshotChunk] = []
-        self._ttls: dict[bytes, int | None] = {}  # at the backup
+        self._ttls: dict[bytes, int | None] = {}  # remaining TTLs at the time of the backup
         self._propose = engine.propose
         monkeypatch.setattr(engine, "time_ms", lambda: self.now_ms)
         monkeypatch.setattr(engine, "propose", self.propose)
@@ -76,7 +76,7 @@ class Rig:
         await self.back_up()
 
     async def back_up(self) -> None:
-        """Take a backup, or add the changes to it, and let an hour pass."""
+        """Take a full or incremental backup, and advance the clock by an hour."""
         last = self.chunks[-1] if self.chunks else SnapshotChunk()
         self.chunks += await backup(
             self.engine, since_index=last.index, incarnation=last.incarnation
@@ -95,7 +95,7 @@ class Rig:
         return (await restore(self.engine, info, messages([]), "")).position
 
     async def interrupt(self, is_due: Callable[[Command], bool]) -> None:
-        """Cancel a restore call, as a lost connection does, when it proposes a command."""
+        """Cancel a restore, as a lost connection would, once it proposes a matching command."""
 
         async def around(command: Command, commit: Commit) -> Applied:
             if call.cancelling() or is_due(command):
@@ -108,7 +108,7 @@ class Rig:
         with pytest.raises(asyncio.CancelledError):
             await call
         self.around = before
-        await write(self.engine, put(b"after the backup"))  # behind all that was proposed
+        await write(self.engine, put(b"after the backup"))  # waits for all earlier proposals
         self.now_ms += HOUR_MS
 
     def check_ttls(self, late_ms_max: int = LATE_MS_MAX) -> None:
@@ -148,7 +148,7 @@ def is_swap(command: Command) -> bool:
     return bool(command.restore.incarnation)
 
 
-def test_a_slow_upload_costs_no_ttl(run: Run) -> None:
+def test_slow_upload_costs_no_ttl(run: Run) -> None:
     async def test(rig: Rig) -> None:
         async def slowly() -> AsyncIterator[RestoreMessage]:
             async for message in messages(rig.chunks):
@@ -163,7 +163,7 @@ def test_a_slow_upload_costs_no_ttl(run: Run) -> None:
     run(test)
 
 
-def test_an_incremental_backup_keeps_its_ttls_through_several_interruptions(run: Run) -> None:
+def test_incremental_backup_keeps_ttls_through_interruptions(run: Run) -> None:
     async def test(rig: Rig) -> None:
         await rig.fill()
         renewal = KeyValue(key=b"000", deadline_ms=rig.now_ms + 5000)
@@ -186,13 +186,13 @@ def test_an_incremental_backup_keeps_its_ttls_through_several_interruptions(run:
 
 
 @pytest.mark.parametrize("at_swap", [False, True])
-def test_a_restore_interrupted_while_shifting_starts_over(run: Run, *, at_swap: bool) -> None:
+def test_restore_interrupted_while_shifting_starts_over(run: Run, *, at_swap: bool) -> None:
     async def test(rig: Rig) -> None:
         await rig.fill()
         await rig.interrupt(is_swap if at_swap else lambda _: rig.pass_count > 0.5)
         assert rig.shifts
         assert await rig.position() == 0
-        with pytest.raises(FailedPrecondition, match="has come to 0"):
+        with pytest.raises(FailedPrecondition, match="the restore is at 0"):
             await put_back(rig.engine, [], id=ID, position=1)
         await rig.restore()
         rig.check_ttls()
@@ -200,7 +200,7 @@ def test_a_restore_interrupted_while_shifting_starts_over(run: Run, *, at_swap: 
     run(test)
 
 
-def test_slow_commits_get_a_longer_allowance(run: Run) -> None:
+def test_slow_commits_get_longer_allowance(run: Run) -> None:
     async def test(rig: Rig) -> None:
         async def slowly(_: Command, commit: Commit) -> Applied:
             rig.now_ms += 1000
@@ -215,7 +215,7 @@ def test_slow_commits_get_a_longer_allowance(run: Run) -> None:
     run(test)
 
 
-def test_a_stall_is_followed_by_another_pass_but_no_long_wait(run: Run) -> None:
+def test_stall_causes_another_pass_but_no_long_wait(run: Run) -> None:
     async def test(rig: Rig) -> None:
         async def stall_once(command: Command, commit: Commit) -> Applied:
             if command in rig.shifts[:1]:
@@ -232,7 +232,7 @@ def test_a_stall_is_followed_by_another_pass_but_no_long_wait(run: Run) -> None:
     run(test)
 
 
-def test_an_unused_allowance_is_waited_out_without_looking_idle(
+def test_restore_sends_heartbeats_while_waiting_for_swap(
     run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def test(rig: Rig) -> None:
@@ -254,7 +254,7 @@ def test_an_unused_allowance_is_waited_out_without_looking_idle(
 
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.parametrize("selects", [is_shift, is_swap])
-def test_a_command_without_a_response_takes_effect_once(
+def test_command_with_lost_response_takes_effect_once(
     run: Run, selects: Callable[[Command], bool], *, is_applied: bool
 ) -> None:
     async def test(rig: Rig) -> None:
@@ -277,7 +277,7 @@ def test_a_command_without_a_response_takes_effect_once(
     assert failed
 
 
-def test_a_swap_that_is_applied_late_ends_the_next_pass(run: Run) -> None:
+def test_late_swap_ends_next_pass(run: Run) -> None:
     async def test(rig: Rig) -> None:
         async def delay_swap(command: Command, commit: Commit) -> Applied:
             if is_swap(command):
@@ -299,7 +299,7 @@ def test_a_swap_that_is_applied_late_ends_the_next_pass(run: Run) -> None:
     run(test)
 
 
-def test_a_call_does_not_take_the_shift_of_another_for_its_own(run: Run) -> None:
+def test_restore_does_not_mistake_another_shift_for_its_own(run: Run) -> None:
     async def test(rig: Rig) -> None:
         async def overtake(command: Command, commit: Commit) -> Applied:
             if command in rig.shifts[:1]:
@@ -325,7 +325,7 @@ def test_large_values_are_shifted_in_small_entries(run: Run) -> None:
     run(test)
 
 
-def test_a_table_without_ttls_is_not_shifted(run: Run) -> None:
+def test_table_without_ttls_is_not_shifted(run: Run) -> None:
     async def test(rig: Rig) -> None:
         other = Command(kv=KeyValue(key=b"key", deadline_ms=FUTURE_MS))
         await write(rig.engine, other, table=b"other")
@@ -351,7 +351,7 @@ def test_expiry_times_do_not_overflow(run: Run) -> None:
     run(test)
 
 
-def test_a_restore_staged_by_an_older_version_is_not_continued(run: Run) -> None:
+def test_restore_staged_by_older_version_is_not_resumed(run: Run) -> None:
     async def test(rig: Rig) -> None:
         await rig.fill()
         shifted = KeyValue(key=b"000", deadline_ms=rig.now_ms + 1000)
@@ -362,14 +362,14 @@ def test_a_restore_staged_by_an_older_version_is_not_continued(run: Run) -> None
             await rig.restore(with_end(rig.chunks, RestoreMessage()))
         staged = rig.engine.snapshot().restoring(rig.engine.tables.intact[TABLE].id)
         assert staged is not None
-        assert staged.id != ID  # so an older version does not continue this one either
+        assert staged.id != ID  # so an older version does not resume this restore either
         await rig.restore()
         rig.check_ttls()
 
     run(test)
 
 
-def test_the_expirer_ignores_staged_keys_and_wakes_up_at_the_swap(tmp_path: Path) -> None:
+def test_expirer_ignores_staged_keys_and_wakes_at_swap(tmp_path: Path) -> None:
     def look(expirer: Expirer, engine: Engine) -> None:
         assert expirer._look(asyncio.get_running_loop(), engine.time_ms())
 
@@ -377,7 +377,7 @@ def test_the_expirer_ignores_staged_keys_and_wakes_up_at_the_swap(tmp_path: Path
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"old"))
             expirer = engine.expirer
-            await expirer.close()  # the test decides when it looks
+            await expirer.close()  # the test triggers each check itself
             part = Command.Restore(id=ID, previous=0, next=1)
             due = KeyValue(key=b"due", deadline_ms=1)
             await write(engine, Command(type=Command.PUT_BATCH, batch=[due], restore=part))

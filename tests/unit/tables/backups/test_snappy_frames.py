@@ -1,4 +1,4 @@
-"""The compressed frames of a backup's files."""
+"""The Snappy framing of backup files."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from regatta.tables.backups import snappy_frames
 
 
 @pytest.mark.parametrize("piece", [1, 7, 100_000])
-def test_frames_are_taken_as_they_come(piece: int) -> None:
+def test_frames_are_decompressed_incrementally(piece: int) -> None:
     data = bytes(range(256)) * 600
     packed = snappy_frames.stream_identifier + b"".join(snappy_frames.pack(data, 1000))
     stream, found = snappy_frames.Unpacker(), b""
@@ -20,8 +20,8 @@ def test_frames_are_taken_as_they_come(piece: int) -> None:
 
 
 @pytest.mark.long
-def test_frames_with_next_to_nothing_are_taken_together() -> None:
-    """Each step looks at all that is left: one for every frame would take half a minute."""
+def test_tiny_frames_are_decompressed_together() -> None:
+    """Each step scans all remaining data, so one step per frame would take half a minute."""
     stream, steps = snappy_frames.Unpacker(), 0
     stream.add(snappy_frames.stream_identifier + b"\xfe\0\0\0" * (limits.request_bytes_max // 4))
     while stream.take() is not None:
@@ -30,10 +30,10 @@ def test_frames_with_next_to_nothing_are_taken_together() -> None:
     assert steps < 10
 
 
-def test_a_frame_that_tells_of_more_than_it_may_hold_is_refused() -> None:
+def test_frame_declaring_oversized_content_is_rejected() -> None:
     stream = snappy_frames.Unpacker()
     stream.add(
         snappy_frames.stream_identifier + b"\0\x09\0\0" + bytes(4) + b"\xff\xff\xff\x7f" + bytes(1)
     )
-    with pytest.raises(ValueError, match="not in Snappy's framed format"):
+    with pytest.raises(ValueError, match="not in the Snappy framing format"):
         stream.take()

@@ -1,4 +1,4 @@
-"""Backups of tables whose pairs have deadlines, taken while these change and expire."""
+"""Backups of keys with TTLs, taken while the keys change and expire."""
 
 import asyncio
 from pathlib import Path
@@ -25,7 +25,7 @@ DAY_MS = 86_400_000
 async def backup_while_writing(
     engine: Engine, random: Random, **since: object
 ) -> tuple[list[SnapshotChunk], list[KeyValue]]:
-    """Take a backup, with writes between its chunks, and return it with the table as of its end."""
+    """Take a backup with writes between its chunks; return it and the table's matching state."""
     request = BackupRequest(table=TABLE, **since)  # type: ignore[arg-type]
     chunks, states = [], {}
     async for chunk in take(engine, request):
@@ -37,7 +37,7 @@ async def backup_while_writing(
 
 
 def without_revisions(pairs: list[KeyValue]) -> list[tuple[bytes, bytes, int]]:
-    """Return what a restore keeps of pairs."""
+    """Return the fields of key-value pairs that a restore preserves."""
     return [(pair.key, pair.value, pair.deadline_ms) for pair in pairs]
 
 
@@ -47,7 +47,7 @@ def pieces_of_one_pair(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_restored_table_has_the_deadlines_that_it_had(
+def test_restored_table_keeps_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     pieces_of_one_pair(monkeypatch)
@@ -57,7 +57,7 @@ def test_a_restored_table_has_the_deadlines_that_it_had(
         async with engine_in(tmp_path) as engine:
             await write_at_random(engine, random, 50)
             chunks, expected = await backup_while_writing(engine, random)
-            for _ in range(3):  # whole, and then with what has changed since
+            for _ in range(3):  # a full backup, then incremental ones
                 found = await restored(engine, chunks, len(expected))
                 assert found == without_revisions(expected)
                 moment = {"since_index": chunks[-1].index, "incarnation": chunks[-1].incarnation}
@@ -70,13 +70,13 @@ def test_a_restored_table_has_the_deadlines_that_it_had(
 async def restored(
     engine: Engine, chunks: list[SnapshotChunk], key_count: int, **options: object
 ) -> list[tuple[bytes, bytes, int]]:
-    """Return what a backup makes of another table."""
+    """Restore a backup into another table, and return that table's contents."""
     info = RestoreInfo(table=b"restored", key_count=key_count, **options)  # type: ignore[arg-type]
     await restore(engine, info, messages(chunks), "")
     return without_revisions(content_of(engine, b"restored").pairs)
 
 
-def test_deadlines_move_by_the_time_since_the_backup(tmp_path: Path) -> None:
+def test_expiry_times_shift_by_age_of_backup(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"stays"))
@@ -90,14 +90,14 @@ def test_deadlines_move_by_the_time_since_the_backup(tmp_path: Path) -> None:
             passed_ms = [found[0][2] - ends.deadline_ms, found[1][2]]
             assert passed_ms[0] >= DAY_MS + begun_ms - now_ms  # test_shifting has the upper bound
             assert passed_ms[1] == 0
-            # A backup that seems to come from the future, by a wrong clock, changes none.
+            # A backup with a future timestamp, from a wrong clock, shifts no expiry times.
             found = await restored(engine, chunks, 2, taken_ms=now_ms + DAY_MS)
             assert found == without_revisions([ends, KeyValue(key=b"stays", value=b"value")])
 
     asyncio.run(run())
 
 
-def test_nodes_that_know_no_deadlines_are_not_given_any(
+def test_restore_with_ttls_is_rejected_if_members_lack_support(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
@@ -116,7 +116,7 @@ def test_nodes_that_know_no_deadlines_are_not_given_any(
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_the_original_gets_the_pairs_without_their_deadlines(
+def test_backup_for_go_regatta_drops_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     pieces_of_one_pair(monkeypatch)

@@ -1,4 +1,4 @@
-"""Nodes in one process compare their copies of tables."""
+"""In-process nodes compare their replicas of tables."""
 
 import asyncio
 import logging
@@ -28,7 +28,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def wait_for_comparisons(*engines: Engine, count: int = 4) -> None:
-    """Return once each has read *count* parts from now on."""
+    """Wait until each engine has read *count* more parts."""
     wanted = {engine: engine.peers.comparer.compared_count + count for engine in engines}
     await wait_until_async(
         lambda: all(e.peers.comparer.compared_count >= n for e, n in wanted.items())
@@ -36,7 +36,7 @@ async def wait_for_comparisons(*engines: Engine, count: int = 4) -> None:
 
 
 def run(root: Path, work: Callable[[Neighbours, list[Engine]], object], *silent: int) -> None:
-    """Have three nodes *work*; the *silent* ones know nothing of comparisons, as older versions."""
+    """Run *work* on three nodes. Like older versions, the *silent* nodes ignore comparisons."""
 
     async def all_of_it() -> None:
         nodes = Neighbours(root, (1, 2, 3))
@@ -56,32 +56,32 @@ def reasons(engines: list[Engine]) -> list[list[str]]:
     return [list(engine.peers.comparer.differences.values()) for engine in engines]
 
 
-def test_a_difference_in_any_part_is_found_and_forgotten_when_it_is_mended(
+def test_difference_in_any_part_is_detected_and_cleared_after_repair(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(limits, "compared_part_bytes", 2000)  # of 15,400
+    monkeypatch.setattr(limits, "compared_part_bytes", 2000)  # the table has 15,400 bytes
 
     async def work(nodes: Neighbours, engines: list[Engine]) -> None:
-        for number in range(6):  # each is due again before the large one is through
+        for number in range(6):  # each is due again before the large table's round ends
             await write(engines[0], put(b"key"), table=b"small %d" % number)
         await wait_for_comparisons(*engines)
         assert reasons(engines) == [[], [], []]
         for key in (b"000", b"100", b"199"):
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456789", b"0123456780")
             await wait_until_async(lambda: engines[2].peers.comparer.differences)
-            assert reasons(engines) == [[], [], ["it differs from that of nodes 1, 2"]]
+            assert reasons(engines) == [[], [], ["the replica differs from that of nodes 1, 2"]]
             tamper(tmp_path / "3/state-machine-1-3", key, b"0123456780", b"0123456789")
             await wait_until_async(lambda: not engines[2].peers.comparer.differences)
 
     with caplog.at_level(logging.ERROR, "regatta.copies"):
         run(tmp_path, work)
     lines = [record.getMessage() for record in caplog.records]
-    assert len(lines) >= 9  # three nodes tell of three
-    assert all(line.startswith("table table is not the same on all nodes") for line in lines)
-    assert "node 3 has other data than nodes 1, 2: replace it with `regatta members" in lines[0]
+    assert len(lines) >= 9  # three nodes each log three differences
+    assert all(line.startswith("replicas of table table differ") for line in lines)
+    assert "node 3 differs from that of nodes 1, 2: replace it with `regatta members" in lines[0]
 
 
-def test_nodes_of_older_versions_are_left_out(tmp_path: Path) -> None:
+def test_older_nodes_are_left_out_of_comparison(tmp_path: Path) -> None:
     async def work(nodes: Neighbours, engines: list[Engine]) -> None:
         table = await engines[0].tables.for_write(TABLE)
         while not table.leads:
@@ -91,16 +91,16 @@ def test_nodes_of_older_versions_are_left_out(tmp_path: Path) -> None:
         await wait_for_comparisons(*engines[:2])
         tamper(tmp_path / "2/state-machine-1-2", b"100", b"0123456789", b"0123456780")
         await wait_until_async(lambda: all(reasons(engines)[:2]))
-        assert reasons(engines)[0] == ["it differs from that of node 2"]
+        assert reasons(engines)[0] == ["the replica differs from that of node 2"]
         assert engines[2].peers.comparer.compared_count == 0
-        # All go on with the same log.
+        # All nodes still replicate the same log.
         (index,) = await write(engines[2], put(b"last"))
         await engines[0].wait_for_revision(TABLE, index)
 
     run(tmp_path, work, 3)
 
 
-def test_a_table_that_sleeps_is_woken_for_a_comparison_only(
+def test_sleeping_table_sleeps_again_after_comparison(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "compare_pause_s", 2.0)
@@ -114,8 +114,8 @@ def test_a_table_that_sleeps_is_woken_for_a_comparison_only(
     run(tmp_path, work)
 
 
-def test_entries_that_make_no_sense_are_passed_over(tmp_path: Path) -> None:
-    """Whoever has put them into the log."""
+def test_invalid_comparison_entries_are_ignored(tmp_path: Path) -> None:
+    """It does not matter which node proposed them."""
     malformed = Command(type=Command.DUMMY).SerializeToString() + b"\xd2\x06\x02\x0a\x7f"
     strange = [
         Command.Comparison(behind=b"k" * 2000, size=1),
@@ -127,7 +127,7 @@ def test_entries_that_make_no_sense_are_passed_over(tmp_path: Path) -> None:
         table = await engines[0].tables.for_write(TABLE)
         await engines[0].propose(table, malformed, adds_data=False)
         await write(engines[0], *[Command(type=Command.DUMMY, comparison=one) for one in strange])
-        # A node that is no member has no say.
+        # Digests from nodes that are not members are ignored.
         (index,) = await write(
             engines[0], Command(type=Command.DUMMY, comparison=Command.Comparison(size=1))
         )
@@ -140,7 +140,7 @@ def test_entries_that_make_no_sense_are_passed_over(tmp_path: Path) -> None:
     run(tmp_path, work)
 
 
-def test_a_damaged_copy_is_another_one(tmp_path: Path) -> None:
+def test_damaged_replica_has_zero_digest(tmp_path: Path) -> None:
     async def work(nodes: Neighbours, engines: list[Engine]) -> None:
         group = (await engines[0].tables.for_write(TABLE)).id
         with engines[0].snapshot() as snapshot:
@@ -159,7 +159,7 @@ def test_a_damaged_copy_is_another_one(tmp_path: Path) -> None:
     run(tmp_path, work, 1, 2, 3)
 
 
-def test_how_far_topics_have_gone_is_compared(tmp_path: Path) -> None:
+def test_digest_includes_kafka_positions(tmp_path: Path) -> None:
     def source(end: int) -> Command:
         return Command(type=Command.DUMMY, source=Command.Source(topic="t", next=end))
 

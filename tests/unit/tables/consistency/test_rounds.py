@@ -1,4 +1,4 @@
-"""A comparison goes on to the end of a table, whatever nodes do not say."""
+"""A comparison round reaches the end of the table even if digests are missing."""
 
 import pytest
 
@@ -16,12 +16,12 @@ def progress() -> ComparisonProgress:
     return progress
 
 
-def test_the_next_part_begins_where_one_ended(progress: ComparisonProgress) -> None:
+def test_next_part_begins_where_previous_ended(progress: ComparisonProgress) -> None:
     assert not progress.can_advance()
     progress.advance(PART, PartDigest(5, b"k"))
     assert (progress.can_advance(), progress.has_more, progress.next_key) == (True, True, b"k")
     progress.begin(ComparedRange(9, b"k"))
-    progress.advance(PART, PartDigest(5, b"k"))  # late
+    progress.advance(PART, PartDigest(5, b"k"))  # a late digest of the previous part
     assert not progress.can_advance()
     progress.advance(ComparedRange(9, b"k"), PartDigest(5, b""))
     assert not progress.has_more
@@ -30,7 +30,7 @@ def test_the_next_part_begins_where_one_ended(progress: ComparisonProgress) -> N
 
 
 @pytest.mark.parametrize("findings", [(b"", b"k"), (b"k", b"")])
-def test_a_copy_that_has_lost_its_end_ends_no_round(
+def test_truncated_replica_does_not_end_round(
     progress: ComparisonProgress, findings: tuple[bytes, bytes]
 ) -> None:
     for end in findings:
@@ -38,20 +38,20 @@ def test_a_copy_that_has_lost_its_end_ends_no_round(
     assert (progress.has_more, progress.next_key) == (True, b"k")
 
 
-def test_a_damaged_copy_ends_no_round(progress: ComparisonProgress) -> None:
+def test_damaged_replica_does_not_end_round(progress: ComparisonProgress) -> None:
     progress.advance(PART, PartDigest(0, b""))
     assert progress.has_more
     assert not progress.can_advance()
 
 
-def test_what_nobody_could_read_is_tried_again(
+def test_part_without_digests_is_retried(
     progress: ComparisonProgress, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "compare_wait_s", 0.0)
     assert (progress.can_advance(), progress.has_more, progress.next_key) == (True, True, b"c")
 
 
-def test_a_table_whose_copies_differed_is_soon_compared_again(
+def test_table_with_differing_replicas_is_compared_again_sooner(
     progress: ComparisonProgress, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "compare_again_s", 0.0)

@@ -1,4 +1,4 @@
-"""Whose copy is not to be trusted, by what nodes have found."""
+"""Which replicas are suspect, given the digests of the nodes."""
 
 from regatta.tables.consistency.suspects import ComparedRange, PartDigest, Suspects
 
@@ -6,7 +6,7 @@ RIGHT, WRONG, DAMAGED = 5, 6, 0
 
 
 def part(index: int, behind: bytes, end: bytes, **digests: int) -> ComparedRange:
-    """Return a part in which nodes, called n1 and so on, have found *digests*."""
+    """Return a part with the *digests* of nodes, which are named n1, n2 and so on."""
     found = {int(name[1:]): PartDigest(digest, end) for name, digest in digests.items()}
     return ComparedRange(index, behind, found)
 
@@ -15,27 +15,27 @@ def evaluate(suspects: Suspects, found: ComparedRange) -> bool:
     return suspects.evaluate(found, {1, 2, 3})
 
 
-def test_most_nodes_are_right() -> None:
+def test_replicas_that_differ_from_majority_are_suspect() -> None:
     assert part(1, b"", b"", n1=RIGHT, n2=RIGHT, n3=RIGHT).outliers() == set()
     assert part(1, b"", b"", n1=WRONG, n2=RIGHT, n3=RIGHT).outliers() == {1}
     assert part(1, b"", b"", n1=RIGHT, n2=DAMAGED).outliers() == {2}
     assert part(1, b"", b"", n1=DAMAGED, n2=RIGHT, n3=DAMAGED).outliers() == {1, 3}
 
 
-def test_without_most_any_may_be_wrong() -> None:
+def test_all_replicas_are_suspect_without_a_majority() -> None:
     assert part(1, b"", b"", n1=RIGHT, n2=WRONG).outliers() == {1, 2}
     assert part(1, b"", b"", n1=RIGHT, n2=WRONG, n3=7).outliers() == {1, 2, 3}
     assert part(1, b"", b"", n1=RIGHT, n2=RIGHT, n3=WRONG, n4=WRONG).outliers() == {1, 2, 3, 4}
     assert part(1, b"", b"", n1=DAMAGED, n2=DAMAGED).outliers() == {1, 2}
 
 
-def test_a_node_is_told_of_once() -> None:
+def test_suspect_is_reported_once() -> None:
     suspects = Suspects()
     assert evaluate(suspects, part(1, b"", b"k", n1=RIGHT, n2=WRONG, n3=RIGHT))
     assert not evaluate(suspects, part(2, b"k", b"", n1=RIGHT, n2=WRONG, n3=RIGHT))
 
 
-def test_it_is_news_who_is_right() -> None:
+def test_difference_is_reported_again_once_majority_is_known() -> None:
     suspects = Suspects()
     assert evaluate(suspects, part(1, b"", b"", n1=RIGHT, n2=WRONG))
     assert not evaluate(suspects, part(2, b"", b"", n1=RIGHT, n2=WRONG))
@@ -43,21 +43,21 @@ def test_it_is_news_who_is_right() -> None:
     assert suspects.ends.keys() == {2}
 
 
-def test_it_is_news_again_after_it_was_mended() -> None:
+def test_new_difference_after_repair_is_reported() -> None:
     suspects = Suspects()
     for index in (1, 3):
         assert evaluate(suspects, part(index, b"", b"", n1=RIGHT, n2=WRONG, n3=RIGHT))
         assert not evaluate(suspects, part(index + 1, b"", b"", n1=RIGHT, n2=RIGHT, n3=RIGHT))
 
 
-def test_a_node_that_has_left_is_forgotten() -> None:
+def test_removed_node_is_no_longer_suspect() -> None:
     suspects = Suspects()
     evaluate(suspects, part(1, b"", b"", n1=RIGHT, n2=WRONG, n3=RIGHT))
     suspects.evaluate(part(2, b"", b"", n1=RIGHT, n3=RIGHT), {1, 3})
     assert not suspects.ends
 
 
-def test_who_is_late_is_heard_all_the_same() -> None:
+def test_late_digest_is_still_evaluated() -> None:
     suspects = Suspects()
     late = part(1, b"", b"k", n1=RIGHT, n3=RIGHT)
     assert not evaluate(suspects, late)
@@ -66,23 +66,23 @@ def test_who_is_late_is_heard_all_the_same() -> None:
     assert evaluate(suspects, late)
 
 
-def test_a_copy_is_trusted_again_where_it_differed() -> None:
+def test_replica_is_trusted_again_once_differing_part_matches() -> None:
     suspects = Suspects()
     evaluate(suspects, part(1, b"", b"k", n1=RIGHT, n2=RIGHT, n3=RIGHT))
     evaluate(suspects, part(2, b"k", b"m", n1=RIGHT, n2=WRONG, n3=RIGHT))
-    evaluate(suspects, part(3, b"m", b"", n1=RIGHT, n2=RIGHT, n3=RIGHT))  # behind it
+    evaluate(suspects, part(3, b"m", b"", n1=RIGHT, n2=RIGHT, n3=RIGHT))  # after the difference
     assert suspects.ends.keys() == {2}
-    evaluate(suspects, part(4, b"", b"l", n1=RIGHT, n2=RIGHT, n3=RIGHT))  # parts have moved
+    evaluate(suspects, part(4, b"", b"l", n1=RIGHT, n2=RIGHT, n3=RIGHT))  # boundaries have moved
     assert suspects.ends.keys() == {2}
-    evaluate(suspects, part(5, b"l", b"n", n1=RIGHT, n3=RIGHT))  # it says nothing
+    evaluate(suspects, part(5, b"l", b"n", n1=RIGHT, n3=RIGHT))  # no digest from node 2
     assert suspects.ends.keys() == {2}
-    evaluate(suspects, part(6, b"l", b"n", n2=RIGHT))  # nobody else does
+    evaluate(suspects, part(6, b"l", b"n", n2=RIGHT))  # only a digest from node 2
     assert suspects.ends.keys() == {2}
     evaluate(suspects, part(7, b"l", b"n", n1=RIGHT, n2=RIGHT, n3=RIGHT))
     assert not suspects.ends
 
 
-def test_a_difference_at_the_end_of_a_table_goes_with_its_last_part() -> None:
+def test_difference_at_end_of_table_is_cleared_by_last_part() -> None:
     suspects = Suspects()
     evaluate(suspects, part(1, b"", b"", n1=RIGHT, n2=WRONG, n3=RIGHT))
     evaluate(suspects, part(2, b"", b"k", n1=RIGHT, n2=RIGHT, n3=RIGHT))
@@ -91,7 +91,7 @@ def test_a_difference_at_the_end_of_a_table_goes_with_its_last_part() -> None:
     assert not suspects.ends
 
 
-def test_what_is_old_makes_nobody_trusted() -> None:
+def test_older_part_does_not_clear_suspect() -> None:
     suspects = Suspects()
     evaluate(suspects, part(2, b"", b"", n1=RIGHT, n2=WRONG, n3=RIGHT))
     evaluate(suspects, part(1, b"", b"", n1=RIGHT, n2=RIGHT, n3=RIGHT))

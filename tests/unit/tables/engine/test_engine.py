@@ -1,4 +1,4 @@
-"""Tables by name, and reads beside the event loop."""
+"""The engine: table creation, damage at startup, Kafka batches and read snapshots."""
 
 import asyncio
 import re
@@ -25,7 +25,7 @@ from tests.unit.storage.storage import damage
 from tests.unit.storage.trees import PAGE, Trees, put_bytes
 
 
-def test_a_table_appears_on_its_first_write(tmp_path: Path) -> None:
+def test_first_write_creates_table(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             assert engine.snapshot().find(b"new") is None
@@ -35,7 +35,7 @@ def test_a_table_appears_on_its_first_write(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_table_that_stepped_down_after_the_last_checkpoint_is_followed(tmp_path: Path) -> None:
+def test_table_demoted_after_last_checkpoint_is_followed(tmp_path: Path) -> None:
     upstream = Upstream(bytes(16), 1, has_diverged=True, was_own=True)
 
     async def run() -> None:
@@ -52,7 +52,7 @@ def test_table_that_stepped_down_after_the_last_checkpoint_is_followed(tmp_path:
     asyncio.run(run())
 
 
-def test_writers_who_meet_at_a_new_table_get_the_same_group(tmp_path: Path) -> None:
+def test_concurrent_writers_to_new_table_get_same_group(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             groups = await asyncio.gather(*[engine.tables.for_write(b"new") for _ in range(50)])
@@ -62,7 +62,7 @@ def test_writers_who_meet_at_a_new_table_get_the_same_group(tmp_path: Path) -> N
     asyncio.run(run())
 
 
-def test_a_caller_who_gives_up_does_not_stop_a_table_from_being_made(tmp_path: Path) -> None:
+def test_cancelled_request_does_not_stop_table_creation(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             first = asyncio.ensure_future(engine.tables.for_write(b"new"))
@@ -77,7 +77,7 @@ def test_a_caller_who_gives_up_does_not_stop_a_table_from_being_made(tmp_path: P
 
 
 @pytest.mark.parametrize("name", [b"a/b", b"a\0", b"\x1f", b"\x7f", b"n" * 256])
-def test_a_bad_table_name_is_refused_and_leaves_nothing(tmp_path: Path, name: bytes) -> None:
+def test_invalid_table_name_is_rejected_and_creates_nothing(tmp_path: Path, name: bytes) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             with pytest.raises(InvalidArgument, match="table must"):
@@ -88,7 +88,7 @@ def test_a_bad_table_name_is_refused_and_leaves_nothing(tmp_path: Path, name: by
 
 
 @pytest.mark.parametrize("name", [b"n", b"n" * 255, "größe".encode(), b"\xff\xfe", b" "])
-def test_any_other_name_is_a_table_after_a_restart_too(tmp_path: Path, name: bytes) -> None:
+def test_unusual_table_names_survive_restart(tmp_path: Path, name: bytes) -> None:
     async def run(value: bytes) -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(value, value), table=name)
@@ -103,13 +103,13 @@ def test_any_other_name_is_a_table_after_a_restart_too(tmp_path: Path, name: byt
 
 
 def spoil_free_list(file: Path) -> None:
-    """Have no node of the list of free pages within its page."""
+    """Corrupt the free list, so that a node offset points outside its page."""
     page = Trees(file).leaves[b"free"][0]
     put_bytes(file, page * PAGE + 16, b"\xff\xff")
 
 
 async def refill(path: Path, count: int) -> None:
-    """Start, see that all is there and whole, and write to what there is."""
+    """Start an engine, overwrite the test keys, and check the key count and the scrub."""
     async with engine_in(path) as engine:
         await write(engine, *[put(b"%d" % number) for number in range(50)])
         assert len(pairs(engine)) == count
@@ -117,7 +117,7 @@ async def refill(path: Path, count: int) -> None:
         assert not len(engine.tables.damaged)
 
 
-def test_a_damaged_list_of_free_pages_is_mended_by_the_next_start(
+def test_damaged_free_list_is_repaired_at_next_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "scrub_round_s_min", 0.0)
@@ -149,28 +149,26 @@ asyncio.run(run())
 
 
 def failed_start(path: Path) -> str:
-    """Start in a process that ends with it, and return what it says."""
+    """Start an engine in a subprocess, and return its stderr."""
     start = [sys.executable, "-c", START, str(path)]
     return subprocess.run(start, capture_output=True, text=True, check=False).stderr
 
 
 @pytest.mark.parametrize("which", ["log", "data"])
-def test_a_start_that_meets_a_damaged_list_of_free_pages_is_the_last_one(
-    tmp_path: Path, which: str
-) -> None:
+def test_damaged_free_list_fails_only_one_start(tmp_path: Path, which: str) -> None:
     asyncio.run(refill(tmp_path, 50))
     spoil_free_list(tmp_path / which / "data.mdb")
     assert "StartError: a write failed" in failed_start(tmp_path)
     asyncio.run(refill(tmp_path, 50))
 
 
-def test_a_start_says_that_the_catalogue_is_damaged(tmp_path: Path) -> None:
+def test_start_reports_damaged_catalogue(tmp_path: Path) -> None:
     asyncio.run(refill(tmp_path, 50))
     damage(tmp_path / "data", TABLE)
     assert "StartError: the catalogue in" in failed_start(tmp_path)
 
 
-def test_a_damaged_entry_that_is_applied_leaves_the_log_like_others(
+def test_damaged_applied_entry_is_compacted_like_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "log_recent_bytes_max", 0)
@@ -179,7 +177,7 @@ def test_a_damaged_entry_that_is_applied_leaves_the_log_like_others(
         async with engine_in(tmp_path, log_bounds=LogBounds(0, 0, 32, 10)) as engine:
             for number in range(30):
                 await write(engine, put(b"%03d" % number, b"VALUE-%03d" % number))
-            # The last one that the next compaction is to remove.
+            # Damage the last entry that the next compaction will remove.
             file = tmp_path / "log" / "data.mdb"
             for found in re.finditer(b"VALUE-020", file.read_bytes()):
                 put_bytes(file, found.start(), b"?")
@@ -190,7 +188,7 @@ def test_a_damaged_entry_that_is_applied_leaves_the_log_like_others(
     asyncio.run(run())
 
 
-def test_emptying_all_tables_keeps_the_tables(tmp_path: Path) -> None:
+def test_emptying_all_tables_does_not_delete_them(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             for name in (b"a", b"b"):
@@ -211,7 +209,7 @@ def batch(previous: int, next_offset: int, *keys: bytes) -> bytes:
     return Command(type=Command.SEQUENCE, sequence=[one]).SerializeToString()
 
 
-def test_a_topics_batches_make_the_table_and_move_its_position(tmp_path: Path) -> None:
+def test_kafka_batches_create_table_and_advance_position(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             assert engine.positions(b"table") == []
@@ -228,7 +226,7 @@ def test_a_topics_batches_make_the_table_and_move_its_position(tmp_path: Path) -
     assert asyncio.run(read()) == [Position("table", 0, 20, 20, 0, b"id")]
 
 
-def test_a_batch_that_comes_late_is_aborted(tmp_path: Path) -> None:
+def test_out_of_order_batch_is_aborted(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await apply_batch(engine, b"table", batch(0, 1, b"first"))
@@ -245,7 +243,7 @@ def test_a_batch_that_comes_late_is_aborted(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_table_that_is_emptied_begins_its_topics_anew(tmp_path: Path) -> None:
+def test_emptying_table_resets_kafka_positions(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await apply_batch(engine, b"table", batch(0, 9, b"key"))
@@ -259,7 +257,7 @@ def test_a_table_that_is_emptied_begins_its_topics_anew(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_batch_of_a_bad_table_name_is_refused(tmp_path: Path) -> None:
+def test_batch_with_invalid_table_name_is_rejected(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             with pytest.raises(InvalidArgument, match="table must"):
@@ -268,7 +266,7 @@ def test_a_batch_of_a_bad_table_name_is_refused(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_batch_needs_room_on_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_batch_needs_free_disk_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await apply_batch(engine, b"table", batch(0, 1, b"key"))
@@ -282,7 +280,7 @@ def test_a_batch_needs_room_on_the_disk(tmp_path: Path, monkeypatch: pytest.Monk
     asyncio.run(run())
 
 
-def test_a_snapshot_does_not_change(tmp_path: Path) -> None:
+def test_read_snapshot_does_not_see_later_writes(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(b"%d" % i) for i in range(2000)])
@@ -290,7 +288,7 @@ def test_a_snapshot_does_not_change(tmp_path: Path) -> None:
             state = snapshot.find(b"table")
             assert state is not None
             scan = snapshot.scan(state.table_id, RangeRequest(key=b"\0", range_end=b"\0"))
-            del snapshot  # the scan keeps it
+            del snapshot  # the scan keeps it open
             assert not scan.step()
             await write(engine, *[put(b"%d" % i, b"changed") for i in range(2000)])
             await engine.empty_all_tables()

@@ -1,4 +1,4 @@
-"""Log entries that nodes of other versions have proposed."""
+"""Log entries proposed by nodes of other versions."""
 
 import asyncio
 from pathlib import Path
@@ -13,7 +13,7 @@ from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, propose, p
 
 UNKNOWN = Command(type=999, kv=KeyValue(key=b"future"))
 NESTED = Command(type=Command.SEQUENCE, sequence=[put(b"beside"), UNKNOWN])
-STOPPED = "has a command that this version of Regatta does not know: upgrade this node"
+STOPPED = "has a command that this version of Regatta does not support: upgrade this node"
 
 
 def stored_deadline(engine: Engine) -> int:
@@ -24,7 +24,7 @@ def stored_deadline(engine: Engine) -> int:
 
 
 @pytest.mark.parametrize(("time_ms", "deadline_ms"), [(0, 0), (2**50, 2**50 + 1000)])
-def test_ttl_in_a_transaction_needs_the_proposers_time(
+def test_ttl_in_transaction_needs_proposers_time(
     tmp_path: Path, time_ms: int, deadline_ms: int
 ) -> None:
     txn = Command(type=Command.TXN, time_ms=time_ms)
@@ -44,7 +44,7 @@ def test_ttl_in_a_transaction_needs_the_proposers_time(
 
 
 @pytest.mark.parametrize("command", [UNKNOWN, NESTED], ids=["alone", "nested"])
-def test_unknown_command_stops_its_replica_and_no_other(tmp_path: Path, command: Command) -> None:
+def test_unknown_command_stops_only_its_replica(tmp_path: Path, command: Command) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -61,7 +61,7 @@ def test_unknown_command_stops_its_replica_and_no_other(tmp_path: Path, command:
 
 
 @pytest.mark.parametrize("command", [UNKNOWN, Command(type=Command.HOLD, kv=UNKNOWN.kv)])
-def test_catalogue_does_not_take_an_unknown_command_for_a_new_table(
+def test_catalogue_does_not_treat_unknown_command_as_new_table(
     tmp_path: Path, command: Command
 ) -> None:
     async def run() -> None:

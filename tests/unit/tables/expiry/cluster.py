@@ -1,4 +1,4 @@
-"""Machines with clocks, the nodes on them, and Raft groups, reduced to what these promise."""
+"""Simulated machines, clocks, nodes and Raft groups, reduced to the guarantees that they give."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 EPOCH_MS = 1_800_000_000_000
 GROUP = 10001
 keepalive_ms = 200
-election_ms = 1000  # without a leader, until others may be elected
+election_ms = 1000  # time without a leader before an election may start
 job_timeout_ms = 60_000
 
-Done = Callable[[int | Exception], None]  # gets the number that a command returns, or an error
+Done = Callable[[int | Exception], None]  # receives the number that a command returns, or an error
 
 
 class MachineClock:
-    """The clocks of a machine, as a process reads them, and the cluster's time."""
+    """A machine's clocks as a process reads them, and the cluster time."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -46,7 +46,7 @@ class MachineClock:
 
 
 class File(heartbeat_file.AliveFile):
-    """What the node's directory has; it outlives a process."""
+    """The node's heartbeat file, which survives a restart."""
 
     def __init__(self, node: Node) -> None:
         self._node, self._noted_ms = node, -1
@@ -60,7 +60,7 @@ class File(heartbeat_file.AliveFile):
 
 
 class Waiting:
-    """What a job awaits: *begin* is called with a function that gets the result."""
+    """An awaitable for jobs. *begin* is called with a callback that receives the result."""
 
     def __init__(self, begin: Callable[[Done], None]) -> None:
         self.begin = begin
@@ -70,7 +70,7 @@ class Waiting:
 
 
 class Log:
-    """The table, for the jobs of a node."""
+    """The simulated table, as a node's expiry jobs see it."""
 
     def __init__(self, node: Node) -> None:
         self._node, self._group = node, node.simulation.table
@@ -104,9 +104,9 @@ class Node:
         self.boot_ms = -simulation.random.randint(10_000, 10**9)
         self.file: tuple[heartbeat_file.Alive | None, int] = None, 0
         self.is_running = self.is_paused = False
-        self.life = 0  # which process this is
-        self.missed: list[Callable[[], None]] = []  # what happens after a pause
-        self.look_ms = simulation.random.choice([0, 0, 0, 2500])  # between looks at many tables
+        self.life = 0  # incremented at each start of the process
+        self.missed: list[Callable[[], None]] = []  # actions deferred until the end of a pause
+        self.look_ms = simulation.random.choice([0, 0, 0, 2500])  # check interval with many tables
         self._pairs, self._applied = Pairs(), 0
 
     @property
@@ -114,7 +114,7 @@ class Node:
         return self.is_running and not self.is_paused
 
     def after(self, delay_ms: float, action: Callable[[], None]) -> None:
-        """Do something in this process, if it still runs then, or after its pause."""
+        """Schedule an action in this process. A pause defers it; a stop drops it."""
         life = self.life
 
         def act() -> None:
@@ -141,9 +141,9 @@ class Node:
         is_new = alive is None and not self._pairs.deadlines
         self.decisions = decisions.Decisions(None if is_new else alive.time_ms if alive else 0)
         self._next_look_ms = 0
-        self._told_ms: dict[int, int] = {}  # up to when others have made up for outages
+        self._told_ms: dict[int, int] = {}  # by node: up to when it has compensated for outages
         if self.simulation.is_alone:
-            self.pairs()  # a start applies the log
+            self.pairs()  # a single node applies its log at startup
         self.after(self.simulation.random.randint(1, 250), self._beat)
         if not self.simulation.is_alone:
             self.after(self.simulation.random.randint(1, keepalive_ms), self._keepalive)
@@ -151,11 +151,11 @@ class Node:
             self.simulation.step()
 
     def stop(self) -> None:
-        """End the process, as a crash does."""
+        """Stop the process, as a crash does."""
         self.is_running = False
 
     def resume(self) -> None:
-        """End a pause: what was to happen meanwhile happens now."""
+        """End a pause, and run the actions that it deferred."""
         self.is_paused = False
         for act in self.missed:
             self.simulation.after(0, act)
@@ -169,7 +169,7 @@ class Node:
             self._applied += 1
         return self._pairs
 
-    # The cluster's time.
+    # Cluster time.
 
     def _keepalive(self) -> None:
         self.after(keepalive_ms, self._keepalive)
@@ -184,7 +184,7 @@ class Node:
                     node.hear(self.id, time_ms, self.decisions.led_made_up_ms, delay_ms)
 
     def hear(self, sender: int, time_ms: int, made_up_ms: int, delay_ms: int) -> None:
-        """Get a keepalive after a while."""
+        """Receive a keepalive after a delay."""
 
         def take(early_ms: int = 0) -> None:
             leads = self.simulation.catalogue.known[self.id] == sender
@@ -196,7 +196,7 @@ class Node:
         else:
             self.after(delay_ms, take)
 
-    # What regatta.tables.expiry.Expirer does.
+    # A model of regatta.tables.expiry.Expirer.
 
     def _beat(self) -> None:
         self.after(decisions.beat_ms + self.simulation.random.randint(0, 10), self._beat)
@@ -228,7 +228,7 @@ class Node:
             self.after(simulation.random.randint(0, 3), lambda job=job: self._do(job))
 
     def reaches(self, node: Node) -> bool:
-        """Return whether a message of another node has arrived lately."""
+        """Return whether a message from *node* has arrived recently."""
         return node is self or self.simulation.seen(self, node)
 
     def _do(self, job: decisions.ExpiryJob) -> None:
@@ -262,17 +262,17 @@ class Node:
 
 
 class Request:
-    """A command on its way into the log, or a question whether its sender has all that is there."""
+    """A pending proposal, or, without a command, a request to confirm the leader."""
 
     def __init__(self, node: Node, command: Command | None, done: Done) -> None:
         self.node, self.life, self.command, self.done = node, node.life, command, done
 
 
 class Group:
-    """A Raft group: what a majority has stored stays, and only what its leader proposes gets there.
+    """A model of a Raft group: only the leader appends entries, and committed entries are durable.
 
-    Each node knows a leader, which may be a former one. Commands without a majority wait in logs,
-    and may be committed later, also if nobody waits for them any more.
+    Each node knows a leader, which may be outdated. Commands without a majority stay pending, and
+    may be committed later, even if their sender is no longer waiting.
     """
 
     def __init__(self, simulation: Simulation) -> None:
@@ -280,7 +280,7 @@ class Group:
         nodes = simulation.nodes
         self.leader = 0
         self.known = dict.fromkeys(nodes, 0)
-        self.stored = dict.fromkeys(nodes, 0)  # entries of the log
+        self.stored = dict.fromkeys(nodes, 0)  # number of log entries on each node
         self._heard_ms = dict.fromkeys(nodes, -election_ms)
         self._election_ms: int | None = None
         self.log: list[Command] = []
@@ -288,7 +288,7 @@ class Group:
         self._requests: list[Request] = []
 
     def step(self) -> None:
-        """Pass on who leads, and elect another leader if it is gone."""
+        """Propagate the leader to its followers, and elect a new one if it is gone."""
         now, nodes = self._simulation.now, self._simulation.nodes
         up = [node for node in nodes.values() if node.is_up]
         followers = self._followers()
@@ -296,7 +296,7 @@ class Group:
             self.known[node.id], self._heard_ms[node.id] = self.leader, now
             self.stored[node.id] = len(self.log)
         for node in up:
-            leads = self.known[node.id] == node.id  # a leader looks for a majority less often
+            leads = self.known[node.id] == node.id  # a leader takes longer to notice a lost quorum
             if now - self._heard_ms[node.id] > election_ms * (1 + leads):
                 self.known[node.id] = 0
         if not followers:
@@ -305,7 +305,7 @@ class Group:
             self.serve()
 
     def _followers(self) -> list[Node]:
-        """Return the nodes that the leader reaches, with itself; none if they are no majority."""
+        """Return the nodes that the leader reaches, including itself; none without a majority."""
         leader = self._simulation.nodes.get(self.leader)
         if leader is None or not leader.is_up or self.known[leader.id] != leader.id:
             return []
@@ -328,27 +328,27 @@ class Group:
             self.lead(self._random.choice([n for n in voters if self.stored[n.id] == most]))
 
     def lead(self, node: Node) -> None:
-        """Make a node the leader; those whose entries it lacks may hear that they were lost."""
+        """Make a node the leader. Some pending requests fail, as if their entries were lost."""
         self.leader = self.known[node.id] = node.id
         self._heard_ms[node.id] = self._simulation.now
         self.stored[node.id] = len(self.log)
         for request in [one for one in self._requests if self._random.random() < 0.3]:
             self._requests.remove(request)
-            self._answer(request, Unavailable("another leader's entry took its place"))
+            self._answer(request, Unavailable("overwritten by another leader's entry"))
 
     def hand_over(self) -> None:
-        """Let another node lead, if one can."""
+        """Transfer leadership to another node, if one is available."""
         if others := [node for node in self._followers() if node.id != self.leader]:
             self.leader = self._random.choice(others).id
             self.known[self.leader] = self.leader
 
     def ask(self, node: Node, command: Command | None, done: Done) -> None:
-        """Propose a command, or with None wait until a majority follows the leader."""
+        """Propose a command, or, given None, wait until a majority confirms the leader."""
         self._requests.append(Request(node, command, done))
         self._simulation.after(self._random.randint(1, 8), self.serve)
 
     def serve(self) -> None:
-        """Commit what can be committed now, and answer."""
+        """Commit the requests that can be committed now, and respond to them."""
         if not self._requests or not (followers := self._followers()):
             return
         requests, self._requests = self._requests, []

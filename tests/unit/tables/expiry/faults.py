@@ -1,4 +1,4 @@
-"""What befalls a cluster: crashes, pauses, cut networks, and clocks that are wrong."""
+"""Fault injection for the expiry simulation: crashes, pauses, partitions and wrong clocks."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ if TYPE_CHECKING:
     from tests.unit.tables.expiry.cluster import Node
     from tests.unit.tables.expiry.simulation import Simulation
 
-after_ms = 30_000  # that a run goes on after a fault
+after_ms = 30_000  # how long a run continues after a fault ends
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 ERRORS_MS = (-DAY_MS, -HOUR_MS, -15_000, 15_000, HOUR_MS, DAY_MS)
 
 
 class Faults:
-    """Begins and ends them. Each method begins one, and returns what ends it."""
+    """Schedules faults. Each fault method starts one, and returns its duration and undo action."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation, self._random = simulation, simulation.random
-        self.sides: dict[int, int] = {}  # of a cut network, by node
-        self.mute: set[int] = set()  # nodes that hear others, who don't hear them
-        self.is_slow = False  # many messages are late
-        # A cluster that began by a wrong clock, or whose machines all restart, may change its time.
+        self.sides: dict[int, int] = {}  # each node's side of a network partition
+        self.mute: set[int] = set()  # nodes that receive messages, but whose own are lost
+        self.is_slow = False  # many messages are delayed
+        # The cluster time may jump if it started from a wrong clock, or if all machines reboot.
         self.may_begin_anew = False
         self.active: dict[int, Callable[[], None]] = {}
         self.calm_since_ms: int | None = 0
         self._count = 0
-        self._down_until_ms = 0  # all nodes
+        self._down_until_ms = 0  # all nodes stay down until then
 
     def plan(self, length_ms: int) -> None:
         """Plan the faults of a run."""
@@ -65,12 +65,12 @@ class Faults:
             self._simulation.end_ms = max(self._simulation.end_ms, self._simulation.now + after_ms)
 
     def end_all(self) -> None:
-        """Do what an operator does in the end, as the log of the nodes says."""
+        """End the faults. If the cluster time is wrong, reset it as the log message advises."""
         simulation = self._simulation
         nodes = simulation.nodes.values()
         known = [node for node in nodes if node.is_running and node.clock.is_set]
         if any(abs(node.time.ahead_ms) > differs_ms_max for node in known):
-            simulation.note("the operator begins the cluster's time anew")
+            simulation.note("the operator resets the cluster time")
             self.may_begin_anew = True
             for node in nodes:
                 node.stop()
@@ -85,7 +85,7 @@ class Faults:
         return self._random.choice([300, 1100, 2000, 5000, 20_000, 60_000])
 
     def _node(self) -> Node:
-        """Return some node, often one that leads."""
+        """Return a random node, with a bias towards the leader."""
         nodes, table = self._simulation.nodes, self._simulation.table
         if table.leader and self._random.random() < 0.5:
             return nodes[table.leader]
@@ -137,7 +137,7 @@ class Faults:
         return self._stop_all(self._random.choice([HOUR_MS, DAY_MS]))
 
     def reboot_all(self) -> tuple[float, Callable[[], None]]:
-        """Restart the machines, so that only their clocks tell the time."""
+        """Reboot all machines, so that the time can only come from their system clocks."""
         self.may_begin_anew = True
         for node in self._simulation.nodes.values():
             node.boot_ms = self._simulation.now
@@ -167,7 +167,7 @@ class Faults:
         return self._length_ms(), lambda: setattr(self, "is_slow", False)
 
     def hand_over(self) -> tuple[float, Callable[[], None]]:
-        """Let another node lead, which takes no time; not a fault."""
+        """Transfer leadership instantly. This is not a real fault."""
         group = self._random.choice(self._simulation.groups)
         group.hand_over()
         return 0, lambda: None

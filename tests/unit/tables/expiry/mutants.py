@@ -1,4 +1,4 @@
-"""Planted bugs that the expiry simulation must detect: `python -m tests.unit.tables.expiry.mutants`."""
+"""Mutants that the expiry simulation must detect: `python -m tests.unit.tables.expiry.mutants`."""
 
 import sys
 from pathlib import Path

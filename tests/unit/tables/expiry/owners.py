@@ -1,4 +1,4 @@
-"""Clients: each has a key that it renews in time, until it ends without a word."""
+"""Simulated clients. Each renews one key on time, until it stops without notice."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ if TYPE_CHECKING:
 
 
 class Owner:
-    """Owns a key as long as it lives; renews it when a third of the time has passed."""
+    """Owns a key while it lives, and renews the key after a third of its TTL."""
 
     def __init__(self, simulation: Simulation, number: int) -> None:
         self._simulation, self._random = simulation, simulation.random
         self.key = b"%d" % number
         self.ttl_ms = 1000 * simulation.random.choice(simulation.ttls_s)
         self.lives, self.has_key = True, False
-        self.renewed_ms = 0  # when the last renewal was sent that was answered
-        self.tried_ms = 0  # when the last one was sent
-        self._try = 0  # the number of that
-        self._node = number  # whom it asks; another one once that doesn't answer
+        self.renewed_ms = 0  # when the last acknowledged renewal was sent
+        self.tried_ms = 0  # when the last renewal was sent
+        self._try = 0  # number of the current attempt
+        self._node = number  # selects the node to use; incremented when that node does not respond
 
     def renew(self) -> None:
-        """Send the first put, or a renewal, to some node."""
+        """Send the initial put, or a renewal, to a node."""
         if not self.lives:
             return
         simulation = self._simulation
@@ -39,7 +39,7 @@ class Owner:
         simulation.after(min(1000, self.ttl_ms / 6), lambda: self._give_up(number))
 
     def _handle(self, node: Node, number: int, sent_ms: int) -> None:
-        """Do what a node does with the request."""
+        """Handle the request as a node would."""
         if not node.clock.is_set:
             return self._later(number)
         pair = KeyValue(key=self.key, deadline_ms=node.clock.time_ms + self.ttl_ms)
@@ -51,7 +51,7 @@ class Owner:
         if not self.lives or isinstance(got, Exception):
             return self._later(number)
         if self.has_key and got == 0:
-            self._simulation.fail(f"{self} is told that its key is gone")
+            self._simulation.fail(f"{self} could not renew its key because it is gone")
         self.has_key = True
         self.renewed_ms = max(self.renewed_ms, sent_ms)
         if number == self._try:
@@ -59,7 +59,7 @@ class Owner:
             self._simulation.after(self.ttl_ms / 3 * self._random.uniform(0.8, 1), self.renew)
 
     def _later(self, number: int) -> None:
-        """Try another node soon, unless that was done."""
+        """Retry soon on another node, unless this attempt was already retried."""
         if number == self._try:
             self._try += 1
             self._node += 1
@@ -67,9 +67,9 @@ class Owner:
 
     def _give_up(self, number: int) -> None:
         if number == self._try and not self.has_key:
-            self._simulation.replace(self)  # its put may come later, and shorten the time
+            self._simulation.replace(self)  # its put may be applied later, and shorten the TTL
         else:
             self._later(number)
 
     def __str__(self) -> str:
-        return f"owner {self.key.decode()}, who has {self.ttl_ms / 1000:.0f} s,"
+        return f"owner {self.key.decode()} (TTL {self.ttl_ms / 1000:.0f} s)"

@@ -1,4 +1,4 @@
-"""What a table's entries do to deadlines; `test_pairs.py` compares it with the state machine."""
+"""A model of how log entries change expiry times. `test_pairs.py` checks it against real code."""
 
 from regatta.pb.mvcc_pb2 import Command
 
@@ -6,13 +6,13 @@ Due = list[tuple[int, bytes]]
 
 
 class Pairs:
-    """The deadlines of a table's pairs, 0 for none."""
+    """The expiry times of a table's keys, 0 for none."""
 
     def __init__(self) -> None:
         self.deadlines: dict[bytes, int] = {}
 
     def apply(self, command: Command) -> int:
-        """Apply an entry; return how many pairs have expired or were renewed."""
+        """Apply an entry; return how many keys expired or were renewed."""
         if command.type == Command.PUT:
             self.deadlines[command.kv.key] = command.kv.deadline_ms
             return 0
@@ -35,9 +35,9 @@ class Pairs:
 
     @property
     def first_ms(self) -> int:
-        """Return the earliest deadline, 0 for none."""
+        """The earliest expiry time, 0 for none."""
         return min(filter(None, self.deadlines.values()), default=0)
 
     def due(self) -> Due:
-        """Return all deadlines with their keys, in order."""
+        """Return all expiry times with their keys, sorted."""
         return sorted((time_ms, key) for key, time_ms in self.deadlines.items() if time_ms)

@@ -1,7 +1,8 @@
-"""Expiry under wrong clocks and lost leaders: `python -m tests.unit.tables.expiry.simulation --seeds=2000`.
+"""Simulates expiry with wrong clocks and lost leaders.
 
-Each seed is a cluster in virtual time. It runs the code that decides in the nodes: ClusterTime,
-Decisions and `expire`. Prints the totals and the failures, and exits with 1 if there are any.
+Usage: `python -m tests.unit.tables.expiry.simulation --seeds=2000`. Each seed is a cluster in
+virtual time that runs the real decision code: ClusterTime, Decisions and `expire`. Prints the
+totals and any failures, and exits with 1 if there are failures.
 """
 
 import argparse
@@ -20,21 +21,22 @@ from tests.unit.tables.expiry.cluster import EPOCH_MS, Group, Node, election_ms
 from tests.unit.tables.expiry.faults import Faults
 from tests.unit.tables.expiry.owners import Owner
 
-length_ms = 60_000  # with faults
-calm_ms = 15_000  # after them
+length_ms = 60_000  # length of the phase with faults
+calm_ms = 15_000  # length of the phase after the faults
 late_ms_max = 1000
 TTLS_S = ((2, 2, 3, 5, 10, 10, 15, 30, 60, 120, 3600, 36_000), (2, 3))
-recovery_ms = 10_000  # until a cluster without faults is a healthy one
-extension_ms_max = 60_000  # of a deadline after an outage
+recovery_ms = 10_000  # time for a cluster to become healthy after the last fault
+extension_ms_max = 60_000  # maximum extension of an expiry time after an outage
 jump_ms_min = 5000
-# Who has more time, and renews less often, may lose a key if all machines begin with a wrong clock.
+# A key with a longer TTL is renewed so rarely that it may be lost if all machines start with a
+# wrong clock.
 safe_ttl_ms_max = 150_000
-# Who has less time may lose a key in an outage that is too short for nodes to notice.
+# A key with a shorter TTL may be lost in an outage that is too short for nodes to notice.
 safe_ttl_ms_min = 4000
 
 
 class Violation(Exception):
-    """Something that must hold does not."""
+    """An invariant was violated."""
 
 
 class Simulation:
@@ -52,28 +54,28 @@ class Simulation:
         self.is_alone = len(self.nodes) == 1
         self.catalogue, self.table = Group(self), Group(self)
         self.groups = (self.catalogue, self.table)
-        self._seen_ms: dict[tuple[int, int], int] = {}  # when a node got messages of another one
-        self._all_seen_ms = -election_ms  # when all nodes got messages of all others
-        self._distance_ms = self.random.choice([0, 0, 100])  # that each message takes
+        self._seen_ms: dict[tuple[int, int], int] = {}  # when a node last heard from another
+        self._all_seen_ms = -election_ms  # when all nodes last heard from all others
+        self._distance_ms = self.random.choice([0, 0, 100])  # base latency of each message
         self.ttls_s = self.random.choice(TTLS_S)
         self._owners: dict[bytes, Owner] = {}
         self._owner_count = 0
-        self.awaiting: list[Owner] = []  # owners that no node can answer
+        self.awaiting: list[Owner] = []  # owners waiting for any node to start
         self.faults = Faults(self)
         self.is_stepping = False
-        self.end_ms = length_ms  # of the part with faults
-        self._offset_ms: int | None = None  # of the cluster's time to the true one
+        self.end_ms = length_ms  # end of the phase with faults
+        self._offset_ms: int | None = None  # offset of the cluster time from the true time
         self._watched_ms = 0
-        self.ahead_ms = self.back_ms = 0  # that the cluster's time has jumped
+        self.ahead_ms = self.back_ms = 0  # total forward and backward jumps of the cluster time
 
     # Time.
 
     def after(self, delay_ms: float, action: Callable[[], None]) -> None:
-        """Do something later."""
+        """Schedule an action."""
         heapq.heappush(self._events, (self.now + int(delay_ms), next(self._numbers), action))
 
     def run(self) -> Counter[str]:
-        """Run to the end; raise Violation if something goes wrong."""
+        """Run to the end. Raises Violation if an invariant is violated."""
         for node in self.nodes.values():
             self.after(self.random.randint(0, 500), node.start)
         for _ in range(6):
@@ -93,7 +95,7 @@ class Simulation:
             action()
 
     def step(self) -> None:
-        """Pass on what nodes hear of each other, again and again while any runs."""
+        """Update connectivity and the Raft groups. Repeats while any node is running."""
         self.is_stepping = any(node.is_running for node in self.nodes.values())
         if not self.is_stepping:
             return
@@ -111,11 +113,11 @@ class Simulation:
         self._watch_time()
 
     def note(self, text: str) -> None:
-        """Remember what happens, to tell it if something goes wrong."""
+        """Add an event to the trace, which is printed on failure."""
         self.trace.append(f"{self.now / 1000:10.3f} {text}")
 
     def fail(self, text: str) -> None:
-        """End the run."""
+        """End the run with a Violation."""
         last = "\n".join(self.trace[-30:])
         raise Violation(f"{last}\nseed {self.seed} fails at {self.now / 1000:.3f} s: {text}")
 
@@ -131,12 +133,12 @@ class Simulation:
         return not is_mute and faults.sides.get(node.id) == faults.sides.get(other.id)
 
     def seen(self, node: Node, other: Node) -> bool:
-        """Return whether a node has got a message of another one lately."""
+        """Return whether *node* has recently received a message from *other*."""
         seen_ms = max(self._all_seen_ms, self._seen_ms.get((node.id, other.id), -election_ms))
         return self.now - seen_ms < election_ms
 
     def majority_with(self, node: Node) -> list[Node]:
-        """Return the nodes that one reaches, with itself; none if they are no majority."""
+        """Return the nodes that *node* reaches, including itself; none without a majority."""
         found = [one for one in self.nodes.values() if one.is_up and self.connected(node, one)]
         return found if node.is_up and 2 * len(found) > len(self.nodes) else []
 
@@ -149,7 +151,7 @@ class Simulation:
             return self.random.choice([150, 500, 900, 3000, 20_000])
         return self._distance_ms + self.random.randint(0, 40)
 
-    # What must hold.
+    # Invariants.
 
     def _add_owner(self) -> None:
         self._owner_count += 1
@@ -160,15 +162,15 @@ class Simulation:
             self.after(self.random.randint(5000, length_ms), lambda: self.replace(owner))
 
     def replace(self, owner: Owner) -> None:
-        """End an owner, and begin another one."""
+        """Stop an owner, and start a new one."""
         if owner.lives:
             owner.lives = False
-            self.note(f"{owner} ends")
+            self.note(f"{owner} stops")
             if self.now < self.end_ms:
                 self.after(self.random.randint(0, 2000), self._add_owner)
 
     def _watch_time(self) -> None:
-        """Note when the cluster's time jumps, as it may if it begins anew."""
+        """Detect jumps of the cluster time, which are allowed only when it is reset."""
         leader = self.nodes.get(self.catalogue.leader)
         if leader is None or not leader.is_up or not leader.clock.is_set:
             return
@@ -177,22 +179,22 @@ class Simulation:
         elapsed_ms = self.now - self._watched_ms
         self._offset_ms, self._watched_ms = offset_ms, self.now
         if abs(jump_ms) > jump_ms_min + elapsed_ms / 1000:
-            self.note(f"the cluster's time jumps by {jump_ms / 1000:.1f} s")
-            self.totals["jumps of the cluster's time"] += 1
+            self.note(f"the cluster time jumps by {jump_ms / 1000:.1f} s")
+            self.totals["cluster time jumps"] += 1
             if not self.faults.may_begin_anew:
-                self.fail("the cluster's time has jumped")
+                self.fail("the cluster time jumped")
             self.ahead_ms += max(jump_ms, 0)
             self.back_ms += max(-jump_ms, 0)
 
     def begun(self, node: Node, job: ExpiryJob) -> None:
-        """Check what a node is about to do."""
-        self.note(f"node {node.id} begins {job}")
-        self.totals["outages made up for"] += job.outage is not None
+        """Check a job that a node is about to run."""
+        self.note(f"node {node.id} starts {job}")
+        self.totals["outages compensated"] += job.outage is not None
         if job.until_ms and abs(node.time.ahead_ms) > differs_ms_max + 100:
-            self.fail(f"node {node.id} lets pairs expire against its machine's clock")
+            self.fail(f"node {node.id} expires keys although its system clock disagrees")
 
     def expired(self, key: bytes, deadline_ms: int) -> None:
-        """Check whether a key has gone in time."""
+        """Check that a key expired neither too early nor too late."""
         owner = self._owners[key]
         self.note(f"the key of {owner} expires")
         self.totals["expired"] += 1
@@ -218,29 +220,29 @@ class Simulation:
             due_ms = max(due_ms, calm_ms + recovery_ms + extension_ms_max)
         slow_ms = 2500 if any(node.look_ms for node in self.nodes.values()) else 0
         if self.now > due_ms + late_ms_max + slow_ms:
-            self.fail(f"the key of {owner} is {self.now - due_ms:.0f} ms late")
+            self.fail(f"the key of {owner} expired {self.now - due_ms:.0f} ms late")
 
     def _check_rest(self) -> None:
-        """See that nothing stays for ever, and that all nodes have the same."""
+        """Check that no key outlives its TTL indefinitely, and that all replicas match."""
         time_ms = EPOCH_MS + self.now + (self._offset_ms or 0)
         for deadline_ms, key in self.table.state.due():
             owner = self._owners[key]
             if deadline_ms < time_ms - late_ms_max - 2500:
-                self.fail(f"the key of {owner} stays")
+                self.fail(f"the key of {owner} did not expire")
             if deadline_ms > time_ms + owner.ttl_ms + extension_ms_max + self.back_ms + 1000:
-                self.fail(f"the key of {owner} will stay for too long")
+                self.fail(f"the key of {owner} will expire too late")
         for node in self.nodes.values():
             if node.pairs().deadlines != self.table.state.deadlines:
-                self.fail(f"node {node.id} has other pairs")
+                self.fail(f"the replica of node {node.id} differs")
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(
         prog="python -m tests.unit.tables.expiry.simulation", description=__doc__
     )
-    parser.add_argument("--first", type=int, default=0, help="the first of the seeds")
-    parser.add_argument("--seeds", type=int, default=2000, help="how many")
-    parser.add_argument("--seconds", type=float, default=600, help="after which no other begins")
+    parser.add_argument("--first", type=int, default=0, help="first seed")
+    parser.add_argument("--seeds", type=int, default=2000, help="number of seeds")
+    parser.add_argument("--seconds", type=float, default=600, help="start no seed after this time")
     options = parser.parse_args()
     logging.disable()
     started_s, totals, failures = time.monotonic(), Counter[str](), 0

@@ -1,4 +1,4 @@
-"""Three nodes have one time, and no owner that renews its key loses it, whoever leads."""
+"""In a three-node cluster, a key that is being renewed survives crashes and leader changes."""
 
 import signal
 import threading
@@ -26,7 +26,7 @@ def client_of(nodes: list[Daemon], timeout_s: float = 2) -> Client:
 
 @contextmanager
 def renewed(nodes: list[Daemon], key: str) -> Iterator[None]:
-    """Renew a key all the time, as its owner does; it must never be told that the key is gone."""
+    """Renew a key continuously, and check that no renewal finds it expired."""
     is_over, answers = threading.Event(), list[bool]()
 
     def renew() -> None:
@@ -45,7 +45,7 @@ def renewed(nodes: list[Daemon], key: str) -> Iterator[None]:
         is_over.set()
         owner.join()
     assert len(answers) > 10
-    assert all(answers), f"{answers.index(False)} of {len(answers)} renewals came before"
+    assert all(answers), f"the key was gone after {answers.index(False)} of {len(answers)} renewals"
 
 
 def stand_still(nodes: list[Daemon], seconds: float) -> None:
@@ -57,7 +57,7 @@ def stand_still(nodes: list[Daemon], seconds: float) -> None:
         node.process.send_signal(signal.SIGCONT)
 
 
-def test_no_owner_loses_its_key(tmp_path: Path) -> None:
+def test_renewed_key_survives_crashes_and_pauses(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes, client_of(nodes) as client:
         table = client.table("table")
 
@@ -83,6 +83,6 @@ def test_no_owner_loses_its_key(tmp_path: Path) -> None:
             for node in nodes:
                 node.wait_until_serving()
             time.sleep(3)
-        wait_until(lambda: put("left", 1), "a put after all")
+        wait_until(lambda: put("left", 1), "a put after the faults")
         with client_of(nodes, TIMEOUT_S) as patient:
-            wait_until(lambda: patient.table("table").get("left") is None, "the end of a key")
+            wait_until(lambda: patient.table("table").get("left") is None, "the expiry of a key")

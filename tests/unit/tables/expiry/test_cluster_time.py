@@ -1,4 +1,4 @@
-"""All nodes have one time, for weeks, and whatever their machines' clocks do."""
+"""All nodes agree on the cluster time for weeks, whatever their system clocks do."""
 
 from regatta.cluster.replica.cluster_time import (
     ClusterTime,
@@ -11,7 +11,7 @@ BEGIN_MS, DAY_MS, STEP_MS = 1_800_000_000_000, 86_400_000, 60_000
 
 
 class Clock:
-    """A machine's clocks, of which the steady one has its own speed."""
+    """A machine's clocks. The monotonic clock drifts at its own rate."""
 
     def __init__(self, drift: float = 0.0) -> None:
         self.drift, self.now_ms, self.error_ms = drift, 0, 0
@@ -31,7 +31,7 @@ class Clock:
 
 
 def followed() -> tuple[Clock, ClusterTime]:
-    """Return a node that knows the time of another one, which is right."""
+    """Return a node that has learned the correct time from a leader."""
     clock = Clock()
     time = ClusterTime(clock)
     for _ in range(first_messages):
@@ -40,7 +40,7 @@ def followed() -> tuple[Clock, ClusterTime]:
     return clock, time
 
 
-def test_clocks_that_drift_stay_together_and_right() -> None:
+def test_drifting_clocks_stay_synchronized_and_correct() -> None:
     clocks = [Clock(200e-6), Clock(-200e-6), Clock()]
     times = [ClusterTime(clock) for clock in clocks]
     for now_ms in range(0, 30 * DAY_MS, STEP_MS):
@@ -57,14 +57,14 @@ def test_clocks_that_drift_stay_together_and_right() -> None:
             assert all(abs(time.ahead_ms) < differs_ms_max / 10 for time in times)
 
 
-def test_a_machine_whose_clock_jumps_goes_on_by_the_old_time() -> None:
+def test_system_clock_jump_does_not_change_cluster_time() -> None:
     clock, time = followed()
     clock.error_ms = DAY_MS
     time.lead()
     assert (clock.time_ms, time.ahead_ms) == (BEGIN_MS, -DAY_MS)
 
 
-def test_late_messages_are_doubted_until_they_last() -> None:
+def test_differing_leader_time_is_accepted_only_if_it_persists() -> None:
     clock, time = followed()
     for passed_ms in range(0, doubt_ms_max, 1000):
         clock.now_ms = passed_ms
@@ -81,7 +81,7 @@ def test_late_messages_are_doubted_until_they_last() -> None:
     assert time.ahead_ms == -60_000
 
 
-def test_a_new_leader_asks_a_majority_before_it_begins() -> None:
+def test_new_leader_hears_from_majority_before_setting_time() -> None:
     clock = Clock()
     time = ClusterTime(clock)
     assert time.tell([2, 3, 4, 5], leads=True) == 0
@@ -91,7 +91,7 @@ def test_a_new_leader_asks_a_majority_before_it_begins() -> None:
     assert time.tell([2, 3, 4, 5], leads=True) == BEGIN_MS
 
 
-def test_a_restart_goes_on_but_corrects_what_may_have_drifted() -> None:
+def test_restart_resumes_cluster_time_but_corrects_drift() -> None:
     clock = Clock()
     clock.now_ms = DAY_MS
     time = ClusterTime(clock)

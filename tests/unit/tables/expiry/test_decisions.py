@@ -1,4 +1,4 @@
-"""What a node decides, look by look."""
+"""The expiry decisions of one node, check by check."""
 
 from collections.abc import Collection
 
@@ -19,7 +19,7 @@ ALL_THERE = ClusterView(1, (1, 2, 3), 3, 0, is_sure=True, made_up_ms={})
 
 
 class Node:
-    """Node 1 of three, which looks at one table again and again."""
+    """Node 1 of three, which repeatedly checks one table."""
 
     def __init__(self, alive_ms: int | None = None) -> None:
         self.decisions, self.now_ms = Decisions(alive_ms), START_MS
@@ -40,13 +40,13 @@ class Node:
         return self.decisions.look(self.now_ms, cluster, {GROUP: Deadlines(first_ms, leader)})
 
 
-def test_who_leads_deletes_what_is_due() -> None:
+def test_leader_deletes_due_keys() -> None:
     node = Node()
     assert node.look(1, node.now_ms + beat_ms) == []  # within the tolerance
     due_ms = node.now_ms
     (job,) = node.look(1, due_ms)
     assert job == ExpiryJob(GROUP, None, node.now_ms - tolerance_ms)
-    assert node.look(1, due_ms) == []  # it is under way
+    assert node.look(1, due_ms) == []  # the job is still running
     assert node.decisions.late_ms(node.now_ms) > 0
     node.decisions.end(job, is_done=False)
     (job,) = node.look(1, due_ms)
@@ -55,17 +55,17 @@ def test_who_leads_deletes_what_is_due() -> None:
     assert node.decisions.late_ms(node.now_ms) == 0
 
 
-def test_nothing_expires_by_a_time_that_is_in_doubt() -> None:
+def test_nothing_expires_while_time_is_in_doubt() -> None:
     node = Node()
     assert node.look(1, START_MS, is_sure=False) == []
     assert node.look(1, START_MS, ahead_ms=-10_001) == []
     assert node.decisions.check.is_wrong
     assert node.look(1, START_MS, ahead_ms=-9999) != []
     assert node.look(2, START_MS, ahead_ms=-10_001) == []
-    assert not node.decisions.check.is_wrong  # others decide
+    assert not node.decisions.check.is_wrong  # this node leads no table
 
 
-def test_a_change_of_leader_is_a_short_outage() -> None:
+def test_leader_change_counts_as_short_outage() -> None:
     node = Node()
     node.look(2)
     (job,) = node.look(1)
@@ -76,7 +76,7 @@ def test_a_change_of_leader_is_a_short_outage() -> None:
     assert not node.decisions.holds(job)
 
 
-def test_followers_leave_outages_to_their_leader() -> None:
+def test_followers_leave_outages_to_leader() -> None:
     node = Node()
     node.look(2)
     node.now_ms += 60_000
@@ -91,12 +91,12 @@ def test_followers_leave_outages_to_their_leader() -> None:
     ("told_ms", "begin_ms"),
     [
         (START_MS, START_MS - detection_ms),
-        (START_MS - 20_000, START_MS - 20_000 - detection_ms),  # it has an outage of its own
-        (0, START_MS - 50_000 - detection_ms),  # it knows of no deadlines
-        (START_MS + 60_000, START_MS - 50_000 - detection_ms),  # the time has gone back since
+        (START_MS - 20_000, START_MS - 20_000 - detection_ms),  # the leader had an outage, too
+        (0, START_MS - 50_000 - detection_ms),  # the leader knows of no expiry times
+        (START_MS + 60_000, START_MS - 50_000 - detection_ms),  # the time has gone backwards
     ],
 )
-def test_a_node_that_was_away_takes_its_leaders_word(told_ms: int, begin_ms: int) -> None:
+def test_returning_node_trusts_leader_about_outages(told_ms: int, begin_ms: int) -> None:
     node = Node(alive_ms=START_MS - 50_000)
     assert node.look(2, told_ms=told_ms) == []
     assert node.decisions.led_made_up_ms == 0
@@ -105,7 +105,7 @@ def test_a_node_that_was_away_takes_its_leaders_word(told_ms: int, begin_ms: int
     assert node.decisions.led_made_up_ms == begin_ms + detection_ms
 
 
-def test_a_moment_without_deadlines_does_not_make_the_next_outage_a_long_one() -> None:
+def test_period_without_ttls_does_not_lengthen_next_outage() -> None:
     node = Node()
     node.decisions.look(START_MS, ALL_THERE, {})
     assert node.decisions.alive_ms == START_MS
@@ -114,7 +114,7 @@ def test_a_moment_without_deadlines_does_not_make_the_next_outage_a_long_one() -
     assert node.decisions.alive_ms == node.now_ms
 
 
-def test_an_outage_is_remembered_until_it_is_made_up_for() -> None:
+def test_outage_is_remembered_until_compensated() -> None:
     node = Node(alive_ms=START_MS - 50_000)
     (job,) = node.look(1)
     assert node.decisions.alive_ms == START_MS - 50_000
@@ -123,18 +123,18 @@ def test_an_outage_is_remembered_until_it_is_made_up_for() -> None:
     assert node.decisions.alive_ms == node.now_ms
 
 
-def test_deadlines_that_come_after_catching_up_have_had_no_outage() -> None:
+def test_ttls_set_after_catching_up_have_no_outage() -> None:
     node = Node(alive_ms=0)
     node.decisions.has_caught_up = True
     node.decisions.look(START_MS, ALL_THERE, {})
     assert node.look(1) == []
 
 
-def test_a_table_that_comes_soon_after_a_start_is_as_old_as_others() -> None:
+def test_table_seen_soon_after_start_shares_outage() -> None:
     node = Node(alive_ms=0)
     node.decisions.look(START_MS, ALL_THERE, {})
     (job,) = node.look(1)
     assert job.outage is not None
     assert job.outage.begin_ms == 0
-    node = Node()  # without tables before
+    node = Node()  # a new node, which had no tables
     assert node.look(1) == []

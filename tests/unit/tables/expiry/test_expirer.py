@@ -1,4 +1,4 @@
-"""One table doesn't keep the pairs of another one, nor do writers who fill the queue."""
+"""Expiry is not blocked by a stuck table, a full write queue or a failed check."""
 
 import asyncio
 from pathlib import Path
@@ -17,7 +17,7 @@ from tests.unit.cluster.replica.nodes import engine_in, pairs, put, write
 
 
 async def write_due(engine: Engine, *tables: bytes) -> None:
-    """Write a pair to each table that is due at once."""
+    """Write a key to each table that is already due to expire."""
     for table in tables:
         command = Command(kv=KeyValue(key=b"due", value=b"1", deadline_ms=1))
         await write(engine, command, table=table)
@@ -27,7 +27,7 @@ async def is_gone(engine: Engine, table: bytes) -> None:
     await wait_until_async(lambda: b"due" not in pairs(engine, table))
 
 
-def test_pairs_expire_while_the_queue_is_full(tmp_path: Path) -> None:
+def test_keys_expire_while_write_queue_is_full(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"), table=b"busy")
@@ -42,9 +42,7 @@ def test_pairs_expire_while_the_queue_is_full(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_a_table_that_does_not_answer_stops_no_other(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_stuck_table_does_not_block_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"), table=b"stuck")
@@ -63,12 +61,12 @@ def test_a_table_that_does_not_answer_stops_no_other(
     virtual_time.run(run())
 
 
-def test_a_look_that_fails_is_tried_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_check_is_retried(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     inner, failures = expirer.first_deadlines, iter(range(3))
 
     def first_deadlines(snapshot: object) -> object:
         if next(failures, None) is not None:
-            raise ResourceExhausted("too much is being read at once: try again")
+            raise ResourceExhausted("injected read failure")
         return inner(snapshot)
 
     async def run() -> None:

@@ -1,4 +1,4 @@
-"""Pairs go when their time has passed, and not earlier. test_timing.py checks the lateness."""
+"""Keys expire after their TTL, and not earlier. test_timing.py checks how late they expire."""
 
 import time
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from testing.waiting import TIMEOUT_S, wait_until
 pytestmark = pytest.mark.long
 certificate = fixtures.certificate
 TTL_S = 2.0
-LONG_TTL_S = 10.0  # for a pair that must outlast the next calls, also on a busy machine
+LONG_TTL_S = 10.0  # for a key that must outlast the next requests, even on a busy machine
 
 
 @pytest.fixture(scope="module")
@@ -38,13 +38,13 @@ def wait_until_gone(table: Table, key: str) -> None:
 
 
 def deadline_of(table: Table, key: str) -> int:
-    """Return the deadline of a key, which must be there."""
+    """Return the expiry time of a key, which must exist."""
     pair = table.get(key)
     assert pair is not None, f"{key} is gone"
     return pair.deadline_ms
 
 
-def test_a_pair_goes_in_time(table: Table) -> None:
+def test_key_expires_after_its_ttl(table: Table) -> None:
     revision = table.put("b", "2").revision
     begun_s, begun_ms = time.monotonic(), time.time() * 1000
     table.put("a", "1", ttl_s=TTL_S)
@@ -59,13 +59,13 @@ def test_a_pair_goes_in_time(table: Table) -> None:
 
 
 @pytest.mark.smoke
-def test_watchers_are_told_that_it_has_expired(table: Table) -> None:
+def test_watch_reports_expiry(table: Table) -> None:
     with table.watch(since=table.put("a", "1", ttl_s=0.1).revision) as watch:
         change = next(iter(watch))
     assert (change.key, change.value, change.expired) == (b"a", None, True)
 
 
-def test_who_is_renewed_stays(table: Table) -> None:
+def test_renewed_keys_do_not_expire(table: Table) -> None:
     for key in ("a", "b", "c"):
         table.put(key, "1", ttl_s=LONG_TTL_S)
 
@@ -78,7 +78,7 @@ def test_who_is_renewed_stays(table: Table) -> None:
     assert [pair.key for pair in table.scan()] == [b"a", b"b"]
 
 
-def test_a_put_decides_about_the_old_deadline(table: Table) -> None:
+def test_put_clears_ttl_unless_keep_ttl_is_set(table: Table) -> None:
     for key in ("a", "b"):
         table.put(key, "1", ttl_s=LONG_TTL_S)
     table.put("a", "2")
@@ -87,7 +87,7 @@ def test_a_put_decides_about_the_old_deadline(table: Table) -> None:
     assert table["a"] == b"2"
 
 
-def test_many_that_end_at_once_all_go(table: Table) -> None:
+def test_many_keys_due_at_once_all_expire(table: Table) -> None:
     with table.batch() as batch:
         for number in range(3000):
             batch.put(f"stays {number}", "1")
@@ -99,7 +99,9 @@ def test_many_that_end_at_once_all_go(table: Table) -> None:
     assert table.count() == 3000
 
 
-def test_nobody_loses_what_could_not_be_renewed(tmp_path: Path, certificate: Certificate) -> None:
+def test_key_survives_downtime_longer_than_its_ttl(
+    tmp_path: Path, certificate: Certificate
+) -> None:
     with Daemon(tmp_path, certificate) as node:
         address = f"localhost:{node.port}"
         with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
@@ -112,6 +114,6 @@ def test_nobody_loses_what_could_not_be_renewed(tmp_path: Path, certificate: Cer
         node.start()
         with Client(address, ca=certificate.certificate_path, timeout_s=TIMEOUT_S) as client:
             table = client.table("table")
-            wait_until(lambda: deadline_of(table, "a") > first_ms, "the deadline is not moved")
+            wait_until(lambda: deadline_of(table, "a") > first_ms, "an extended expiry time")
             assert table.touch("a", 1)
             wait_until_gone(table, "a")

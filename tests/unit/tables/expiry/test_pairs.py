@@ -1,4 +1,4 @@
-"""The simulation's table does what the state machine does."""
+"""The simulation's model of a table behaves like the state machine."""
 
 from pathlib import Path
 from random import Random
@@ -24,7 +24,7 @@ def random_command(random: Random) -> Command:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_both_have_the_same_deadlines(tmp_path: Path, seed: int) -> None:
+def test_model_and_state_machine_have_same_expiry_times(tmp_path: Path, seed: int) -> None:
     random, pairs = Random(seed), Pairs()
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)

@@ -32,7 +32,7 @@ async def time_until_gone(engine: Engine, key: bytes) -> float:
 
 
 @pytest.mark.parametrize("ttl_s", [0.1, TTL_S, 30])
-def test_a_key_expires_right_after_its_ttl(tmp_path: Path, ttl_s: float) -> None:
+def test_key_expires_right_after_its_ttl(tmp_path: Path, ttl_s: float) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await put(engine, b"stays")
@@ -43,7 +43,7 @@ def test_a_key_expires_right_after_its_ttl(tmp_path: Path, ttl_s: float) -> None
     virtual_time.run(run())
 
 
-def test_a_key_stays_while_it_is_renewed(tmp_path: Path) -> None:
+def test_key_does_not_expire_while_renewed(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             for key in (b"renewed", b"left"):
@@ -58,7 +58,7 @@ def test_a_key_stays_while_it_is_renewed(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_keys_that_are_due_together_expire_together(tmp_path: Path) -> None:
+def test_keys_due_together_expire_together(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await put(engine, b"stays")
@@ -72,7 +72,7 @@ def test_keys_that_are_due_together_expire_together(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_a_key_outlives_an_outage_in_which_it_could_not_be_renewed(tmp_path: Path) -> None:
+def test_key_survives_outage_that_prevented_renewal(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await put(engine, b"key", ttl_ms=4000)
@@ -85,7 +85,7 @@ def test_a_key_outlives_an_outage_in_which_it_could_not_be_renewed(tmp_path: Pat
     virtual_time.run(run())
 
 
-def test_a_key_expires_on_all_replicas_after_a_change_of_leader(tmp_path: Path) -> None:
+def test_key_expires_on_all_replicas_after_leader_change(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
         await nodes.start(1, 2, 3)

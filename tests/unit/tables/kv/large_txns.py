@@ -31,7 +31,7 @@ def with_fields(fields: bytes) -> list[bytes]:
 
 
 def sized(message: bytes) -> bytes:
-    """Return a message behind its size."""
+    """Return a message prefixed with its size."""
     size, head = len(message), b""
     while size >= 0x80:
         head += bytes([size & 0x7F | 0x80])

@@ -19,7 +19,7 @@ RANGE = "/regatta.v1.KV/Range"
 
 
 class Node:
-    """An engine in a loop of its own, asked natively and through the handlers."""
+    """An engine on its own event loop, queried through the native and the Python handlers."""
 
     def __init__(self, engine: Engine, runner: asyncio.Runner) -> None:
         self.engine = engine
@@ -27,10 +27,10 @@ class Node:
         self.kv = KV(engine)
         self.handler = engine.read_handler()
         self.tables = 0
-        self.declined: set[tuple[str, bytes | None]] = set()  # of the last batch
+        self.declined: set[tuple[str, bytes | None]] = set()  # fallbacks in the last batch
 
     def fill(self, *batches: dict[bytes, bytes]) -> bytes:
-        """Make a table between two others; each batch has a revision of its own."""
+        """Create a table between two other tables; each batch gets its own revision."""
         self.tables += 1
         name = b"table %d" % self.tables
         commands = [
@@ -53,18 +53,18 @@ class Node:
         return [page async for page in self.kv.iterate_range(request, context)]
 
     def handled(self, path: str, request: RangeRequest) -> list[bytes]:
-        """Return the messages of the handler in Python."""
+        """Return the response messages of the Python handler."""
         return self.runner.run(self._handled(path, request))
 
     def handled_or_error(self, path: str, request: RangeRequest) -> list[bytes] | RegattaError:
-        """Return what the handler answers or raises."""
+        """Return the Python handler's response messages, or the error that it raises."""
         try:
             return self.handled(path, request)
         except RegattaError as error:
             return error
 
     def ask(self, *requests: tuple[str, RangeRequest]) -> Peer:
-        """Send requests in one batch; what was declined is in the peer's calls and in declined."""
+        """Send requests in one batch. Fallbacks end up in the peer's `calls` and in `declined`."""
         with peer(self.handler) as made:
             for path, request in requests:
                 made.send(frame(request.SerializeToString()), request_headers(path.encode()))

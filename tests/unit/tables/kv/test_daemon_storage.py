@@ -1,4 +1,4 @@
-"""What clients and operators see when the storage of a running daemon is bad."""
+"""How a running daemon reports storage faults to clients and operators."""
 
 import shutil
 import subprocess
@@ -14,7 +14,7 @@ from testing.waiting import TIMEOUT_S
 from tests.unit.storage.storage import damage
 
 pytestmark = pytest.mark.long
-# The scrub would find it in its own time, and then refuse the whole table.
+# Otherwise the scrub would eventually find the damage, and block the whole table.
 UNSCRUBBED = "--scrub.max-bytes-per-second=0"
 
 
@@ -36,7 +36,9 @@ def put(daemon: Daemon, key: bytes, value: bytes) -> None:
 
 
 @pytest.mark.parametrize("range_end", [b"", b"\0"])
-def test_a_damaged_record_is_data_loss_and_never_served(daemon: Daemon, range_end: bytes) -> None:
+def test_damaged_record_returns_data_loss_and_is_never_served(
+    daemon: Daemon, range_end: bytes
+) -> None:
     daemon.flags = (*daemon.flags, UNSCRUBBED)
     daemon.start()
     put(daemon, b"bad", b"MARKER-VALUE")
@@ -54,20 +56,20 @@ def test_a_damaged_record_is_data_loss_and_never_served(daemon: Daemon, range_en
         assert caught.value.details() == "a stored record is damaged"
         good = calls.range(RangeRequest(table=b"table", key=b"good"), timeout=TIMEOUT_S)
         assert good.kvs[0].value == b"value"
-        # Writing it anew is how it is mended.
+        # Overwriting the key repairs it.
         put(daemon, b"bad", b"mended")
         mended = calls.range(RangeRequest(table=b"table", key=b"bad"), timeout=TIMEOUT_S)
         assert mended.kvs[0].value == b"mended"
 
 
-def test_a_failed_sync_stops_the_daemon(daemon: Daemon) -> None:
+def test_failed_sync_stops_daemon(daemon: Daemon) -> None:
     strace = shutil.which("strace")
     if strace is None or subprocess.run([strace, "-o", "/dev/null", "true"]).returncode:
-        pytest.skip("needs strace, and the right to use it")
+        pytest.skip("needs strace, and permission to use it")
     daemon.start()
     put(daemon, b"key", b"value")
     assert daemon.stop() == 0
-    # Of each thread: the start takes some, and the log's thread one a write.
+    # strace counts per thread: startup takes a few syncs, and the log thread takes one per write.
     inject = "inject=fdatasync:error=EIO:when=10+"
     daemon.command_prefix = (
         *(strace, "-f", "-qq", "-o", "/dev/null"),
@@ -81,7 +83,7 @@ def test_a_failed_sync_stops_the_daemon(daemon: Daemon) -> None:
             written.append(b"%d" % i)
     reasons = {
         grpc.StatusCode.INTERNAL: "the write may still take effect",
-        # That of a checkpoint has failed first, between two writes.
+        # A checkpoint's sync failed first, between two writes.
         grpc.StatusCode.UNAVAILABLE: "the node is stopping",
     }
     assert reasons[caught.value.code()] in str(caught.value.details())
@@ -100,15 +102,15 @@ def test_a_failed_sync_stops_the_daemon(daemon: Daemon) -> None:
             assert answer.kvs[0].value == b"value"
 
 
-def test_a_fresh_daemon_stops_at_once(daemon: Daemon) -> None:
+def test_fresh_daemon_stops_cleanly(daemon: Daemon) -> None:
     daemon.start()
     assert daemon.stop() == 0
 
 
-def test_a_second_daemon_is_told_in_one_line(daemon: Daemon) -> None:
+def test_second_daemon_on_same_directory_fails_without_traceback(daemon: Daemon) -> None:
     daemon.start()
     second = Daemon(daemon.directory, daemon.certificate)
     done = subprocess.run(second.command(), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert done.returncode == 1
-    assert "another regatta is running on" in done.stderr
+    assert "another Regatta node is running on" in done.stderr
     assert "Traceback" not in done.stderr

@@ -1,4 +1,4 @@
-"""A long range is deleted step by step, and the answer is that of all of them."""
+"""A large range is deleted in steps, and the response covers all steps."""
 
 import asyncio
 from pathlib import Path
@@ -26,7 +26,7 @@ async def delete(kv: KV, **fields: object) -> DeleteRangeResponse:
     return DeleteRangeResponse.FromString(await kv.delete_range(request, Context([], "", None)))
 
 
-def test_a_long_range_is_deleted_in_steps(tmp_path: Path) -> None:
+def test_large_range_is_deleted_in_steps(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             kv = KV(engine)
@@ -40,7 +40,7 @@ def test_a_long_range_is_deleted_in_steps(tmp_path: Path) -> None:
                 assert found is not None
                 assert found.key_count == 1
             assert (await delete(kv, key=b"\0", range_end=b"last", count=True)).deleted == 0
-            # As many as one step, and no number where none is asked for.
+            # Exactly one step's worth of keys; `deleted` is 0 unless count is set.
             await write(engine, *[put(b"%02d" % number) for number in range(STEP)])
             answer = await delete(kv, key=b"\0", range_end=b"last")
             assert answer.deleted == 0
@@ -49,7 +49,7 @@ def test_a_long_range_is_deleted_in_steps(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_previous_pairs_are_those_of_one_step(tmp_path: Path) -> None:
+def test_prev_kv_is_limited_to_one_step(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             kv = KV(engine)
@@ -62,7 +62,7 @@ def test_previous_pairs_are_those_of_one_step(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_whole_table_takes_one_step(tmp_path: Path) -> None:
+def test_deleting_whole_table_takes_one_step(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(b"%02d" % number) for number in range(PAIRS)])

@@ -1,4 +1,4 @@
-"""Transactions that only read keys: the native answers are those of the handler in Python."""
+"""Transactions of single-key reads: native responses match those of the Python handler."""
 
 import pytest
 from hypothesis import given, settings, strategies as st
@@ -21,7 +21,7 @@ node = native_node.node
 
 
 def native(handler: ReadHandler, *requests: TxnRequest) -> list[bytes | None]:
-    """Return the answers to one batch, None for what is declined."""
+    """Return the responses to one batch, with None for each request that falls back."""
     with peer(handler) as made:
         for request in requests:
             made.send(frame(request.SerializeToString()), request_headers(TXN.encode()))
@@ -38,7 +38,7 @@ options = st.sampled_from([{}, {}, {"keys_only": True}, {"count_only": True}, {"
 
 @settings(max_examples=examples(40), deadline=None)
 @given(tables, st.lists(st.tuples(keys, options), min_size=1, max_size=20), st.booleans())
-def test_answers_are_those_of_the_handler(node: Node, batches: list, asked: list, is_serializable):
+def test_responses_match_python_handler(node: Node, batches: list, asked: list, is_serializable):
     ranges = [{"key": key, **more} for key, more in asked]
     request = reads(node.fill(*batches), *ranges, serializable=is_serializable)
     handled = node.kv.txn(TxnBytes(request.SerializeToString()), Context([], "", None))
@@ -64,14 +64,14 @@ def test_answers_are_those_of_the_handler(node: Node, batches: list, asked: list
         {"table": b"none"},
     ],
 )
-def test_all_else_is_declined(node: Node, more: dict) -> None:
+def test_other_transactions_fall_back(node: Node, more: dict) -> None:
     table = node.fill({b"a": b"1", b"large": bytes(limits.native_call_bytes_max // 3 + 1)})
     plain, other = reads(table, {"key": b"a"}), reads(table, {"key": b"a"})
     other.MergeFrom(TxnRequest(**more))
     assert [bool(one) for one in native(node.handler, other, plain)] == [False, True]
 
 
-def test_a_batch_reads_no_more_than_it_may(node: Node) -> None:
+def test_batch_stays_within_read_budget(node: Node) -> None:
     request = reads(node.fill({b"a": b"1"}), *[{"key": b"a"}] * limits.slice_pairs_max)
     count = limits.native_batch_pairs_max // limits.slice_pairs_max
     with peer(node.handler) as made:
@@ -82,8 +82,8 @@ def test_a_batch_reads_no_more_than_it_may(node: Node) -> None:
         assert len(made.calls) == 1
 
 
-def test_a_node_that_may_lag_answers_only_what_is_serializable(node: Node) -> None:
-    table, leaders = node.fill({b"a": b"1"}), Leaders()  # which knows no leader
+def test_possibly_lagging_node_serves_only_serializable_reads(node: Node) -> None:
+    table, leaders = node.fill({b"a": b"1"}), Leaders()  # no leader is known
     asked = [reads(table, *[{"key": b"a"}] * count, serializable=True) for count in (2, 3)]
     asked.append(reads(table, {"key": b"a"}))
 

@@ -1,4 +1,4 @@
-"""Native ranges against what the handlers in Python answer, byte by byte."""
+"""Native range responses match those of the Python handlers, byte for byte."""
 
 import pytest
 from hypothesis import given, settings, strategies as st
@@ -18,7 +18,7 @@ EVERYTHING = {"key": b"\0", "range_end": b"\0"}
 
 
 def native(node: Node, path: str, request: RangeRequest) -> Answer | None:
-    """Return the native answer, or None for a request that was declined."""
+    """Return the native response, or None if the request fell back to the router."""
     made = node.ask((path, request))
     (answer,) = made.answers.values()
     return None if made.calls else answer
@@ -42,10 +42,10 @@ requests = st.builds(
 
 @settings(max_examples=examples(120))
 @given(tables, st.lists(requests, min_size=5, max_size=25), st.booleans())
-def test_native_answers_are_those_of_the_handlers(
+def test_native_responses_match_python_handlers(
     node: Node, batches: list[dict[bytes, bytes]], asked: list[RangeRequest], known: bool
 ) -> None:
-    name = node.fill(*batches) if known else b"none of that name"
+    name = node.fill(*batches) if known else b"missing"
     for request in asked:
         request.table = name
     calls = [(path, request) for request in asked for path in (RANGE, ITERATE)]
@@ -54,7 +54,7 @@ def test_native_answers_are_those_of_the_handlers(
         declined = (path, request.SerializeToString()) in node.declined
         expected = node.handled_or_error(path, request)
         if isinstance(expected, RegattaError):
-            # Only one error is told natively, and none in its place.
+            # NOT_FOUND is the only native error, and it must not replace another error.
             assert declined or expected.code is Code.NOT_FOUND
             assert declined or (answer.status, answer.message) == (
                 Code.NOT_FOUND,
@@ -68,10 +68,8 @@ def test_native_answers_are_those_of_the_handlers(
 
 @settings(max_examples=examples(20))
 @given(requests)
-def test_what_is_wrong_with_a_request_is_left_to_the_router(
-    node: Node, request: RangeRequest
-) -> None:
-    request.table = b"none of that name"
+def test_invalid_requests_fall_back_to_router(node: Node, request: RangeRequest) -> None:
+    request.table = b"missing"
     answer = native(node, RANGE, request)
     error = node.handled_or_error(RANGE, request)
     assert isinstance(error, RegattaError)
@@ -96,7 +94,7 @@ def many(node: Node) -> bytes:
 
 @pytest.mark.parametrize("path", [RANGE, ITERATE])
 @pytest.mark.parametrize("options", [{}, {"keys_only": True}, {"count_only": True}])
-def test_a_slice_of_pairs_and_one_more_is_native(
+def test_range_of_one_slice_plus_one_key_is_native(
     node: Node, thousand: bytes, many: bytes, path: str, options: dict[str, bool]
 ) -> None:
     everything = RangeRequest(table=thousand, **EVERYTHING, **options)
@@ -107,7 +105,7 @@ def test_a_slice_of_pairs_and_one_more_is_native(
     answer = native(node, path, everything)
     expected = RangeResponse.FromString(node.handled(path, everything)[0])
     assert expected.count == limits.slice_pairs_max + 1
-    # One pair more is looked at, so that a limit can tell that there is more.
+    # One extra key is read, so that `more` can be set when the limit is reached.
     assert answer is not None
     everything.limit = limits.slice_pairs_max
     answer = native(node, path, everything)
@@ -116,7 +114,7 @@ def test_a_slice_of_pairs_and_one_more_is_native(
     assert answer.messages == node.handled(path, everything)
 
 
-def test_pairs_that_a_filter_leaves_out_are_work_too(node: Node) -> None:
+def test_filtered_keys_count_towards_budget(node: Node) -> None:
     name = node.fill(numbered(limits.slice_pairs_max + 2))
     request = RangeRequest(table=name, **EVERYTHING, min_mod_revision=2**60)
     assert native(node, RANGE, request) is None
@@ -125,9 +123,7 @@ def test_pairs_that_a_filter_leaves_out_are_work_too(node: Node) -> None:
 
 
 @pytest.mark.parametrize("options", [{}, {"keys_only": True}, {"max_mod_revision": 1}])
-def test_more_bytes_than_a_call_may_read_are_left_to_the_router(
-    node: Node, options: dict[str, int]
-) -> None:
+def test_range_over_byte_limit_falls_back_to_router(node: Node, options: dict[str, int]) -> None:
     size = limits.native_call_bytes_max // 4
     for pairs, is_native in ((3, True), (5, False)):
         name = node.fill(numbered(pairs, bytes(size)))
@@ -136,7 +132,7 @@ def test_more_bytes_than_a_call_may_read_are_left_to_the_router(
         assert (answer is not None) == is_native
         if answer is not None:
             assert answer.messages == node.handled(RANGE, request)
-        # Counting reads none of them.
+        # Counting reads no values.
         request = RangeRequest(table=name, **EVERYTHING, count_only=True)
         assert native(node, RANGE, request) is not None
         request = RangeRequest(table=name, **EVERYTHING, limit=1)
@@ -144,9 +140,7 @@ def test_more_bytes_than_a_call_may_read_are_left_to_the_router(
 
 
 @pytest.mark.parametrize("path", [RANGE, ITERATE])
-def test_a_batch_looks_at_so_many_pairs_and_the_next_one_again(
-    node: Node, thousand: bytes, path: str
-) -> None:
+def test_key_budget_is_renewed_for_each_batch(node: Node, thousand: bytes, path: str) -> None:
     request = RangeRequest(table=thousand, **EVERYTHING)
     fitting = limits.native_batch_pairs_max // limits.slice_pairs_max
     for _ in range(2):
@@ -154,7 +148,7 @@ def test_a_batch_looks_at_so_many_pairs_and_the_next_one_again(
         assert len(node.ask(*[(path, request)] * (fitting + 3)).calls) == 3
 
 
-def test_a_batch_reads_so_many_bytes_and_single_keys_go_on(node: Node) -> None:
+def test_byte_budget_limits_ranges_but_not_single_keys(node: Node) -> None:
     size = limits.native_call_bytes_max // 4
     name = node.fill(numbered(3, bytes(size)))
     request = (RANGE, RangeRequest(table=name, **EVERYTHING))
@@ -165,7 +159,7 @@ def test_a_batch_reads_so_many_bytes_and_single_keys_go_on(node: Node) -> None:
     assert [answer.status for answer in list(made.answers.values())[-2:]] == [0, 0]
 
 
-def test_a_batch_puts_out_so_many_bytes_of_keys(node: Node) -> None:
+def test_byte_budget_counts_returned_keys(node: Node) -> None:
     pairs = {b"%01024d" % number: b"" for number in range(100)}
     request = (RANGE, RangeRequest(table=node.fill(pairs), **EVERYTHING, keys_only=True))
     made = node.ask(*[request] * 40)
@@ -173,7 +167,7 @@ def test_a_batch_puts_out_so_many_bytes_of_keys(node: Node) -> None:
     assert limits.native_batch_bytes_max * 0.9 < put_out < limits.native_batch_bytes_max * 1.1
 
 
-def test_a_snapshot_that_ends_takes_no_cursor_with_it(node: Node) -> None:
+def test_cursor_is_reusable_across_snapshots(node: Node) -> None:
     """Ranges in one batch share a cursor, and the next batch sees the writes in between."""
     name = node.fill({b"a": b"1", b"b": b"2"})
     request = RangeRequest(table=name, **EVERYTHING)
@@ -185,12 +179,12 @@ def test_a_snapshot_that_ends_takes_no_cursor_with_it(node: Node) -> None:
         node.runner.run(nodes.write(node.engine, nodes.put(b"k%03d" % number), table=name))
 
 
-def test_a_batch_may_ask_for_more_keys_than_are_looked_for_side_by_side(node: Node) -> None:
+def test_batch_may_exceed_number_of_interleaved_lookups(node: Node) -> None:
     pairs = {b"%04d" % number * (1 + number % 40): b"%d" % number for number in range(400)}
     name = node.fill(pairs | {b"large": b"v" * 10_000})
     asked = [*pairs, b"none", *[key + b"0" for key in pairs], b"large"]
     with peer(node.handler) as made:
-        made.exchange()  # so that the client knows how many calls may run
+        made.exchange()  # so that the client learns the limit on concurrent streams
         for key in asked:
             body = frame(RangeRequest(table=name, key=key).SerializeToString())
             made.send(body, request_headers(RANGE.encode()))
@@ -202,7 +196,7 @@ def test_a_batch_may_ask_for_more_keys_than_are_looked_for_side_by_side(node: No
         assert [pair.value for pair in RangeResponse.FromString(message).kvs] == expected
 
 
-def test_calls_are_counted_by_method_and_code(node: Node) -> None:
+def test_requests_are_counted_by_method_and_code(node: Node) -> None:
     name = node.fill({b"a": b"1"})
     before = {path: calls.handled for path, calls in node.handler.calls.items()}
     good, missing = RangeRequest(table=name, **EVERYTHING), RangeRequest(table=b"no", key=b"a")

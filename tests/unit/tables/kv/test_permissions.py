@@ -1,4 +1,4 @@
-"""Rights as they are judged natively, against a plain model that looks at each key."""
+"""Native permission checks, compared with a simple model that checks each key."""
 
 from collections.abc import Iterable
 from hashlib import sha256
@@ -14,8 +14,8 @@ from testing.selection import examples
 
 READ, WRITE, ADMIN = RIGHTS.values()
 ALPHABET = b"\x00a\xff"
-# Ranges and prefixes below are at most two bytes long. So where they leave a gap, it begins with a
-# key of these.
+# The ranges and prefixes below are at most two bytes long, so any gap between them begins with one
+# of these keys.
 KEYS = [
     bytes(letters)
     for size in (1, 2, 3)
@@ -35,14 +35,14 @@ ends = st.one_of(st.just(b""), keys)
 
 
 def selected(key: bytes, end: bytes) -> set[bytes]:
-    """Return the keys that a request selects, and the one that it names."""
+    """Return the keys that a request selects, plus *key* itself."""
     return {key} | {one for one in KEYS if end and key <= one and (end == b"\0" or one < end)}
 
 
 def is_allowed(
     given_: Iterable[Grant], right: int, table: bytes, key: bytes, end: bytes = b""
 ) -> bool:
-    """Say whether each selected key is in some grant."""
+    """Return whether each selected key is covered by a grant."""
     starts = [
         prefix
         for rights, name, is_prefix, prefix in given_
@@ -53,7 +53,7 @@ def is_allowed(
 
 @settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=5), st.sampled_from([READ, WRITE, ADMIN]), tables, keys, ends)
-def test_a_range_is_allowed_if_all_its_keys_are(
+def test_range_is_allowed_if_all_its_keys_are(
     given_: list[Grant], right: int, table: bytes, key: bytes, end: bytes
 ) -> None:
     rights = Rights("somebody", given_)
@@ -84,7 +84,7 @@ txns = st.builds(
 
 
 def needed(txn: TxnRequest) -> Iterable[tuple[int, bytes, bytes]]:
-    """Yield the right, the key and the range's end that each part of a transaction needs."""
+    """Yield the permission, key and range_end that each part of a transaction needs."""
     for comparison in txn.compare:
         yield READ, comparison.key, comparison.range_end
     for operation in (*txn.success, *txn.failure):
@@ -104,9 +104,7 @@ def needed(txn: TxnRequest) -> Iterable[tuple[int, bytes, bytes]]:
 
 @settings(max_examples=examples(1000))
 @given(st.lists(grants, max_size=4), txns)
-def test_a_transaction_is_allowed_if_all_its_parts_are(
-    given_: list[Grant], txn: TxnRequest
-) -> None:
+def test_transaction_is_allowed_if_all_its_parts_are(given_: list[Grant], txn: TxnRequest) -> None:
     rights = Rights("somebody", given_)
     expected = rights.concerns(txn.table) and all(
         is_allowed(given_, right, txn.table, key, end) for right, key, end in needed(txn)
@@ -127,13 +125,13 @@ def test_only_counts_of_unreadable_ranges_are_cleared(given_: list[Grant], txn: 
     assert TxnRequest.FromString(found) == txn
 
 
-def test_a_count_is_cleared_in_any_encoding() -> None:
+def test_count_is_cleared_in_any_encoding() -> None:
     def nested(tag: bytes, content: bytes) -> bytes:
         return tag + bytes([len(content)]) + content
 
     bounds = RequestOp.DeleteRange(key=b"a", range_end=b"b").SerializeToString()
-    padded = b"\xa8\x80\x00" + b"\x80\x81\x00"  # a tag and a value with needless bytes
-    # The parts of a message that occurs twice are merged.
+    padded = b"\xa8\x80\x00" + b"\x80\x81\x00"  # a tag and a value as overlong varints
+    # Protobuf merges the occurrences of a message field.
     operation = nested(b"\x1a", b"\x28\x01" + padded) + nested(b"\x1a", bounds)
     message = nested(b"\x1a", operation)
     assert TxnRequest.FromString(message).success[0].request_delete_range.count
@@ -143,13 +141,13 @@ def test_a_count_is_cleared_in_any_encoding() -> None:
     )
 
 
-def test_what_comes_behind_a_prefix() -> None:
+def test_end_of_returns_first_key_after_prefix() -> None:
     assert [end_of(prefix) for prefix in (b"a", b"a\xff", b"a\xfe", b"\xff\xff", b"")] == [
         *(b"b", b"b", b"a\xff", b"", b""),
     ]
 
 
-def test_only_a_grant_on_everything_is_one_on_all_tables() -> None:
+def test_allows_all_requires_unrestricted_grant() -> None:
     for grant, expected in (
         ((READ, b"", True, b""), True),
         ((WRITE, b"", True, b""), False),
@@ -175,7 +173,7 @@ def test_only_a_grant_on_everything_is_one_on_all_tables() -> None:
         (b"Bearer " + b"a" * 2000, "by name"),
     ],
 )
-def test_a_known_token_counts_more_than_a_certificate(header: bytes, expected: str) -> None:
+def test_known_token_takes_precedence_over_certificate(header: bytes, expected: str) -> None:
     access = Access()
     by_token, by_name = Rights("by token", []), Rights("by name", [])
     hashes = {sha256(b"token").digest(): by_token, sha256(b"a" * 2000).digest(): by_token}

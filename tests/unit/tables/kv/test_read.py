@@ -1,4 +1,4 @@
-"""The read path against protobuf's own reading of the same bytes."""
+"""The native read path, compared with how the protobuf library decodes the same bytes."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -31,7 +31,7 @@ def applier(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Applier]:
 
 
 def ask(applier: Applier, message: bytes) -> Peer:
-    """Send one Range; what was declined is in the peer's calls."""
+    """Send one Range. If it falls back to the router, it is in the peer's `calls`."""
     leaders = Leaders()
     leaders.set(META_GROUP, 3, 8)
     leaders.set(GROUP, 3, 8)
@@ -54,7 +54,7 @@ requests = st.builds(
     min_mod_revision=st.sampled_from([0, 0, 0, 2]),
     max_create_revision=st.sampled_from([0, 0, 0, 2]),
 )
-# Fields again in other order, explicit defaults, unknown fields, groups.
+# Repeated and reordered fields, explicit defaults, unknown fields, groups.
 extras = st.sampled_from(
     [
         b"",
@@ -79,7 +79,7 @@ extras = st.sampled_from(
 
 
 def served(request: RangeRequest) -> bool:
-    """Whether a request is one for the read path."""
+    """Return whether the native read path should serve a request."""
     return (
         bool(request.table)
         and 1 <= len(request.key) <= 1024
@@ -98,7 +98,7 @@ def served(request: RangeRequest) -> bool:
 
 @settings(max_examples=examples(400))
 @given(requests, st.lists(extras, max_size=3), st.integers(0, 20))
-def test_a_request_is_read_as_protobuf_reads_it(
+def test_request_is_decoded_as_protobuf_decodes_it(
     applier: Applier, request: RangeRequest, more: list[bytes], cut: int
 ) -> None:
     message = b"".join([*more[:1], request.SerializeToString(), *more[1:]])
@@ -111,7 +111,7 @@ def test_a_request_is_read_as_protobuf_reads_it(
         assert made.calls
         return
     if made.calls:
-        # A field that was set and unset again may be declined; the router reads it right.
+        # A field that is set and then unset may cause a fallback; the router decodes it correctly.
         assert not served(request) or more
         return
     assert served(request)
@@ -124,7 +124,7 @@ def test_a_request_is_read_as_protobuf_reads_it(
 
 
 def selected(request: RangeRequest) -> list[bytes]:
-    """Return the keys that a request asks for, whatever its limit."""
+    """Return the keys that a request selects, ignoring its limit."""
     end = request.range_end or request.key + b"\0"
     lowest = max(request.min_mod_revision, request.min_create_revision)
     highest = min(request.max_mod_revision or 2**63, request.max_create_revision or 2**63)
@@ -151,14 +151,14 @@ def check_answer(request: RangeRequest, response: RangeResponse) -> None:
         assert kv.create_revision == kv.mod_revision == REVISIONS[kv.key]
 
 
-def test_an_empty_range_end_hides_no_other_field(applier: Applier) -> None:
+def test_empty_range_end_does_not_hide_other_fields(applier: Applier) -> None:
     message = RangeRequest(table=b"table", key=b"a").SerializeToString()
     (answer,) = ask(applier, message + b"\x40\x05\x1a\x00").answers.values()
     assert not RangeResponse.FromString(answer.messages[0]).kvs
     assert ask(applier, message + b"\x20" + b"\xff" * 9 + b"\x01\x1a\x00").calls
 
 
-def test_the_header_tells_the_term_and_leader_of_the_moment(applier: Applier) -> None:
+def test_header_has_current_term_and_leader(applier: Applier) -> None:
     leaders = Leaders()
     message = RangeRequest(table=b"table", key=b"missing").SerializeToString()
     with peer(ReadHandler(BatchReader(applier.machine.environment), 7, leaders)) as made:
@@ -169,7 +169,7 @@ def test_the_header_tells_the_term_and_leader_of_the_moment(applier: Applier) ->
             assert (header.raft_term, header.raft_leader_id) == (term, leader)
 
 
-def test_each_batch_sees_the_newest_writes(tmp_path: Path) -> None:
+def test_each_batch_sees_latest_writes(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         applier = Applier(machine)
         request = RangeRequest(table=b"table", key=b"key").SerializeToString()
@@ -180,7 +180,7 @@ def test_each_batch_sees_the_newest_writes(tmp_path: Path) -> None:
                 assert RangeResponse.FromString(answer.messages[0]).kvs[0].value == b"%d" % i
 
 
-def test_a_linearizable_read_is_for_the_router_where_there_are_other_voters(
+def test_linearizable_read_falls_back_if_there_are_other_voters(
     applier: Applier,
 ) -> None:
     message = RangeRequest(table=b"table", key=b"a", linearizable=True).SerializeToString()
@@ -193,7 +193,7 @@ def test_a_linearizable_read_is_for_the_router_where_there_are_other_voters(
             made.ask(frame(body), request_headers(PATH))
             return len(made.calls)
 
-    assert (declined(local), declined(message)) == (0, 1)  # nothing is known of the group yet
+    assert (declined(local), declined(message)) == (0, 1)  # the group's leader is not known yet
     leaders.set(META_GROUP, 3, 8)
     leaders.set(GROUP, 3, 8)
     assert (declined(local), declined(message)) == (0, 0)
@@ -202,8 +202,8 @@ def test_a_linearizable_read_is_for_the_router_where_there_are_other_voters(
 
 
 @pytest.mark.usefixtures("frozen_time")
-def test_what_may_be_too_old_is_for_the_router_and_is_made_new_in_time(applier: Applier) -> None:
-    age_s = clock.boottime_ns() / 1e9 / 2  # nothing is from before the boot
+def test_stale_reads_fall_back_and_confirmation_is_renewed_early(applier: Applier) -> None:
+    age_s = clock.boottime_ns() / 1e9 / 2  # keeps all timestamps after the boot
     message = RangeRequest(table=b"table", key=b"a").SerializeToString()
     leaders, kept = Leaders(), []
     leaders.set(GROUP, 3, 8, True)
@@ -224,8 +224,8 @@ def test_what_may_be_too_old_is_for_the_router_and_is_made_new_in_time(applier: 
     assert declined() == 3
     level_for(age_s * 0.55)
     assert declined() == 0
-    ((group, question),) = kept  # one for all three
+    ((group, question),) = kept  # one confirmation for all three reads
     assert (group, question.message, question.is_wanted) == (GROUP, message, False)
-    question.begin()  # who leads the group has answered
+    question.begin()  # the leader has responded
     assert declined() == 0
     assert len(kept) == 1

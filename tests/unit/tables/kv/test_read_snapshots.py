@@ -1,4 +1,4 @@
-"""Long reads: who gets a place, who waits, whose snapshot ends early, and who has the next turn."""
+"""Long reads: slot allocation, queueing, early snapshot expiry, and fair scheduling."""
 
 import asyncio
 import contextlib
@@ -30,7 +30,7 @@ EVERYTHING = RangeRequest(table=b"table", key=b"\0", range_end=b"\0")
 
 @pytest.fixture(autouse=True)
 def few(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Make places few, and nobody's snapshot dispensable while a test runs."""
+    """Allow few slots, and keep snapshots from expiring for other reads during a test."""
     monkeypatch.setattr(limits, "snapshots_max", 4)
     monkeypatch.setattr(limits, "snapshots_per_client_max", 2)
     monkeypatch.setattr(limits, "snapshot_waiters_max", 4)
@@ -48,7 +48,7 @@ async def filled_engine(directory: Path) -> AsyncIterator[Engine]:
 
 
 class Endless:
-    """Work without an end, but for that of its snapshot."""
+    """A read that runs until its snapshot is cancelled."""
 
     def __init__(self, snapshot: ReadSnapshot) -> None:
         self._snapshot = snapshot
@@ -59,13 +59,13 @@ class Endless:
         self.slices += 1
         if self._scan.work(1_000_000):
             self._scan = HashScan(self._snapshot)
-            # A cancelled one ends at once.
+            # A scan of a cancelled snapshot finishes immediately.
             return self._scan.work(0) and self._scan.work(0)
         return False
 
 
 class Holder:
-    """A task that holds a place until it is told to let go."""
+    """A task that holds a slot until `let_go` is set."""
 
     def __init__(self, engine: Engine, client: object) -> None:
         self.reading = engine.reading(client)
@@ -81,7 +81,7 @@ class Holder:
 
 
 async def hold(engine: Engine, *clients: object) -> list[Holder]:
-    """Have each client ask for a place; return when all have asked."""
+    """Request a slot for each client; return once all requests are made."""
     holders = [Holder(engine, client) for client in clients]
     await asyncio.sleep(0)
     return holders
@@ -97,7 +97,7 @@ def having(holders: list[Holder]) -> list[bool]:
     return [holder.has_place.is_set() for holder in holders]
 
 
-def test_places_are_bounded_for_a_client_and_for_all(tmp_path: Path) -> None:
+def test_slots_are_limited_per_client_and_in_total(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             holders = await hold(engine, "a", "a", "a", "b", "c", "d")
@@ -107,7 +107,7 @@ def test_places_are_bounded_for_a_client_and_for_all(tmp_path: Path) -> None:
                 engine.snapshots.figures.waiting_count,
             ) == (4, 2)
             await end(holders[3])
-            # The place is for who has fewest, though another waited longer.
+            # The client with the fewest slots is next, although another has waited longer.
             await wait_until_async(holders[5].has_place.is_set)
             assert not holders[2].has_place.is_set()
             await end(holders[0])
@@ -121,7 +121,7 @@ def test_places_are_bounded_for_a_client_and_for_all(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_of_one_client_and_of_equals_who_came_first_is_next(tmp_path: Path) -> None:
+def test_equal_clients_get_slots_in_arrival_order(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             first = await hold(engine, "a", "b", "c", "d")
@@ -139,17 +139,17 @@ def test_of_one_client_and_of_equals_who_came_first_is_next(tmp_path: Path) -> N
     asyncio.run(run())
 
 
-def test_what_waits_is_bounded_and_shared(tmp_path: Path) -> None:
+def test_wait_queue_is_limited_and_shared_fairly(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a", "b", "b")
             waiting = await hold(engine, "a", "a", "a", "a")
             (late,) = await hold(engine, "a")
-            with pytest.raises(ResourceExhausted, match="too many long reads at once"):
+            with pytest.raises(ResourceExhausted, match="too many concurrent long reads"):
                 await late.task
-            # Somebody else comes in place of the newest of whoever has most waiting.
+            # Another client displaces the newest read of the client with the most queued reads.
             (other,) = await hold(engine, "c")
-            with pytest.raises(ResourceExhausted, match="too many long reads at once"):
+            with pytest.raises(ResourceExhausted, match="too many concurrent long reads"):
                 await waiting[3].task
             assert engine.snapshots.figures.waiting_count == 4
             await end(held[0])
@@ -159,7 +159,7 @@ def test_what_waits_is_bounded_and_shared(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_who_waits_too_long_is_told_what_to_do(
+def test_wait_for_slot_times_out_with_advice(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "snapshot_wait_s_max", 0.1)
@@ -168,7 +168,7 @@ def test_who_waits_too_long_is_told_what_to_do(
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a")
             kv, begun_s = KV(engine), clock.monotonic()
-            with pytest.raises(ResourceExhausted, match="try again later, with smaller ranges"):
+            with pytest.raises(ResourceExhausted, match="retry later with smaller ranges"):
                 await kv.range(EVERYTHING, Context([], "", None, "a"))
             waited_s = clock.monotonic() - begun_s
             assert (
@@ -176,7 +176,7 @@ def test_who_waits_too_long_is_told_what_to_do(
                 <= round(waited_s - limits.snapshot_wait_s_max, 6)
                 <= limits.snapshot_check_interval_s
             )
-            # What is done at once needs no place.
+            # A short read needs no slot.
             one = RangeRequest(table=b"table", key=b"00001")
             found = RangeResponse.FromString(await kv.range(one, Context([], "", None, "a")))
             assert found.count == 1
@@ -186,13 +186,13 @@ def test_who_waits_too_long_is_told_what_to_do(
     virtual_time.run(run())
 
 
-def test_who_gives_up_leaves_nothing_behind(tmp_path: Path) -> None:
+def test_cancelled_waiter_leaks_no_slot(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a", "b", "b")
             waiting = await hold(engine, "a", "c", "c")
             waiting[1].task.cancel()
-            # Just as its turn comes, too.
+            # Also cancel a waiter just as it gets its slot.
             held[0].let_go.set()
             await asyncio.wait([held[0].task, waiting[1].task])
             await wait_until_async(waiting[2].has_place.is_set)
@@ -212,7 +212,7 @@ async def read_endlessly(engine: Engine, client: object) -> None:
         await reading.begin(lambda snapshot: (None, Endless(snapshot)))
 
 
-def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
+def test_idle_reader_yields_slot_to_client_with_fewer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "snapshot_idle_s_min", 0.01)
@@ -224,7 +224,7 @@ def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
                 for client in ("a", "a", "b", "b")
             ]
             firsts = [RangeResponse.FromString(await anext(page)) for page in pages]
-            # One page is all there is, and no snapshot is held after the last one.
+            # The range fits in one page, and no snapshot is held after the last page.
             assert [first.more for first in firsts] == [False] * 4
             assert engine.snapshots.figures.open_count == 0
 
@@ -243,11 +243,11 @@ def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
                     False,
                     False,
                 ]
-                with pytest.raises(ResourceExhausted, match="snapshot expired: others wait"):
+                with pytest.raises(ResourceExhausted, match="snapshot expired: other reads are"):
                     readings[0].resume()
                 assert readings[0].snapshot is None
                 readings[1].resume()
-                # Whoever has as many as the rest must wait.
+                # A client that already has as many slots as the others must wait.
                 (third,) = await hold(engine, "b")
                 await asyncio.sleep(0.05)
                 assert not third.has_place.is_set()
@@ -258,9 +258,7 @@ def test_a_reader_that_pauses_gives_way_to_who_has_fewer(
     virtual_time.run(run())
 
 
-def test_a_read_that_takes_long_gives_way_too(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_long_running_read_yields_slot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "snapshot_age_s_min", 0.01)
 
     async def run() -> None:
@@ -271,7 +269,7 @@ def test_a_read_that_takes_long_gives_way_too(
             await wait_until_async(other.has_place.is_set)
             await asyncio.wait(reads, return_when=asyncio.FIRST_COMPLETED)
             (ended,) = [read for read in reads if read.done()]
-            with pytest.raises(ResourceExhausted, match="snapshot expired: others wait"):
+            with pytest.raises(ResourceExhausted, match="snapshot expired: other reads are"):
                 await ended
             await end(other)
             for read in reads:
@@ -292,7 +290,7 @@ def file_bytes(directory: Path) -> int:
 
 @pytest.mark.parametrize("busy", [False, True])
 @pytest.mark.long
-def test_a_snapshot_ends_when_too_many_pages_are_kept_for_it(
+def test_snapshot_expires_when_it_pins_too_many_pages(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, busy: bool
 ) -> None:
     kept_bytes_max = 4 * limits.MIB
@@ -318,7 +316,7 @@ def test_a_snapshot_ends_when_too_many_pages_are_kept_for_it(
             with pytest.raises(ResourceExhausted, match="snapshot expired: too much was written"):
                 await (begun if busy else reading.run(Nothing()))
             await wait_until_async(lambda: engine.snapshots.figures.open_count == 0)
-            # The pages that were kept are used again: the file grows no more.
+            # The pinned pages are reused, so the file stops growing.
             for _ in range(2 * rounds):
                 await overwrite(engine)
             assert file_bytes(tmp_path) - before < grown + 2 * limits.MIB
@@ -327,13 +325,13 @@ def test_a_snapshot_ends_when_too_many_pages_are_kept_for_it(
 
 
 class Nothing:
-    """Work that is done already."""
+    """A read that finishes immediately."""
 
     def work(self, slice_ns: int) -> bool:
         return True
 
 
-def test_a_table_of_many_pages_may_keep_a_share_of_them(
+def test_pinned_page_limit_scales_with_data_size(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "snapshot_kept_bytes_max", 0)
@@ -344,7 +342,7 @@ def test_a_table_of_many_pages_may_keep_a_share_of_them(
     async def run() -> None:
         async with filled_engine(tmp_path) as engine, engine.reading("a") as reading:
             checkpointer = engine._driver.storage.checkpointer
-            wait_until(lambda: checkpointer.durable)  # the first one has no delay
+            wait_until(lambda: checkpointer.durable)  # the first checkpoint is immediate
             await reading.begin(lambda snapshot: (None, HashScan(snapshot)))
             rounds = 0
             while not reading.expired:
@@ -359,9 +357,7 @@ def test_a_table_of_many_pages_may_keep_a_share_of_them(
     virtual_time.run(run())
 
 
-def test_a_snapshot_ends_when_it_is_too_old(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_snapshot_expires_when_too_old(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "scan_total_s_max", 0.02)
 
     async def run() -> None:
@@ -390,7 +386,7 @@ def test_pages_all_come_from_one_snapshot(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_stream_that_is_not_read_to_its_end_lets_go(tmp_path: Path) -> None:
+def test_abandoned_stream_releases_snapshot(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(b"%d" % i, bytes(limits.MIB)) for i in range(8)])
@@ -404,7 +400,7 @@ def test_a_stream_that_is_not_read_to_its_end_lets_go(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("after_s", [0.0, 0.05])
-def test_a_long_read_ends_when_it_is_cancelled(tmp_path: Path, after_s: float) -> None:
+def test_cancelled_long_read_releases_snapshot(tmp_path: Path, after_s: float) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             task = asyncio.ensure_future(read_endlessly(engine, "a"))
@@ -417,7 +413,7 @@ def test_a_long_read_ends_when_it_is_cancelled(tmp_path: Path, after_s: float) -
     asyncio.run(run())
 
 
-def test_the_end_of_the_engine_ends_what_is_read(tmp_path: Path) -> None:
+def test_closing_engine_ends_long_reads(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             reads = [asyncio.ensure_future(read_endlessly(engine, i % 3)) for i in range(6)]
@@ -429,7 +425,7 @@ def test_the_end_of_the_engine_ends_what_is_read(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_what_is_wrong_is_found_in_a_thread_as_at_once(tmp_path: Path) -> None:
+def test_long_and_failed_read_transactions_release_snapshots(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             count = RequestOp(
@@ -449,7 +445,7 @@ def test_what_is_wrong_is_found_in_a_thread_as_at_once(tmp_path: Path) -> None:
 # Hashes.
 
 
-def test_hashes_that_are_asked_for_together_are_made_once(
+def test_concurrent_hash_requests_share_one_computation(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
@@ -466,7 +462,7 @@ def test_hashes_that_are_asked_for_together_are_made_once(
             asked = [asyncio.ensure_future(engine.hash()) for _ in range(100)]
             await wait_until_async(lambda: made)
             await write(engine, put(b"new"))
-            # These asked after a write: they must see it.
+            # These requests come after a write, so they must see it.
             later = [asyncio.ensure_future(engine.hash()) for _ in range(100)]
             assert set(await asyncio.gather(*asked)) <= {expected, engine.snapshot().hash()}
             assert set(await asyncio.gather(*later)) == {engine.snapshot().hash()}
@@ -475,7 +471,7 @@ def test_hashes_that_are_asked_for_together_are_made_once(
     asyncio.run(run())
 
 
-def test_a_hash_that_nobody_waits_for_ends(tmp_path: Path) -> None:
+def test_hash_is_cancelled_when_all_callers_cancel(tmp_path: Path) -> None:
     async def run() -> None:
         async with filled_engine(tmp_path) as engine:
             held = await hold(engine, "a", "a", "b", "b")
@@ -494,7 +490,7 @@ def test_a_hash_that_nobody_waits_for_ends(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_hash_that_fails_fails_for_all(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_failed_hash_fails_for_all_callers(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "snapshot_wait_s_max", 0.01)
 
     async def run() -> None:
@@ -514,7 +510,7 @@ def test_a_hash_that_fails_fails_for_all(tmp_path: Path, monkeypatch: pytest.Mon
 
 
 class Counted:
-    """Work of so many slices, which notes whose turn it was."""
+    """A read that takes a given number of slices, and records each of its turns."""
 
     def __init__(self, name: str, slices: int, turns: list[str], gate: threading.Event) -> None:
         self._name = name
@@ -529,7 +525,7 @@ class Counted:
         return self._left == 0
 
 
-def test_a_shortage_of_threads_is_over_when_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_jobs_run_without_starting_new_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     async def run() -> None:
         threads = ReaderThreads(1, 0.01)
         gate = threading.Event()
@@ -545,7 +541,7 @@ def test_a_shortage_of_threads_is_over_when_it_is(monkeypatch: pytest.MonkeyPatc
     asyncio.run(run())
 
 
-def test_clients_take_turns_and_so_do_the_jobs_of_each() -> None:
+def test_clients_and_their_jobs_run_round_robin() -> None:
     async def run() -> None:
         threads = ReaderThreads(1, 0.01)
         gate = threading.Event()
@@ -568,7 +564,7 @@ def test_clients_take_turns_and_so_do_the_jobs_of_each() -> None:
         await wait_until_async(lambda: len(done) == 4)
         threads.close()
         await asyncio.to_thread(threads.join)
-        # The thread may have begun on the first before the others were there.
+        # The thread may have started the first job before the others were queued.
         assert turns[0] == "a1"
         assert sorted(turns[1:3]) == ["a2", "b1"]
         assert turns[3] != turns[4]

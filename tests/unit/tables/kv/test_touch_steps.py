@@ -1,4 +1,4 @@
-"""A long range is renewed step by step, each of which goes on behind the one before."""
+"""A large range is renewed in steps, each of which continues after the previous one."""
 
 import asyncio
 import time
@@ -19,7 +19,7 @@ STEP = 7
 TTL_MS = 3_600_000
 
 
-def test_a_long_range_is_renewed_in_steps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_range_is_renewed_in_steps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "touch_step_pairs_max", STEP)
 
     async def run() -> None:

@@ -1,4 +1,4 @@
-"""Transactions that stay bytes, held to the protobuf package and to the rules in Python."""
+"""TxnBytes, compared with the protobuf library and with the validation rules in Python."""
 
 from random import Random
 
@@ -22,7 +22,7 @@ PUT = RequestOp(request_put=RequestOp.Put(key=b"k"))
 
 
 @pytest.mark.parametrize("first", range(0, 2000, 500))
-def test_bytes_are_read_as_protobuf_reads_them(first: int) -> None:
+def test_bytes_are_decoded_as_protobuf_decodes_them(first: int) -> None:
     for number in range(first, first + 500):
         txns.check(Random(number))
 
@@ -35,36 +35,34 @@ def test_bytes_are_read_as_protobuf_reads_them(first: int) -> None:
         (TxnRequest(compare=[COMPARE], success=[PUT], failure=[PUT]), "failure"),
     ],
 )
-def test_too_many_operations_are_refused_by_field_and_flag(
-    request_: TxnRequest, field: str
-) -> None:
+def test_too_many_operations_error_names_field_and_flag(request_: TxnRequest, field: str) -> None:
     encoded = request_.SerializeToString()
     assert TxnBytes(encoded, 3).command(0)
     with pytest.raises(InvalidArgument) as refusal:
         TxnBytes(encoded, 2)
     assert str(refusal.value) == (
         f"{field}: the transaction has more comparisons and operations than --txn.max-operations "
-        "allows, which is 2"
+        "allows (2)"
     )
 
 
-def test_what_is_malformed_is_counted_first() -> None:
+def test_operations_are_counted_before_decoding() -> None:
     with pytest.raises(InvalidArgument):
         TxnBytes(b"\x1a\x01\xff" * 3, 2)
     with pytest.raises(ValueError, match="malformed"):
         TxnBytes(b"\x1a\x01\xff" * 3, 3)
 
 
-def test_what_is_in_an_unknown_group_is_no_operation() -> None:
+def test_fields_in_unknown_group_are_not_operations() -> None:
     one = TxnRequest(table=b"t", success=[RequestOp()]).SerializeToString()
-    inside = b"\x1a\x00" * 3  # looks like three of them
+    inside = b"\x1a\x00" * 3  # looks like three operations
     TxnBytes(b"\x7b" + inside + b"\x7c" + one, 1)
     with pytest.raises(InvalidArgument, match="success: "):
         TxnBytes(one + inside, 1)
 
 
-def test_many_are_refused_at_once_and_as_many_as_may_be_are_quick() -> None:
-    """bench/latency/test_cpu_requests.py bounds the time."""
+def test_maximum_operations_are_accepted_and_more_are_rejected() -> None:
+    """bench/latency/test_cpu_requests.py limits the time that this takes."""
     body = most_operations()
     request = TxnBytes(body)
     request.check()
@@ -75,10 +73,10 @@ def test_many_are_refused_at_once_and_as_many_as_may_be_are_quick() -> None:
 
 
 @pytest.mark.parametrize("unknown", UNKNOWN_FIELDS)
-def test_fields_that_mean_nothing_are_counted(unknown: bytes) -> None:
-    """Each takes a few nanoseconds, whenever the request is looked through."""
+def test_unknown_fields_count_towards_field_limit(unknown: bytes) -> None:
+    """Each field costs a few nanoseconds every time the request is scanned."""
     for body in with_fields(unknown * 100):
         assert TxnBytes(body).command(0)
     for body in with_fields(unknown * MOST_FIELDS):
-        with pytest.raises(InvalidArgument, match="too many fields"):
+        with pytest.raises(InvalidArgument, match="too many unknown or duplicate fields"):
             TxnBytes(body)

@@ -1,4 +1,4 @@
-"""Native writes against what the handlers in Python propose and answer, byte by byte."""
+"""Native writes match the commands and responses of the Python handlers, byte for byte."""
 
 import asyncio
 from collections.abc import Iterator
@@ -52,14 +52,14 @@ RESPONSES: dict[type[Request], type[Response]] = {
 
 
 class Node:
-    """An engine in a loop of its own, which runs only when asked to."""
+    """An engine on its own event loop, which runs only on demand."""
 
     def __init__(self, engine: Engine, runner: asyncio.Runner) -> None:
         self.engine = engine
         self.runner = runner
         self.kv = KV(engine)
         self.handler = engine.handler(frozenset([READ_ONLY]))
-        self.counts = self.handler.calls[1]  # of writes
+        self.counts = self.handler.calls[1]  # the write handler's counters
         self.driver = engine._driver
         for name in (NATIVE, HANDLED, READ_ONLY):
             runner.run(nodes.write(engine, nodes.put(b"a"), table=name))
@@ -81,7 +81,7 @@ class Node:
         await wait_until_async(lambda: not self.engine.status.pending[0])
 
     async def handle(self, request: Request, table: bytes) -> tuple[bytes, bytes]:
-        """Return the handler's Command and its answer."""
+        """Return the Python handler's Command and its response."""
         request = type(request).FromString(request.SerializeToString())
         if request.table:
             request.table = table
@@ -184,11 +184,11 @@ txns = st.builds(
 
 
 def only_writes(request: Request) -> bool:
-    """Say whether a sound request changes pairs and answers none of them."""
+    """Return whether a valid request changes keys and returns none."""
     return not is_for_the_router(type(request), request.SerializeToString())
 
 
-# Unknown fields, wrong kinds, and the fields of other requests among them.
+# Includes unknown fields, wrong wire types, and fields of other requests.
 requests_encoded = st.builds(
     b"".join,
     st.lists(
@@ -216,7 +216,7 @@ def with_shard(answer: bytes, shard: int, kind: type[Response]) -> bytes:
 
 @settings(max_examples=examples(500))
 @given(request=st.one_of(puts, puts, deletes, txns, txns))
-def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Request) -> None:
+def test_commands_and_responses_match_python_handlers(node: Node, request: Request) -> None:
     with peer(node.handler) as made:
         answer = node.send(made, request)
         command = node.group().proposed[-1].command if node.group().proposed else b""
@@ -228,11 +228,11 @@ def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Req
     except RegattaError:
         assert is_declined
         assert not command
-        with suppress(RegattaError):  # it may take an index, though
+        with suppress(RegattaError):  # even a failed write may consume a log index
             node.runner.run(node.handle(request, NATIVE))
         return
     if is_declined:
-        assert not only_writes(request), "others are not too much for the native way"
+        assert not only_writes(request), "a plain write must be handled natively"
         with suppress(RegattaError):
             node.runner.run(node.handle(request, NATIVE))
         return
@@ -249,7 +249,7 @@ def test_commands_and_answers_are_those_of_the_handlers(node: Node, request: Req
 
 @settings(max_examples=examples(500))
 @given(tail=st.one_of(st.binary(max_size=40), requests_encoded), deletes=st.booleans())
-def test_bytes_behind_a_request_are_read_as_protobuf_reads_them(
+def test_bytes_after_request_are_decoded_as_protobuf_decodes_them(
     node: Node, tail: bytes, deletes: bool
 ) -> None:
     kind = DeleteRangeRequest if deletes else PutRequest
@@ -280,7 +280,7 @@ def test_bytes_behind_a_request_are_read_as_protobuf_reads_them(
         st.builds(lambda inner: b"\x12" + bytes([len(inner)]) + inner, st.binary(max_size=20)),
     ),
 )
-def test_bytes_behind_a_transaction_are_read_as_protobuf_reads_them(
+def test_bytes_after_transaction_are_decoded_as_protobuf_decodes_them(
     node: Node, request: TxnRequest, tail: bytes
 ) -> None:
     request.table = NATIVE
@@ -295,13 +295,13 @@ def test_bytes_behind_a_transaction_are_read_as_protobuf_reads_them(
             assert not command
             return
     read = TxnRequest.FromString(body)
-    # Parts are copied as they came, which need not be how protobuf would write them.
+    # Parts are copied verbatim, so their encoding may differ from the protobuf library's.
     expected, _ = node.runner.run(node.handle(read, HANDLED))
-    expected = expected and with_table(expected, NATIVE)  # none if it only reads
+    expected = expected and with_table(expected, NATIVE)  # empty for a read-only transaction
     assert Command.FromString(command) == Command.FromString(expected)
 
 
-def test_a_transaction_compares_and_sets(node: Node) -> None:
+def test_transaction_compares_and_sets(node: Node) -> None:
     def set_if(before: bytes, after: bytes) -> TxnRequest:
         put = RequestOp.Put(key=b"cas", value=after)
         return TxnRequest(
@@ -327,7 +327,7 @@ def test_a_transaction_compares_and_sets(node: Node) -> None:
     assert nodes.pairs(node.engine, NATIVE)[b"cas"] == b"2"
 
 
-def test_a_long_transaction_is_for_the_router(node: Node) -> None:
+def test_long_transaction_falls_back_to_router(node: Node) -> None:
     put = RequestOp(request_put=RequestOp.Put(key=b"k", value=b"v" * 1000))
     with peer(node.handler) as made:
         node.send(made, TxnRequest(table=NATIVE, success=[put] * 66))
@@ -335,7 +335,7 @@ def test_a_long_transaction_is_for_the_router(node: Node) -> None:
     assert node.engine.status.pending == (0, 0)
 
 
-def test_native_writes_are_there(node: Node) -> None:
+def test_native_writes_are_applied_in_order(node: Node) -> None:
     with peer(node.handler) as made:
         first = node.send(made, PutRequest(table=NATIVE, key=b"there", value=b"1"))
         second = node.send(made, PutRequest(table=NATIVE, key=b"there", value=b"2"))
@@ -349,7 +349,7 @@ def test_native_writes_are_there(node: Node) -> None:
             for answer in (first, second, third)
         ]
         assert revisions == [revisions[0], revisions[0] + 1, revisions[0] + 2]
-        assert made.output_asks == 1, "three answers leave in one write"
+        assert made.output_asks == 1, "the three responses must be sent in one socket write"
         assert not made.calls
     found = nodes.pairs(node.engine, NATIVE)
     assert found[b"there"] == b"2"
@@ -357,8 +357,8 @@ def test_native_writes_are_there(node: Node) -> None:
     assert node.counts[PUT].kept_count == 0
 
 
-@pytest.mark.parametrize("table", [b"not made yet", READ_ONLY])
-def test_other_tables_are_for_the_router(node: Node, table: bytes) -> None:
+@pytest.mark.parametrize("table", [b"not created yet", READ_ONLY])
+def test_missing_and_read_only_tables_fall_back_to_router(node: Node, table: bytes) -> None:
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=table, key=b"k"))
         assert len(made.calls) == 1
@@ -377,16 +377,16 @@ def test_other_tables_are_for_the_router(node: Node, table: bytes) -> None:
         (PutRequest(table=b"", key=b"k"), True),
         (PutRequest(table=b"new", key=b""), True),
         (PutRequest(table=READ_ONLY, key=b"k"), True),
-        (PutRequest(table=b"being made", key=b"k"), True),
+        (PutRequest(table=b"being created", key=b"k"), True),
     ],
     ids=str,
 )
-def test_a_table_that_may_not_be_made_is_refused_at_once(
+def test_write_over_table_limit_is_rejected_natively(
     node: Node, monkeypatch: pytest.MonkeyPatch, request_: Request, is_router: bool
 ) -> None:
     monkeypatch.setattr(node.engine.tables, "_table_limit", TableLimit(tables_max=3))
     being_made = asyncio.Future[Any](loop=node.runner.get_loop())
-    monkeypatch.setitem(node.engine.tables._creating, b"being made", being_made)
+    monkeypatch.setitem(node.engine.tables._creating, b"being created", being_made)
     path = PATHS[type(request_)]
     before = node.calls(path)[Code.RESOURCE_EXHAUSTED]
     with peer(node.handler) as made:
@@ -403,7 +403,7 @@ def test_a_table_that_may_not_be_made_is_refused_at_once(
     assert after == before + (not is_router)
 
 
-def test_a_delete_makes_no_table(node: Node) -> None:
+def test_delete_does_not_create_table(node: Node) -> None:
     request = DeleteRangeRequest(table=b"a/b", key=b"k")
     before = node.calls(DELETE)[Code.NOT_FOUND]
     with peer(node.handler) as made:
@@ -421,9 +421,7 @@ def test_a_delete_makes_no_table(node: Node) -> None:
     ],
     ids=str,
 )
-def test_a_delete_in_a_table_that_a_put_would_make_is_for_python(
-    node: Node, request_: Request
-) -> None:
+def test_delete_in_table_that_put_would_create_falls_back(node: Node, request_: Request) -> None:
     with peer(node.handler) as made:
         made.send(
             frame(request_.SerializeToString()), request_headers(PATHS[type(request_)].encode())
@@ -432,7 +430,7 @@ def test_a_delete_in_a_table_that_a_put_would_make_is_for_python(
         assert made.calls
 
 
-def test_a_full_queue_refuses_at_once(node: Node) -> None:
+def test_full_queue_rejects_write_immediately(node: Node) -> None:
     before = node.calls(PUT)[Code.UNAVAILABLE]
     node.driver.backlog.bytes += limits.queue_bytes_max
     try:
@@ -446,10 +444,10 @@ def test_a_full_queue_refuses_at_once(node: Node) -> None:
     assert node.engine.status.pending == (0, 0)
 
 
-def test_a_disk_without_room_is_for_the_router_and_deletes_go_on(node: Node) -> None:
+def test_on_full_disk_puts_fall_back_and_deletes_stay_native(node: Node) -> None:
     node.driver.admission.is_short = True
     with peer(node.handler) as made:
-        # What was granted before may still be used.
+        # Space that was reserved earlier may still be used.
         for _ in range(40):
             node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
         declined_count = len(made.calls)
@@ -460,7 +458,7 @@ def test_a_disk_without_room_is_for_the_router_and_deletes_go_on(node: Node) -> 
     assert 8 <= declined_count <= 40
 
 
-def test_room_is_asked_for_with_what_waits_already(
+def test_disk_reservation_includes_pending_writes(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[tuple[int, ...]] = []
@@ -484,7 +482,7 @@ def test_room_is_asked_for_with_what_waits_already(
         assert number * limits.MIB <= waiting_bytes < number * size + 1
 
 
-def test_a_deadline_is_kept_and_the_write_goes_on(node: Node) -> None:
+def test_write_is_applied_after_its_deadline_is_reported(node: Node) -> None:
     context = Context([], "", None)
     context.proposed = True
     before = node.calls(PUT)
@@ -511,17 +509,17 @@ async def until_none_expires(node: Node) -> None:
     await wait_until_async(lambda: node.driver._deadline_timer is None)
 
 
-def test_the_loop_looks_at_deadlines_only_while_writes_wait(node: Node) -> None:
+def test_deadline_timer_runs_only_while_writes_are_pending(node: Node) -> None:
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=b"k"), (b"grpc-timeout", b"1m"))
         virtual_time.advance(1.1 * deadline_interval_s)
-        # The turn comes first, but its result is a sync away, and the timer is due already.
+        # The proposal runs first, but its result needs a sync, and the timer is already due.
         assert node.driver._deadline_timer is not None
         node.runner.run(until_none_expires(node))
 
 
 @pytest.mark.parametrize("way", ["reset", "closed"])
-def test_a_write_whose_client_has_gone_is_carried_out(node: Node, way: str) -> None:
+def test_write_is_applied_after_client_disconnects(node: Node, way: str) -> None:
     before = node.calls(PUT)[Code.CANCELLED]
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=way.encode(), value=b"v"))
@@ -535,7 +533,7 @@ def test_a_write_whose_client_has_gone_is_carried_out(node: Node, way: str) -> N
     assert nodes.pairs(node.engine, NATIVE)[way.encode()] == b"v"
 
 
-def test_a_failure_of_storage_is_told(node: Node) -> None:
+def test_storage_failure_is_returned_to_client(node: Node) -> None:
     with peer(node.handler) as made:
         answer = node.send(made, PutRequest(table=NATIVE, key=b"k", value=b"v"))
         node.group().proposed[-1].fail(Internal("disk gone: the write may still take effect"))
@@ -547,7 +545,7 @@ def test_a_failure_of_storage_is_told(node: Node) -> None:
         assert not answer.messages
 
 
-def test_writes_in_flight_count_as_begun(node: Node) -> None:
+def test_in_flight_writes_count_as_started(node: Node) -> None:
     methods = methods_of([node.kv])
     before = totals(methods[PUT], node.handler.calls)
     with peer(node.handler) as made:
@@ -562,12 +560,12 @@ def test_writes_in_flight_count_as_begun(node: Node) -> None:
     assert after.cumulated[-1] == before.cumulated[-1] + 1
 
 
-def test_a_dropped_write_of_a_client_that_is_gone_counts_as_cancelled(node: Node) -> None:
+def test_dropped_write_of_disconnected_client_counts_as_cancelled(node: Node) -> None:
     with peer(node.handler) as made:
         node.send(made, PutRequest(table=NATIVE, key=b"k"))
     proposed = node.group().proposed
     before = node.calls(PUT)[Code.CANCELLED]
-    dropped = take_unwanted(proposed, clock.monotonic_ns())  # as where no leader is
+    dropped = take_unwanted(proposed, clock.monotonic_ns())  # as happens without a leader
     assert (len(dropped), proposed) == (1, [])
     for backlog in (node.engine._driver.backlog, node.group().backlog):
         backlog.add(-1, -len(dropped[0].command), -dropped[0].work_us)

@@ -1,4 +1,4 @@
-"""The changes that watchers are told are exactly those of the table."""
+"""The changes that watchers receive are exactly the changes made to the table."""
 
 import re
 from pathlib import Path
@@ -22,8 +22,8 @@ from testing.waiting import wait_until
 from tests.unit.storage.commands import END, delete_op, keys, put_op, range_ends, sequences, txn_of
 from tests.unit.storage.storage import GROUP, Applier, delete, put, running, settle
 
-DEPTH_MAX = 4  # of nested sequences
-KEPT = -1  # the deadline that the pair has
+DEPTH_MAX = 4  # nesting depth of sequences
+KEPT = -1  # the key keeps its current expiry time
 NUMBER = re.compile(rb"-?[0-9]+")
 
 
@@ -34,7 +34,7 @@ def selects(key: bytes, range_end: bytes, candidate: bytes) -> bool:
 
 
 class Model:
-    """A table that notes each change of a pair."""
+    """A model of a table that records each change to a key."""
 
     def __init__(self) -> None:
         self.pairs: dict[bytes, KeyValue] = {}
@@ -119,7 +119,7 @@ class Model:
     def told(
         self, after: int, key: bytes, range_end: bytes, *, keys_only: bool, newest_only: bool
     ) -> list[Change]:
-        """Return what a watcher has to get of the changes after a revision, in one response."""
+        """Return the changes after a revision that a watcher must receive, as one response."""
         found = []
         last = {change.put.key or change.deleted: change for change in self.changes}
         for change in self.changes:
@@ -134,7 +134,7 @@ class Model:
                 created = self.created.get((name, revision), 0) if is_there else 0
                 value = b"" if keys_only else change.put.value
                 deadline_ms = change.put.deadline_ms
-                if deadline_ms == KEPT:  # it is read from the pair, which may be another one by now
+                if deadline_ms == KEPT:  # read from the current record, which may be a newer one
                     deadline_ms = self.pairs[name].deadline_ms if newest == revision else 0
                 pair = KeyValue(
                     key=name,
@@ -166,9 +166,9 @@ def told(
     newest_only: bool = False,
     log: RaftLog | None = None,
 ) -> list[Change]:
-    """Return the changes that a watcher gets after a revision of an applied *history*.
+    """Return the changes that a watcher receives after a revision of an applied *history*.
 
-    With a *log*, they are read from there.
+    If *log* is given, the entries are read from it.
     """
     options = {"keys_only": keys_only, "newest_only": newest_only}
     with ReadSnapshot(machine.environment) as snapshot:
@@ -201,7 +201,7 @@ txn_that_remakes = txn_of([], [put_op(b"a", b"1"), delete_op(b"a", b""), put_op(
     newest_only=st.booleans(),
 )
 @example([put(b"a"), txn_that_remakes], 0, b"a", b"", False, False)
-def test_changes_are_those_of_a_model_of_the_table(
+def test_changes_match_model(
     history: list[Command],
     after: int,
     key: bytes,
@@ -248,13 +248,13 @@ def test_changes_are_those_of_a_model_of_the_table(
     ],
     ids=["key", "range", "reversed", "batch", "transaction", "failure", "sequence"],
 )
-def test_a_delete_of_nothing_is_no_change(tmp_path: Path, command: Command) -> None:
+def test_delete_of_missing_keys_is_not_a_change(tmp_path: Path, command: Command) -> None:
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(put(b"a"), command)
         assert told(machine, [put(b"a"), command], after=1) == []
 
 
-def test_a_small_range_is_told_as_its_keys_and_a_large_one_as_the_range(tmp_path: Path) -> None:
+def test_small_range_delete_is_reported_as_keys_and_large_as_range(tmp_path: Path) -> None:
     most = limits.deleted_keys_max
     pairs = [KeyValue(key=b"%06d" % number) for number in range(2 * most + 1)]
     history = [
@@ -273,7 +273,7 @@ def test_a_small_range_is_told_as_its_keys_and_a_large_one_as_the_range(tmp_path
     assert [change.deleted for change in changes[most + 1 :]] == [b"", b"a"]
 
 
-def test_ranges_of_one_entry_share_the_bytes_of_noted_keys(tmp_path: Path) -> None:
+def test_range_deletes_in_one_entry_share_key_byte_limit(tmp_path: Path) -> None:
     size = limits.key_bytes_max
     count = limits.deleted_keys_bytes_max // size * 2
     pairs = [KeyValue(key=b"%0*d" % (size, number)) for number in range(count)]
@@ -290,7 +290,7 @@ def test_ranges_of_one_entry_share_the_bytes_of_noted_keys(tmp_path: Path) -> No
     assert changes[-1].range_end
 
 
-def test_nothing_is_stored_for_puts_and_deletes_of_single_keys(tmp_path: Path) -> None:
+def test_single_key_writes_store_no_deleted_keys(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(put(b"a"), put(b"b"), delete(b"a"), txn_that_remakes)
         with ReadSnapshot(machine.environment) as snapshot:
@@ -298,7 +298,7 @@ def test_nothing_is_stored_for_puts_and_deletes_of_single_keys(tmp_path: Path) -
             assert snapshot.history(GROUP) == (0, 0)
 
 
-def test_deleted_keys_are_forgotten_with_their_entries(tmp_path: Path) -> None:
+def test_deleted_keys_are_dropped_with_their_entries(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "it") as machine:
         Applier(machine).apply(*[delete(b"x")] * 5)
         machine.drop_outcomes(GROUP, 3)
@@ -306,7 +306,7 @@ def test_deleted_keys_are_forgotten_with_their_entries(tmp_path: Path) -> None:
         assert list(ReadSnapshot(machine.environment).deleted_keys(GROUP, 1, 5)) == [4, 5]
 
 
-def test_what_has_left_the_log_is_no_longer_known(tmp_path: Path) -> None:
+def test_compacted_changes_are_no_longer_known(tmp_path: Path) -> None:
     history = [put(b"a"), put(b"b"), put(b"c")]
     with (
         running(StateMachine, tmp_path / "it") as machine,
@@ -323,19 +323,19 @@ def test_what_has_left_the_log_is_no_longer_known(tmp_path: Path) -> None:
             told(machine, history, log=log)
 
 
-def test_what_an_earlier_version_has_applied_is_not_told(tmp_path: Path) -> None:
+def test_changes_applied_by_earlier_version_are_not_reported(tmp_path: Path) -> None:
     history = [put(b"a"), delete(b"x"), put(b"a")]
     with running(StateMachine, tmp_path / "it") as machine:
         applier = Applier(machine)
         applier.apply(*history[:2])
-        store_level(machine.environment, 2)  # as earlier versions do at their start
+        store_level(machine.environment, 2)  # as earlier versions do at startup
         update_catalogue(machine.environment)
         applier.apply(history[2])
-        assert ReadSnapshot(machine.environment).history(GROUP) == (0, 2)  # copies can go on
+        assert ReadSnapshot(machine.environment).history(GROUP) == (0, 2)  # transfers still work
 
 
 def store_level(environment: Environment, level: int) -> None:
-    """Change the level of the catalogue, which tells what its versions have recorded."""
+    """Set the catalogue's level, which indicates what the version that wrote it has recorded."""
     counters = environment.read_meta(b"i")
     assert counters is not None
     content = level.to_bytes(2, "little") + counters[6:]

@@ -1,4 +1,4 @@
-"""How changes are divided into responses, what newest_only omits, and where a reader resumes."""
+"""How changes are split into responses, what newest_only omits, and where a reader resumes."""
 
 import random
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ class History:
     def responses(
         self, after: int = 0, last: int | None = None, **options: Any
     ) -> list[WatchResponse]:
-        """Return the responses for some revisions; the snapshot has all later ones, too."""
+        """Return the responses for a range of revisions; the snapshot also has all later ones."""
         with ReadSnapshot(self._machine.environment) as snapshot:
             found, _, _ = encode_changes(
                 *(snapshot, snapshot.find(b"table"), self._entries[after:last], END, END),
@@ -64,7 +64,7 @@ def command_of(writes: list[Write]) -> Command:
 
 
 def tables_of(revisions: list[list[Write]]) -> list[Keys]:
-    """Return the table as of each revision, from 0 on."""
+    """Return the table as of each revision, starting at 0."""
     tables: list[Keys] = [{}]
     for revision, writes in enumerate(revisions, 1):
         tables.append(dict(tables[-1]))
@@ -103,7 +103,7 @@ writes = st.tuples(
     newest_only=st.booleans(),
     random_=st.randoms(use_true_random=False),
 )
-def test_each_response_leads_to_the_table_at_its_revision(
+def test_each_response_yields_table_state_at_its_revision(
     revisions: list[list[Write]], newest_only: bool, random_: random.Random
 ) -> None:
     """The reader takes any number of entries at once, and resumes after any response."""
@@ -132,19 +132,19 @@ def test_each_response_leads_to_the_table_at_its_revision(
 
 
 @pytest.mark.parametrize("later", [put(b"k", b"new"), delete(b"k")], ids=["put", "delete"])
-def test_a_put_is_not_omitted_for_a_change_beyond_the_response(later: Command) -> None:
+def test_put_is_not_omitted_for_change_in_later_response(later: Command) -> None:
     with history_of([put(b"k", b"old"), later]) as history:
         (response,) = history.responses(last=1, newest_only=True)
     assert [change.put.value for change in response.changes] == [b"old"]
 
 
-def test_a_delete_is_not_omitted_for_a_put_beyond_the_response() -> None:
+def test_delete_is_not_omitted_for_put_in_later_response() -> None:
     with history_of([put(b"k"), delete(b"k"), put(b"k")]) as history:
         (response,) = history.responses(1, 2, newest_only=True)
     assert [change.deleted for change in response.changes] == [b"k"]
 
 
-def test_a_deleted_range_is_never_omitted() -> None:
+def test_deleted_range_is_never_omitted() -> None:
     pairs = [KeyValue(key=b"k%d" % number) for number in range(limits.deleted_keys_max + 1)]
     filled = Command(type=Command.PUT_BATCH, batch=pairs)
     with history_of([filled, put(b"k"), delete(b"k", b"l"), put(b"k")]) as history:
@@ -171,6 +171,6 @@ def test_hot_keys_are_sent_once(key_count: int, size: int, count: int) -> None:
         f"1-{'a' * 32}-1",
     ],
 )
-def test_a_malformed_token_is_refused(token: str) -> None:
+def test_malformed_token_is_rejected(token: str) -> None:
     with pytest.raises(InvalidArgument, match=r"^the field must be the resume_token"):
         parse_token(token, "the field")
