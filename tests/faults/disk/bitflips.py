@@ -1,8 +1,8 @@
-"""What becomes of single bits that flip in any file of a node: `make bitflips FLIPS=2000`.
+"""Measures the effect of single bit flips in any file of a node: `make bitflips FLIPS=2000`.
 
-A node is killed amid its work, so that its start needs every file. Each time one bit is flipped in
-a copy, and a node is started on that as after a crash, with every page checked. If it starts, every
-pair is read and compared.
+A node is killed under load, so that its next startup needs every file. Each round flips one bit in
+a copy of the files and starts a node on it as after a crash, with every page checked. If the node
+starts, every key is read and compared.
 """
 
 import argparse
@@ -27,15 +27,15 @@ from regatta.tables.engine import Engine
 from testing.waiting import TIMEOUT_S
 from tests.unit.cluster.replica.nodes import pairs, put, write
 
-SILENT, CRASHED, REFUSED = 3, 4, 5  # exit codes of what starts and reads
+SILENT, CRASHED, REFUSED = 3, 4, 5  # exit codes of the child that starts and reads
 
 
 class Fate(Enum):
-    """What a flipped bit came to."""
+    """The result of a bit flip."""
 
-    REFUSED = "the start is refused"
-    TOLD = "a read says DATA_LOSS"
-    HARMLESS = "every pair is there"
+    REFUSED = "the node refuses to start"
+    TOLD = "a read returns DATA_LOSS"
+    HARMLESS = "all keys are intact"
     SILENT = "SILENT LOSS"
     CRASHED = "CRASH"
 
@@ -44,7 +44,7 @@ FATES = {0: Fate.HARMLESS, 1: Fate.TOLD, SILENT: Fate.SILENT, REFUSED: Fate.REFU
 
 
 def commands() -> list[list[Command]]:
-    """Return what is written, in batches: small and large values, and a range that is deleted."""
+    """Return the batches to write: small values, large values, and a range delete."""
     chance = random.Random(1)
     some = [
         [put(b"key-%06d" % i, chance.randbytes(80)) for i in range(first, first + 500)]
@@ -58,13 +58,13 @@ def commands() -> list[list[Command]]:
 
 
 def expected_pairs() -> dict[bytes, bytes]:
-    """Return what a node has after all of them."""
+    """Return the keys and values that a node has after all commands."""
     found = {one.kv.key: one.kv.value for batch in commands() for one in batch if one.kv.value}
     return {key: value for key, value in found.items() if not b"key-001000" <= key < b"key-001900"}
 
 
 async def write_and_die(folder: Path) -> int:
-    """Write, and end at once with the last half in no checkpoint."""
+    """Write all batches and exit abruptly, with the second half not checkpointed."""
     limits.journal_bytes = journal.bytes_min = 4 * limits.MIB
     stores = open_stores(folder / "log", folder / "data")
     engine = Engine(stores, 1, print)
@@ -84,7 +84,7 @@ async def write_and_die(folder: Path) -> int:
 
 
 async def start_and_read(folder: Path) -> int:
-    """Return how a start on *folder* ends, as an exit code."""
+    """Start a node on *directory* and read it; return the result as an exit code."""
     try:
         stores = open_stores(folder / "log", folder / "data")
         engine = Engine(stores, 1, print)
@@ -98,7 +98,7 @@ async def start_and_read(folder: Path) -> int:
 
 
 def in_child(folder: Path, *, reads: bool) -> int:
-    """Write to *folder*, or start on it and read, in a process of its own; return its exit code."""
+    """Write to *directory*, or start on it and read, in a child process; return its exit code."""
     child = os.fork()
     if child == 0:
         signal.alarm(int(TIMEOUT_S))
@@ -112,14 +112,14 @@ def in_child(folder: Path, *, reads: bool) -> int:
 
 
 def flip_bits(folder: Path, count: int, seed: int) -> Counter[tuple[str, Fate]]:
-    """Flip *count* bits, one at a time, each in a copy of its own; all files get as many.
+    """Flip *count* bits, each in a fresh copy, spread evenly over all files.
 
-    Returns how often each file had each fate. Call it where no thread runs: it forks.
+    Returns the count of each result per file. This forks, so no other thread may be running.
     """
     source, copy = folder / "source", folder / "copy"
     source.mkdir()
     assert in_child(source, reads=False) == 0
-    (source / "data" / report_name).write_text("look at every page")
+    (source / "data" / report_name).write_text("check every page")
     files = [path for path in source.rglob("*") if path.is_file() and path.stat().st_size]
     names = sorted(str(file.relative_to(source)) for file in files if file.name != report_name)
     chance = random.Random(seed)
@@ -140,7 +140,7 @@ def flip_bits(folder: Path, count: int, seed: int) -> Counter[tuple[str, Fate]]:
 
 
 def main() -> int:
-    """Print the table; the exit code is 1 if anything was lost without a word."""
+    """Print the results; the exit code is 1 after any silent loss or crash."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--flips", type=int, default=2000)
     parser.add_argument("--seed", type=int, default=1)

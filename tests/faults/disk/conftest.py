@@ -1,4 +1,4 @@
-"""Daemons on disks that fail, and the table of what came of it, which the run prints at its end."""
+"""Fixtures for daemons on failing disks, and for the report printed at the end of the run."""
 
 import subprocess
 from collections.abc import Callable, Iterator
@@ -24,7 +24,7 @@ def daemon(tmp_path: Path, certificate: Certificate) -> Iterator[DiskDaemon]:
 
 @pytest.fixture
 def report(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[Outcome], None]:
-    """Return a function that puts a line into the table."""
+    """Return a function that adds an entry to the report."""
     table = request.node.user_properties
     return lambda outcome: table.append(("faults of the disk", outcome.text(tmp_path)))
 
@@ -38,7 +38,7 @@ def mount() -> Iterator[Callable[..., None]]:
         path.mkdir(parents=True, exist_ok=True)
         done = subprocess.run(["mount", *arguments, path], capture_output=True, text=True)
         if done.returncode != 0:
-            pytest.skip(f"needs the right to mount file systems: {done.stderr.strip()}")
+            pytest.skip(f"needs permission to mount file systems: {done.stderr.strip()}")
         mounted.append(path)
 
     yield mount_at

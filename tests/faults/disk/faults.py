@@ -1,4 +1,4 @@
-"""What the tests of disk faults share: a daemon on a disk of its own, a client that keeps count."""
+"""Helpers for disk fault tests: a daemon on its own disk, and a client that tracks its writes."""
 
 import os
 import subprocess
@@ -14,9 +14,9 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.prerequisites import can_trace
 from testing.waiting import TIMEOUT_S, wait_until
 
-# The quick form leaves out what takes long and what is the same in another place.
+# The quick run skips slow cases, and cases that repeat a fault in another place.
 long_form = pytest.mark.skipif(
-    not os.environ.get("REGATTA_DISK_FAULTS"), reason="REGATTA_DISK_FAULTS=all for the whole table"
+    not os.environ.get("REGATTA_DISK_FAULTS"), reason="set REGATTA_DISK_FAULTS=all to run this"
 )
 
 TABLE = b"table"
@@ -25,15 +25,15 @@ OK = "OK"
 
 @dataclass(frozen=True)
 class Outcome:
-    """A line of the table."""
+    """One entry of the report."""
 
     fault: str
-    client: str  # what it saw
+    client: str  # what the client saw
     log: str
-    after: str  # the state afterwards, which the test has looked at
+    after: str  # the verified state afterwards
 
     def text(self, directory: Path) -> str:
-        """Return the line as a paragraph, in which paths begin below *directory*."""
+        """Format the entry as a paragraph, with paths relative to *directory*."""
         parts = (
             self.fault,
             f"client: {self.client}",
@@ -65,34 +65,34 @@ class DiskDaemon(Daemon):
 
     @property
     def data_dir(self) -> Path:
-        """The data's environment."""
+        """The directory of the data environment."""
         (path,) = self.disk.glob("state-machine*")
         return path
 
     @property
     def log_dir(self) -> Path:
-        """The log's environment."""
+        """The directory of the log environment."""
         (path,) = (path.parent for path in (self.log_disk / "raft").rglob("data.mdb"))
         return path
 
     def end(self) -> int:
-        """Wait until the process ends by itself; return its exit code, negative for a signal."""
+        """Wait until the process exits; return its exit code, negative for a signal."""
         return self.wait_for_end(TIMEOUT_S)
 
     def refusal(self) -> str:
-        """Start what must not start, and return what it said, remedy included."""
+        """Start the daemon, expect startup to fail, and return the error and its remedy."""
         before = len(self.stderr)
         self.launch()
         assert self.end() == 1, self.stderr
-        # Lines of the log, which a thread writes, may be on either side.
+        # Log lines are written by another thread, and may come before or after the error.
         lines = self.stderr[before:].splitlines()
         told = [number for number, line in enumerate(lines) if line.startswith("regatta: ")]
         assert len(told) == 1, self.stderr
         return " | ".join(lines[told[0] : told[0] + 2])
 
     def logged(self, text: str) -> str:
-        """Return the message of the last line of the log that has *text* in it."""
-        # A thread writes it.
+        """Return the message of the last log line that contains *text*."""
+        # The log is written asynchronously.
         lines = wait_until(
             lambda: [line for line in self.stderr.splitlines() if text in line and "\t" in line],
             lambda: f"no line has {text!r}:\n{self.stderr}",
@@ -100,12 +100,12 @@ class DiskDaemon(Daemon):
         return lines[-1].split("\t")[-1]
 
     def has_logged(self, text: str) -> bool:
-        """Tell whether a line of the log has *text* in it."""
+        """Return whether a log line contains *text*."""
         return any(text in line for line in self.stderr.splitlines())
 
 
 class Client:
-    """Writes, remembers what was acknowledged, and looks whether it is there."""
+    """A client that remembers acknowledged writes and verifies that they persist."""
 
     def __init__(self, daemon: DiskDaemon) -> None:
         self.daemon = daemon
@@ -114,19 +114,19 @@ class Client:
         self._channel: grpc.Channel | None = None
 
     def calls(self) -> KV:
-        """Return the calls of one connection, until close()."""
+        """Return a stub on a connection that stays open until close()."""
         if self._channel is None:
             self._channel = self.daemon.channel()
         return KV(self._channel)
 
     def close(self) -> None:
-        """Close the connection: the next call makes a new one, to a new daemon perhaps."""
+        """Close the connection, so that the next request reconnects, possibly to a new daemon."""
         if self._channel is not None:
             self._channel.close()
             self._channel = None
 
     def put(self, key: bytes, value: bytes, timeout_s: float = TIMEOUT_S) -> str:
-        """Write a pair; return "OK" or "CODE: text"."""
+        """Write a key; return "OK" or "CODE: text"."""
         request = PutRequest(table=TABLE, key=key, value=value)
         told = outcome_of(lambda: self.calls().put(request, timeout=timeout_s))
         if told == OK:
@@ -137,7 +137,7 @@ class Client:
         return told
 
     def delete(self, key: bytes) -> str:
-        """Delete a pair; return "OK" or "CODE: text"."""
+        """Delete a key; return "OK" or "CODE: text"."""
         request = DeleteRangeRequest(table=TABLE, key=key)
         told = outcome_of(lambda: self.calls().delete_range(request, timeout=TIMEOUT_S))
         if told == OK:
@@ -145,7 +145,7 @@ class Client:
         return told
 
     def get(self, key: bytes) -> bytes:
-        """Return a pair's value."""
+        """Return a key's value."""
         request = RangeRequest(table=TABLE, key=key)
         answer = self.calls().range(request, timeout=TIMEOUT_S)
         value: bytes = answer.kvs[0].value
@@ -157,23 +157,23 @@ class Client:
         return outcome_of(lambda: self.calls().range(request, timeout=TIMEOUT_S))
 
     def everything(self) -> dict[bytes, bytes]:
-        """Return what the table holds."""
+        """Return all keys and values of the table."""
         request = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
         pages = self.calls().iterate_range(request, timeout=TIMEOUT_S)
         return {pair.key: pair.value for page in pages for pair in page.kvs}
 
     def survey(self) -> str:
-        """Hold what is there against what was acknowledged; return that in words."""
+        """Verify the table against the acknowledged writes, and return a summary."""
         self.close()
         found = self.everything()
         for key, value in self.acknowledged.items():
             assert key in self.unsure or found.get(key) == value, key
         assert found.keys() <= self.acknowledged.keys() | self.unsure
-        return f"all {len(self.acknowledged)} acknowledged pairs are there"
+        return f"all {len(self.acknowledged)} acknowledged keys are present"
 
 
 def outcome_of(call: Callable[[], object]) -> str:
-    """Make a call and return "OK" or "CODE: text"."""
+    """Run an RPC and return "OK" or "CODE: text"."""
     try:
         call()
     except grpc.RpcError as error:
@@ -182,7 +182,7 @@ def outcome_of(call: Callable[[], object]) -> str:
 
 
 def fill(directory: Path) -> Path:
-    """Take all the room of a file system; deleting the returned file gives it back."""
+    """Fill a file system completely; deleting the returned file frees the space."""
     path = directory / "filler"
     with path.open("wb", buffering=0) as file:
         for size in (1 << 20, 4096):
@@ -195,21 +195,21 @@ def fill(directory: Path) -> Path:
 
 
 def free_bytes(directory: Path) -> int:
-    """Return what is free on a file system."""
+    """Return the free space of a file system in bytes."""
     system = os.statvfs(directory)
     return system.f_bavail * system.f_frsize
 
 
 def run(*command: str | Path) -> None:
-    """Run a command that must work."""
+    """Run a command that must succeed."""
     subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S)
 
 
 @pytest.fixture
 def strace() -> Callable[..., tuple[str, ...]]:
-    """Return a function that makes a command's prefix out of injections."""
+    """Return a function that builds an strace command prefix from fault injections."""
     if not can_trace():
-        pytest.skip("needs strace, and the right to trace")
+        pytest.skip("needs strace, and permission to trace")
 
     def prefix(*injections: str) -> tuple[str, ...]:
         calls = ",".join(injection.partition(":")[0] for injection in injections)

@@ -1,9 +1,9 @@
-"""What becomes of pages whose fields are damaged: `make wrecks FILES=500`.
+"""Measures the effect of corrupted page fields: `make wrecks FILES=500`.
 
-Each time one field of one page in use is overwritten in a copy of the data's file. A process of its
-own opens the copy without the check that a start after a crash makes, reads everything, counts,
-writes, deletes ranges and reads again. It may say that the data is damaged, and it may be right; it
-must not die, hang, or write outside of its pages.
+Each round overwrites one field of one used page in a copy of the data file. A child process opens
+the copy without the page check that follows a crash. It reads everything, counts, writes, deletes
+ranges and reads again. It may report damage or return correct results, but it must not crash, hang,
+or write outside its pages.
 """
 
 import argparse
@@ -33,15 +33,15 @@ from tests.unit.storage.storage import Applier, delete, put, running, settle
 PAGE = 4096
 HEAD = 16  # bytes of a page before the offsets of its nodes
 BRANCH, LEAF, DIRTY = 0x01, 0x02, 0x10
-LARGE, TREE = 0x01, 0x02  # flags of a node
-FREE_LIST, MAIN = 24, 72  # where the records of the trees are in a meta page, after its head
-RECORD = "=IHHQQQQQ"  # of a tree: pad, flags, depth, pages of three kinds, entries, root
+LARGE, TREE = 0x01, 0x02  # node flags
+FREE_LIST, MAIN = 24, 72  # offsets of the tree records in a meta page, after its header
+RECORD = "=IHHQQQQQ"  # a tree record: pad, flags, depth, three page counts, entries, root
 FILE_GROWS_MAX = 64 << 20
 PAIRS = 4_000
 
 
 class Fate(Enum):
-    """What the damage came to; the values are the exit codes of the process that met it."""
+    """The result of a corruption; the values are the exit codes of the child process."""
 
     RIGHT = 0
     TOLD = 10
@@ -53,18 +53,18 @@ class Fate(Enum):
 
 
 MEANINGS = {
-    Fate.RIGHT: "every answer is right",
-    Fate.TOLD: "a read says DATA_LOSS, or the storage thread or the start says what is wrong",
-    Fate.WRONG: "pairs are missing or others than before: for the check of all pages to find",
+    Fate.RIGHT: "all responses are correct",
+    Fate.TOLD: "a read returns DATA_LOSS, or the storage thread or startup reports the damage",
+    Fate.WRONG: "keys are missing or changed: only the full page check can detect this",
     Fate.GREW: "WRITTEN OUTSIDE: the file has grown far beyond what was written",
-    Fate.BROKE: "another exception",
+    Fate.BROKE: "unexpected exception",
     Fate.HUNG: "HANGS",
-    Fate.CRASHED: "CRASH: ended by a signal",
+    Fate.CRASHED: "CRASH: killed by a signal",
 }
 
 
 class Node(NamedTuple):
-    """Where a node of a page begins in the file, and its fields."""
+    """The file offset and fields of a node in a page."""
 
     at: int
     size: int
@@ -77,15 +77,15 @@ class Node(NamedTuple):
 
 
 class Pages:
-    """The pages in use of a sound file, each by what it is for."""
+    """The used pages of an intact file, grouped by purpose."""
 
     def __init__(self, content: bytes) -> None:
         self.content = content
         self.branches: list[int] = []
-        self.leaves: list[int] = []  # of ``data`` and ``meta``
+        self.leaves: list[int] = []  # leaves of ``data`` and ``meta``
         self.large: list[int] = []
-        self.free_list: list[int] = []  # the leaves of it
-        self.trees: list[Node] = []  # whose values are the records of named trees
+        self.free_list: list[int] = []  # leaves of the free list
+        self.trees: list[Node] = []  # nodes whose values are the records of named trees
         newest = max((0, PAGE), key=lambda at: struct.unpack_from("=Q", content, at + 144)[0])
         self.last_page: int = struct.unpack_from("=Q", content, newest + 136)[0]
         self._walk(newest + HEAD + MAIN, self.leaves)
@@ -120,14 +120,14 @@ class Pages:
 
 
 class Damage(NamedTuple):
-    """Bytes to be written over a place of the file."""
+    """Bytes to write at an offset of the file."""
 
     at: int
     scar: bytes
 
 
 def _number(chance: random.Random, size: int) -> bytes:
-    """Return a number of *size* bytes: a small one, one at an edge, or any."""
+    """Return a number of *size* bytes: a small one, a boundary value, or a random one."""
     edge = chance.choice([0, 1, 8, 16, PAGE - 8, PAGE, PAGE + 2, 1 << 15, 1 << 31, 1 << 47, -1])
     any_number = chance.getrandbits(8 * size)
     number = chance.choice([edge, any_number, chance.randrange(64)])
@@ -166,7 +166,7 @@ def _spoil_whole(pages: Pages, chance: random.Random) -> Damage:
 
 
 def _spoil_free_number(pages: Pages, chance: random.Random) -> Damage:
-    """Write over the number of a free page: any, or one that is in use or free as well."""
+    """Overwrite a free list entry with a random page number, a used page or a duplicate."""
     node = _node(pages, chance, chance.choice(pages.free_list))
     at = node.value_at + 8 * chance.randrange(1, max(2, node.size // 8))
     used = chance.choice([*pages.leaves, *pages.branches, 0, at - 8])
@@ -175,7 +175,7 @@ def _spoil_free_number(pages: Pages, chance: random.Random) -> Damage:
 
 
 def _field(offset: int, size: int) -> Callable[[Pages, random.Random], Damage]:
-    """Return what spoils a field of the head of a branch or leaf."""
+    """Return a function that corrupts a header field of a branch or leaf page."""
     return lambda pages, chance: Damage(_tree_page(pages, chance) + offset, _number(chance, size))
 
 
@@ -240,12 +240,12 @@ SPOILERS: dict[str, Callable[[Pages, random.Random], Damage]] = {
 
 
 def _key(number: int) -> bytes:
-    # Long ones, so that there are branches below branches.
+    # Long keys, so that the tree has several levels of branch pages.
     return b"key-%06d" % number + b"-" * 90
 
 
 def make_store(path: Path) -> dict[bytes, bytes]:
-    """Make data with small and large values and free pages; return its pairs."""
+    """Create a store with small values, large values and free pages; return its contents."""
     chance = random.Random(1)
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
@@ -263,11 +263,11 @@ def make_store(path: Path) -> dict[bytes, bytes]:
 
 
 class _ToldError(Exception):
-    """The storage thread has said what is wrong."""
+    """The storage thread has reported an error."""
 
 
 class User:
-    """Reads and writes on what may be damaged, and knows what would be right."""
+    """Reads and writes a possibly damaged store, and tracks the expected contents."""
 
     def __init__(self, machine: StateMachine, expected: dict[bytes, bytes]) -> None:
         self.machine = machine
@@ -336,7 +336,7 @@ class User:
 
 
 def _meet(path: Path, expected: dict[bytes, bytes]) -> Fate:
-    """Do all that a node does with its data, in a process that may die of it."""
+    """Exercise the store as a node would. The calling process may crash."""
     size = (path / "data.mdb").stat().st_size
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 30, 1 << 30))
@@ -358,9 +358,9 @@ def _meet(path: Path, expected: dict[bytes, bytes]) -> Fate:
 
 
 def fate_of(path: Path, expected: dict[bytes, bytes]) -> tuple[Fate, str]:
-    """Return what became of the data in *path*, and of which signal.
+    """Exercise the store in *path* in a child process; return the result, and any signal or error.
 
-    Call it where no thread runs: it forks.
+    This forks, so no other thread may be running.
     """
     child = os.fork()
     if child == 0:
@@ -383,7 +383,7 @@ def fate_of(path: Path, expected: dict[bytes, bytes]) -> tuple[Fate, str]:
 
 
 def wreck_files(folder: Path, count: int, seed: int, only: str = "") -> dict[str, Counter[Fate]]:
-    """Damage *count* copies, of each kind in its turn; return what became of each kind."""
+    """Corrupt *count* copies, cycling through the kinds of damage; return the results per kind."""
     source, copy = folder / "source", folder / "copy"
     expected = make_store(source)
     pages = Pages((source / "data.mdb").read_bytes())
@@ -407,11 +407,11 @@ def wreck_files(folder: Path, count: int, seed: int, only: str = "") -> dict[str
 
 
 def main() -> int:
-    """Print the table; the exit code is 1 if a process died, hung or wrote elsewhere."""
+    """Print the results; the exit code is 1 if a process crashed, hung or wrote out of bounds."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--files", type=int, default=500)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--only", default="", help="the kinds of damage with this in their names")
+    parser.add_argument("--only", default="", help="test only damage kinds with this in their name")
     given = parser.parse_args()
     with TemporaryDirectory() as folder:
         fates = wreck_files(Path(folder), given.files, given.seed, given.only)

@@ -10,7 +10,7 @@ from tests.faults.disk.faults import OK, Client, DiskDaemon
 def write_with_slow_syncs(
     daemon: DiskDaemon, strace: Callable[..., tuple[str, ...]]
 ) -> tuple[Client, list[float], list[float]]:
-    """Return a client that knows all writes, and the times of 20 writes and of concurrent reads."""
+    """Return a client with all writes, and the latencies of 20 writes and of concurrent reads."""
     daemon.command_prefix = strace("fdatasync:delay_enter=250000")
     daemon.start()
     client = Client(daemon)

@@ -1,4 +1,4 @@
-"""A disk that fails under a running node: nothing is acknowledged that is not there afterwards."""
+"""A disk fails under a running node: no acknowledged write is lost."""
 
 import shutil
 import statistics
@@ -18,7 +18,7 @@ Strace = Callable[..., tuple[str, ...]]
 
 
 def put_until_error(client: Client) -> str:
-    """Write pairs until one is not acknowledged; return what was told."""
+    """Write keys until a write fails, and return its error."""
     for number in range(1000):
         if (told := client.put(b"%03d" % number, b"value %d" % number)) != OK:
             return told
@@ -26,27 +26,25 @@ def put_until_error(client: Client) -> str:
 
 
 def start_again(daemon: DiskDaemon) -> str:
-    """Start without any fault, and return what the log said of the check."""
+    """Restart without faults, and return the log message of the page check."""
     daemon.command_prefix = ()
     daemon.start()
-    assert daemon.has_logged("the last run died of a fault")
+    assert daemon.has_logged("the previous run crashed")
     return daemon.logged("pages checked in")
 
 
 def is_told(told: str) -> bool:
-    """Tell whether a client hears that storage failed, or that the node has seen it before."""
+    """Return whether an error says that storage failed, or that the node is already stopping."""
     return told.startswith("INTERNAL: ") or told == "UNAVAILABLE: the node is stopping"
 
 
-def test_a_sync_that_fails_stops_the_node(
-    daemon: DiskDaemon, strace: Strace, report: Report
-) -> None:
+def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Report) -> None:
     daemon.start()
     client = Client(daemon)
     assert client.put(b"key", b"value") == OK
     assert daemon.stop() == 0
     client.close()
-    daemon.command_prefix = strace("fdatasync:error=EIO:when=10+")  # of each thread
+    daemon.command_prefix = strace("fdatasync:error=EIO:when=10+")  # counted per thread
     daemon.start()
     told = put_until_error(client)
     assert is_told(told)
@@ -64,10 +62,8 @@ def test_a_sync_that_fails_stops_the_node(
     )
 
 
-def test_a_write_of_pages_that_fails_is_tried_again(
-    daemon: DiskDaemon, strace: Strace, report: Report
-) -> None:
-    # Of each thread. Pages that lie side by side go through writev, the meta page never does.
+def test_failed_page_write_is_retried(daemon: DiskDaemon, strace: Strace, report: Report) -> None:
+    # Counted per thread. Adjacent pages are written with writev; the meta page never is.
     daemon.command_prefix = strace("writev:error=EIO:when=9..13")
     daemon.start()
     client = Client(daemon)
@@ -78,7 +74,7 @@ def test_a_write_of_pages_that_fails_is_tried_again(
         slowest_s = max(slowest_s, time.monotonic() - began_s)
     said = daemon.logged("writes are waiting")
     assert daemon.has_logged("writes go on")
-    assert slowest_s >= 0.2  # it waits between tries
+    assert slowest_s >= 0.2  # the delay between retries
     report(
         Outcome(
             "EIO from writev (pages), five times for each environment",
@@ -90,7 +86,7 @@ def test_a_write_of_pages_that_fails_is_tried_again(
 
 
 @long_form
-def test_a_head_page_that_cannot_be_written_stops_the_node(
+def test_failed_meta_page_write_stops_node(
     daemon: DiskDaemon, strace: Strace, report: Report
 ) -> None:
     daemon.start()
@@ -98,9 +94,8 @@ def test_a_head_page_that_cannot_be_written_stops_the_node(
     assert client.put(b"key", b"value") == OK
     assert daemon.stop() == 0
     client.close()
-    # The last pwrite64 of a batch is that of the meta page. Others are of a page that stands by
-    # itself: a batch that meets an error there is tried again, and some batch meets one at its
-    # last.
+    # The last pwrite64 of a batch writes the meta page. The others write isolated pages, and a
+    # batch that fails there is retried. Eventually a batch fails at its last pwrite64.
     daemon.command_prefix = strace("pwrite64:error=EIO:when=20+13")
     daemon.start()
     told = put_until_error(client)
@@ -110,7 +105,7 @@ def test_a_head_page_that_cannot_be_written_stops_the_node(
     checked = start_again(daemon)
     report(
         Outcome(
-            "EIO from some pwrite64s, until it is the meta page's",
+            "EIO from some pwrite64s, eventually that of the meta page",
             told,
             f"{said}; exit code 1",
             f"next start: {checked}; {client.survey()}",
@@ -126,7 +121,7 @@ def test_slow_syncs_delay_writes(daemon: DiskDaemon, strace: Strace, report: Rep
         Outcome(
             "every fdatasync takes 250 ms longer",
             f"20 writers at once: OK after {min(done_after_s):.2f} to {max(done_after_s):.2f} s; "
-            f"{len(reads_s)} reads beside them, median {statistics.median(reads_s) * 1000:.1f} ms",
+            f"{len(reads_s)} concurrent reads, median {statistics.median(reads_s) * 1000:.1f} ms",
             "nothing",
             client.survey(),
         )
@@ -135,7 +130,7 @@ def test_slow_syncs_delay_writes(daemon: DiskDaemon, strace: Strace, report: Rep
 
 @pytest.fixture
 def ext4(daemon: DiskDaemon, tmp_path: Path, mount: Mount) -> Path:
-    """An ext4 file system of its own under the daemon's disk, read-only after its first error."""
+    """A dedicated ext4 file system for the daemon, which turns read-only after its first error."""
     if shutil.which("mkfs.ext4") is None:
         pytest.skip("needs mkfs.ext4")
     image = tmp_path / "image"
@@ -147,7 +142,7 @@ def ext4(daemon: DiskDaemon, tmp_path: Path, mount: Mount) -> Path:
 
 
 def trigger_of(path: Path) -> Path:
-    """Return the file that makes the kernel find a fault in the ext4 mounted on *path*."""
+    """Return the sysfs file that triggers an error in the ext4 mounted on *path*."""
     for line in Path("/proc/mounts").read_text().splitlines():
         device, where = line.split()[:2]
         if where == str(path):
@@ -155,7 +150,7 @@ def trigger_of(path: Path) -> Path:
     pytest.fail("not mounted")
 
 
-def test_a_disk_that_becomes_read_only_stops_the_node(
+def test_read_only_remount_stops_node(
     daemon: DiskDaemon, ext4: Path, mount: Mount, report: Report
 ) -> None:
     daemon.start()
@@ -164,7 +159,7 @@ def test_a_disk_that_becomes_read_only_stops_the_node(
         assert client.put(b"before %d" % number, b"value") == OK
     trigger = trigger_of(daemon.disk)
     if not trigger.exists():
-        pytest.skip("needs a kernel that can be told to find a fault in an ext4")
+        pytest.skip("needs a kernel with ext4's trigger_fs_error")
     trigger.write_text("a test")
     told = put_until_error(client)
     assert told.startswith(("INTERNAL: ", "UNAVAILABLE: "))  # a checkpoint may find it first
@@ -180,7 +175,7 @@ def test_a_disk_that_becomes_read_only_stops_the_node(
             "the file system turns read-only (ext4 after an error)",
             told,
             f"{said}; exit code 1; a start meanwhile: {refusal}",
-            f"mounted anew: {client.survey()}",
+            f"after remounting: {client.survey()}",
         )
     )
 
@@ -194,7 +189,7 @@ def test_a_disk_that_becomes_read_only_stops_the_node(
         ("log", "moved away"),
     ],
 )
-def test_a_directory_that_goes_away_stops_the_node(
+def test_removed_directory_stops_node(
     daemon: DiskDaemon, report: Report, which: str, how: str
 ) -> None:
     daemon.start()
@@ -219,4 +214,4 @@ def test_a_directory_that_goes_away_stops_the_node(
         away.rename(directory)
         start_again(daemon)
         after += f"; moved back: {client.survey()}"
-    report(Outcome(f"the {which}'s directory is {how}", told, f"{said}; exit code 1", after))
+    report(Outcome(f"the {which} directory is {how}", told, f"{said}; exit code 1", after))

@@ -1,4 +1,4 @@
-"""Files that are damaged, cut short or missing: never served, and told at the start in one line."""
+"""Damaged, truncated or missing files are never served, and are reported in one line at startup."""
 
 import os
 import shutil
@@ -15,13 +15,13 @@ from tests.unit.storage.storage import damage
 pytestmark = pytest.mark.long
 
 PAGE = 4096
-LEAF = 2  # flags of a page
+LEAF = 2  # page flag
 
 Report = Callable[[Outcome], None]
 
 
 def written(daemon: DiskDaemon, count: int = 300) -> Client:
-    """Start the daemon, write pairs, stop it; return the client, which remembers them."""
+    """Start the daemon, write keys and stop it; return the client, which remembers the keys."""
     daemon.start()
     client = Client(daemon)
     for number in range(count):
@@ -31,10 +31,8 @@ def written(daemon: DiskDaemon, count: int = 300) -> Client:
     return client
 
 
-def test_a_flipped_byte_in_a_value_is_data_loss_and_never_served(
-    daemon: DiskDaemon, report: Report
-) -> None:
-    # The scrub would find it in its own time, and then refuse the whole table.
+def test_corrupted_value_returns_data_loss(daemon: DiskDaemon, report: Report) -> None:
+    # The scrub would eventually find the damage, and then block the whole table.
     daemon.flags = ("--scrub.max-bytes-per-second=0",)
     client = written(daemon, 3)
     damage(daemon.data_dir, b"VALUE-00001")
@@ -48,18 +46,16 @@ def test_a_flipped_byte_in_a_value_is_data_loss_and_never_served(
     report(
         Outcome(
             "a flipped bit in a value",
-            f"{told} (alone and in a range); other pairs OK",
+            f"{told} (alone and in a range); other keys OK",
             said,
-            f"mended by writing it anew; {client.survey()}",
+            f"repaired by rewriting the key; {client.survey()}",
         )
     )
 
 
-def test_a_flipped_byte_in_a_log_entry_is_refused_at_the_start(
-    daemon: DiskDaemon, report: Report
-) -> None:
+def test_corrupted_log_entry_prevents_startup(daemon: DiskDaemon, report: Report) -> None:
     client = written(daemon, 1)
-    # A data directory of an earlier moment: the log has to bring it up.
+    # With an older data directory, the node must replay the log.
     early = daemon.directory / "early"
     shutil.copytree(daemon.data_dir, early)
     daemon.start()
@@ -88,20 +84,18 @@ def test_a_flipped_byte_in_a_log_entry_is_refused_at_the_start(
 
 
 @pytest.mark.parametrize("which", ["data", pytest.param("log", marks=long_form)])
-def test_a_file_that_was_cut_short_is_refused(
-    daemon: DiskDaemon, report: Report, which: str
-) -> None:
+def test_truncated_file_prevents_startup(daemon: DiskDaemon, report: Report, which: str) -> None:
     client = written(daemon)
     file = (daemon.data_dir if which == "data" else daemon.log_dir) / "data.mdb"
     content = file.read_bytes()
     os.truncate(file, len(content) // 2 // PAGE * PAGE)
     refusal = daemon.refusal()
-    assert "pages shorter than its contents" in refusal
+    assert "data.mdb is truncated" in refusal
     file.write_bytes(content)
     daemon.start()
     report(
         Outcome(
-            f"the {which}'s file is cut to half its length",
+            f"the {which} file is truncated to half its length",
             "nothing: no port is open",
             refusal,
             f"with the whole file again: {client.survey()}",
@@ -110,7 +104,7 @@ def test_a_file_that_was_cut_short_is_refused(
 
 
 def leaves_with(content: bytes, key: bytes) -> list[int]:
-    """Return where the leaf pages begin that have a pair of *key*: one in use, and old copies."""
+    """Return the offsets of the leaf pages that contain *key*: the live one and old copies."""
     found = []
     for offset in range(2 * PAGE, len(content), PAGE):
         flags, lower = struct.unpack_from("<HH", content, offset + 10)
@@ -136,7 +130,7 @@ def leaves_with(content: bytes, key: bytes) -> list[int]:
         ("a node beyond the page", b"\xf0\xff" * 4),
     ],
 )
-def test_a_damaged_page_of_a_tree_is_told_at_once_or_at_the_next_start(
+def test_damaged_tree_page_is_reported_immediately_or_at_next_startup(
     daemon: DiskDaemon, report: Report, name: str, scar: bytes | None
 ) -> None:
     written(daemon)
@@ -162,15 +156,15 @@ def test_a_damaged_page_of_a_tree_is_told_at_once_or_at_the_next_start(
         assert told.startswith("DATA_LOSS: ")
         said = daemon.logged("DATA_LOSS in /regatta.v1.KV/Range")
         daemon.stop()
-        # What asks for the check, by hand.
-        (daemon.data_dir / "regatta.crash").write_text("look at every page\n")
+        # Request the page check manually.
+        (daemon.data_dir / "regatta.crash").write_text("check every page\n")
     else:
         code = daemon.end()
         assert code < 0
         said = f"ended by signal {-code}"
     refusal = daemon.refusal()
     assert "data.mdb is damaged: page " in refusal
-    assert daemon.refusal() == refusal  # as often as it is started
+    assert daemon.refusal() == refusal  # every startup fails the same way
     file.write_bytes(sound)
     checkpoint.write_bytes(sound_checkpoint)
     daemon.start()
@@ -179,13 +173,13 @@ def test_a_damaged_page_of_a_tree_is_told_at_once_or_at_the_next_start(
             f"a leaf page of the data overwritten: {name}",
             told,
             said,
-            f"next start: {refusal}; with the sound files it starts",
+            f"next start: {refusal}; with the intact files it starts",
         )
     )
 
 
 @pytest.mark.parametrize("which", ["data", pytest.param("log", marks=long_form)])
-def test_a_lost_directory_is_refused_with_the_remedy(
+def test_lost_directory_prevents_startup_and_names_remedy(
     daemon: DiskDaemon, report: Report, which: str
 ) -> None:
     client = written(daemon, 3)
@@ -200,7 +194,7 @@ def test_a_lost_directory_is_refused_with_the_remedy(
     daemon.start()
     report(
         Outcome(
-            f"the {which}'s directory deleted before the start",
+            f"the {which} directory deleted before the start",
             "nothing: no port is open",
             refusal,
             f"brought back: {client.survey()}",
@@ -208,16 +202,14 @@ def test_a_lost_directory_is_refused_with_the_remedy(
     )
 
 
-def test_a_directory_without_the_right_to_write_is_refused(
-    daemon: DiskDaemon, report: Report
-) -> None:
+def test_unwritable_directory_prevents_startup(daemon: DiskDaemon, report: Report) -> None:
     if os.getuid() != 0 or shutil.which("setpriv") is None:
-        pytest.skip("needs root and setpriv, to start a root that may not do everything")
+        pytest.skip("needs root and setpriv, to run as root without capabilities")
     daemon.disk.mkdir(mode=0o755)
     os.chown(daemon.disk, 65534, 65534)
     without_rights = ("setpriv", "--inh-caps=-all", "--bounding-set=-all")
     if subprocess.run([*without_rights, "true"]).returncode != 0:
-        pytest.skip("needs the right to give rights up")
+        pytest.skip("needs permission to drop capabilities")
     daemon.command_prefix = without_rights
     refusal = daemon.refusal()
     assert "Permission denied" in refusal
@@ -228,7 +220,7 @@ def test_a_directory_without_the_right_to_write_is_refused(
             "a directory that the user may not write to",
             "nothing: no port is open",
             refusal,
-            "starts once it may",
+            "starts once the directory is writable",
         )
     )
 
@@ -241,7 +233,7 @@ def flip_in(content: bytes, page: int) -> bytes:
 
 
 def journal_of_another(content: bytes) -> bytes:
-    """Return the journal as that of another node, whole in itself."""
+    """Return a valid journal with another node's id."""
     return journal.encode(bytes(16), len(content) // PAGE - 1) + content[PAGE:]
 
 
@@ -249,24 +241,24 @@ def journal_of_another(content: bytes) -> bytes:
     ("name", "change", "told"),
     [
         ("missing", None, "journal is missing"),
-        ("cut to half its length", lambda content: content[: len(content) // 2], "is shorter"),
-        ("another node's", journal_of_another, "is that of another log"),
+        ("cut to half its length", lambda content: content[: len(content) // 2], "is truncated"),
+        ("another node's", journal_of_another, "belongs to another log"),
         ("a flipped bit in its first page", lambda content: flip_in(content, 0), "first page"),
-        ("a flipped bit in its oldest turn", lambda content: flip_in(content, 1), "page 1"),
+        ("a flipped bit in its oldest batch", lambda content: flip_in(content, 1), "page 1"),
         (
             "a flipped bit in the middle",
             lambda content: flip_in(content, len(content.rstrip(b"\0")) // PAGE // 2),
             "is damaged: page",
         ),
         (
-            "a flipped bit in its newest turn",
+            "a flipped bit in its newest batch",
             lambda content: flip_in(content, (len(content.rstrip(b"\0")) - 1) // PAGE),
             "is damaged: page",
         ),
     ],
     ids=lambda value: value if isinstance(value, str) and " " in value else "",
 )
-def test_a_damaged_journal_is_refused_after_a_kill(
+def test_damaged_journal_prevents_startup_after_kill(
     daemon: DiskDaemon,
     report: Report,
     name: str,
@@ -294,6 +286,6 @@ def test_a_damaged_journal_is_refused_after_a_kill(
             f"the journal after kill -9: {name}",
             "nothing: no port is open",
             refusal,
-            f"with the sound journal: {client.survey()}",
+            f"with the intact journal: {client.survey()}",
         )
     )

@@ -1,4 +1,4 @@
-"""A disk that is full refuses data before it is in the log, and goes on by itself."""
+"""On a full disk, writes are rejected before they enter the log, and resume automatically."""
 
 import asyncio
 import random
@@ -39,7 +39,7 @@ def tmpfs(mount: Mount, path: Path, size_mib: int) -> None:
 
 
 async def write_until_refused(client: Client, writer_count: int) -> set[str]:
-    """Write pairs of many sizes from many tasks at once, each until it is refused."""
+    """Write values of many sizes from concurrent tasks, each until a write is rejected."""
     refusals: set[str] = set()
 
     async def write(calls: KV, writer: int) -> None:
@@ -62,7 +62,7 @@ async def write_until_refused(client: Client, writer_count: int) -> set[str]:
 
 
 def put_until_taken(client: Client, key: bytes, value: bytes) -> int:
-    """Write a pair again and again until it is taken; return how often it was refused."""
+    """Retry a put until it is accepted; return how often it was rejected."""
     count = 0
 
     def is_taken() -> bool:
@@ -77,7 +77,7 @@ def put_until_taken(client: Client, key: bytes, value: bytes) -> int:
 
 
 @pytest.mark.parametrize("writer_count", [pytest.param(1, marks=long_form), 32])
-def test_a_full_disk_refuses_data_takes_deletes_and_goes_on(
+def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     daemon: DiskDaemon, mount: Mount, report: Report, writer_count: int
 ) -> None:
     tmpfs(mount, daemon.disk, 48)
@@ -87,7 +87,7 @@ def test_a_full_disk_refuses_data_takes_deletes_and_goes_on(
     (told,) = refusals
     assert told.startswith(REFUSED)
     assert free_bytes(daemon.disk) > MIB
-    client.survey()  # reads go on
+    client.survey()  # reads continue
     before = len(client.acknowledged)
     large = [key for key, value in client.acknowledged.items() if len(value) >= 30_000]
     for key in large:
@@ -111,7 +111,7 @@ def test_a_full_disk_refuses_data_takes_deletes_and_goes_on(
 
 
 async def delete_until_refused(client: Client, table_count: int) -> set[str]:
-    """Send transactions that delete and do nothing else, to each table until one is refused."""
+    """Send delete-only transactions to each table, and return the rejections."""
     deletes = [RequestOp.DeleteRange(key=b"%04d" % number + bytes(1000)) for number in range(60)]
     operations = [RequestOp(request_delete_range=delete) for delete in deletes]
     refusals: set[str] = set()
@@ -129,7 +129,7 @@ async def delete_until_refused(client: Client, table_count: int) -> set[str]:
     return refusals
 
 
-def test_deletes_leave_the_log_room_to_go_on(daemon: DiskDaemon, mount: Mount) -> None:
+def test_deletes_leave_enough_space_for_log(daemon: DiskDaemon, mount: Mount) -> None:
     tmpfs(mount, daemon.disk, 64)
     daemon.start()
     client = Client(daemon)
@@ -143,7 +143,7 @@ def test_deletes_leave_the_log_room_to_go_on(daemon: DiskDaemon, mount: Mount) -
     wait_until(lambda: client.delete(b"0/0") == OK, "the recovery")
 
 
-def test_room_ends_with_the_address_space(tmp_path: Path) -> None:
+def test_free_space_is_limited_by_address_space(tmp_path: Path) -> None:
     script = """
 import sys
 from regatta.storage._env import Environment
@@ -157,7 +157,9 @@ assert free_bytes < environment.state().map_bytes < 1 << 33
 
 
 @long_form
-def test_the_log_makes_room_in_itself(daemon: DiskDaemon, mount: Mount, report: Report) -> None:
+def test_log_compacts_itself_to_free_space(
+    daemon: DiskDaemon, mount: Mount, report: Report
+) -> None:
     daemon.log_disk = daemon.directory / "log-disk"
     tmpfs(mount, daemon.log_disk, 24)
     tmpfs(mount, daemon.disk, 128)
@@ -172,14 +174,14 @@ def test_the_log_makes_room_in_itself(daemon: DiskDaemon, mount: Mount, report: 
     report(
         Outcome(
             "the log's disk full (tmpfs of 24 MiB) by 40 MiB of overwriting",
-            f"{refusals} of {refusals + written // 200_000} puts refused",
+            f"{refusals} of {refusals + written // 200_000} puts rejected",
             said,
-            f"goes on without help; {there}",
+            f"recovers automatically; {there}",
         )
     )
 
 
-def test_a_disk_that_others_filled_is_refused_and_taken_again(
+def test_disk_filled_by_other_files_rejects_writes_until_freed(
     daemon: DiskDaemon, mount: Mount, report: Report
 ) -> None:
     tmpfs(mount, daemon.disk, 64)
@@ -188,7 +190,7 @@ def test_a_disk_that_others_filled_is_refused_and_taken_again(
     assert client.put(b"key", b"value") == OK
     filler = fill(daemon.disk)
     assert free_bytes(daemon.disk) == 0
-    time.sleep(0.3)  # longer than a look at the disk holds
+    time.sleep(0.3)  # longer than the interval between free space checks
     told = client.put(b"key", b"other")
     assert told.startswith(REFUSED)
     assert client.get(b"key") == b"value"
@@ -203,17 +205,15 @@ def test_a_disk_that_others_filled_is_refused_and_taken_again(
     put_until_taken(client, b"key", b"other")
     report(
         Outcome(
-            "disk full by other files, to the last byte; restart while it is",
+            "disk full by other files, to the last byte; restart while it is full",
             f"{told}; reads OK, after the restart too",
             said,
-            f"taken again once the files are gone; {client.survey()}",
+            f"accepted again once the files are gone; {client.survey()}",
         )
     )
 
 
-def test_a_first_start_on_a_full_disk_is_refused(
-    daemon: DiskDaemon, mount: Mount, report: Report
-) -> None:
+def test_first_startup_on_full_disk_fails(daemon: DiskDaemon, mount: Mount, report: Report) -> None:
     tmpfs(mount, daemon.disk, 16)
     filler = fill(daemon.disk)
     refusal = daemon.refusal()
@@ -227,6 +227,6 @@ def test_a_first_start_on_a_full_disk_is_refused(
             "disk full at the first start",
             "nothing: no port is open",
             refusal,
-            f"starts once there is room; {client.survey()}",
+            f"starts once there is space; {client.survey()}",
         )
     )

@@ -1,4 +1,4 @@
-"""Memory that runs out while results wait is waited for: what is committed can't be tried again."""
+"""If pending results exhaust memory, the data thread waits: a committed batch cannot be retried."""
 
 import subprocess
 import sys
@@ -30,5 +30,5 @@ with running(StateMachine, Path(sys.argv[1])) as machine:
 """
 
 
-def test_results_that_nobody_takes_stall_the_data_thread(tmp_path: Path) -> None:
+def test_unconsumed_results_stall_data_thread(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", SCRIPT, tmp_path / "data"], check=True)

@@ -1,4 +1,4 @@
-"""`regatta check` finds what is damaged in a stopped node's directories, and changes nothing."""
+"""`regatta check` finds damage in a stopped node's directories, and changes nothing."""
 
 import hashlib
 import os
@@ -26,11 +26,11 @@ from tests.unit.storage.trees import Trees
 pytestmark = pytest.mark.long
 
 PAGE = 4096
-Directories = tuple[Path, Path]  # of the log and of the data
+Directories = tuple[Path, Path]  # the log directory and the data directory
 
 
 def check(*arguments: str | Path, prefix: tuple[str, ...] = ()) -> tuple[int, str]:
-    """Run the command; return its exit code and all that it says."""
+    """Run the command; return its exit code and all of its output."""
     done = subprocess.run(
         [*prefix, sys.executable, "-m", "regatta", "check", *arguments],
         capture_output=True,
@@ -41,7 +41,7 @@ def check(*arguments: str | Path, prefix: tuple[str, ...] = ()) -> tuple[int, st
 
 
 def fill(daemon: Daemon, first: int, last: int) -> None:
-    """Write pairs to two tables, some of them on pages of their own."""
+    """Write keys to two tables; some values are large enough for overflow pages."""
     with daemon.channel() as channel:
         stub = KV(channel)
         for number in range(first, last):
@@ -54,7 +54,7 @@ def fill(daemon: Daemon, first: int, last: int) -> None:
 
 @pytest.fixture(scope="module")
 def killed(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Path:
-    """What a node has left that was killed: a checkpoint, and a journal with more."""
+    """The directories of a killed node: a checkpoint, and newer entries in the journal."""
     place = tmp_path_factory.mktemp("killed")
     with Daemon(place, certificate) as daemon:
         fill(daemon, 0, 300)
@@ -65,7 +65,7 @@ def killed(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -
 
 @pytest.fixture
 def directories(killed: Path, tmp_path: Path) -> Directories:
-    """A copy of both."""
+    """A copy of both directories."""
     copies = tmp_path / "raft", tmp_path / "state-machine-1-1"
     for copy in copies:
         shutil.copytree(killed / copy.name, copy)
@@ -73,7 +73,7 @@ def directories(killed: Path, tmp_path: Path) -> Directories:
 
 
 def hashes(directories: Directories) -> dict[Path, tuple[str, int]]:
-    """Return what files there are, what is in them and when they were changed."""
+    """Return the hash and modification time of each file."""
     files = [path for directory in directories for path in directory.rglob("*") if path.is_file()]
     return {
         path: (hashlib.sha256(path.read_bytes()).hexdigest(), path.stat().st_mtime_ns)
@@ -82,12 +82,12 @@ def hashes(directories: Directories) -> dict[Path, tuple[str, int]]:
 
 
 def line_of(told: str, part: str) -> str:
-    """Return the line on a part."""
+    """Return the output line for *part*."""
     (line,) = (line for line in told.splitlines() if line.startswith(f"  {part} "))
     return line
 
 
-def test_all_is_sound_after_a_kill_and_stays_as_it_is(directories: Directories) -> None:
+def test_check_after_kill_finds_no_damage_and_changes_nothing(directories: Directories) -> None:
     before = hashes(directories)
     code, told = check(*directories)
     assert (code, told.splitlines()[-1]) == (0, "all sound")
@@ -97,15 +97,15 @@ def test_all_is_sound_after_a_kill_and_stays_as_it_is(directories: Directories) 
             r"sound +(\d+) pairs as of entry (\d+)(?:, and (\d+) more entries in)?", line
         )
         assert found is not None, line
-        # Each of the two starts took an entry.
+        # Each of the two startups added an entry.
         assert int(found[1]) + 2 == int(found[2])
         assert int(found[2]) + int(found[3] or 0) == 402
     assert " 0 changes" not in line_of(told, "journal")
     assert hashes(directories) == before
 
 
-def test_a_terminal_is_told_how_far_it_is(directories: Directories) -> None:
-    """On a line that is gone in the end; others are told nothing within 10 s."""
+def test_progress_is_shown_on_terminal(directories: Directories) -> None:
+    """The progress line is erased at the end. Without a terminal, none appears within 10 s."""
     ours, theirs = pty.openpty()
     command = [sys.executable, "-m", "regatta", "check", *directories]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=theirs, timeout=TIMEOUT_S)
@@ -119,13 +119,13 @@ def test_a_terminal_is_told_how_far_it_is(directories: Directories) -> None:
     assert silent.stderr == b""
 
 
-def test_a_node_is_named_by_its_flags(directories: Directories) -> None:
+def test_directories_can_be_given_by_server_flags(directories: Directories) -> None:
     log, data = directories
     flags = f"--raft.node-host-dir={log}", f"--raft.state-machine-dir={data.parent}/state-machine"
     assert check(*flags) == check(*directories)
 
 
-def test_a_mount_that_is_read_only_is_enough(
+def test_check_works_on_read_only_mount(
     directories: Directories, mount: Callable[..., None]
 ) -> None:
     mounted = directories[0].parent / "mounted"
@@ -136,7 +136,7 @@ def test_a_mount_that_is_read_only_is_enough(
     assert code == 0, told
 
 
-def test_a_flipped_bit_is_told_of_its_table_alone(directories: Directories) -> None:
+def test_flipped_bit_is_reported_only_for_its_table(directories: Directories) -> None:
     damage(directories[1], b"orders-00123")
     code, told = check(*directories)
     assert code == 1
@@ -144,11 +144,11 @@ def test_a_flipped_bit_is_told_of_its_table_alone(directories: Directories) -> N
     assert " sound " in line_of(told, "table users")
 
 
-def test_a_flipped_bit_of_a_large_value_is_told(directories: Directories) -> None:
+def test_flipped_bit_in_large_value_is_reported(directories: Directories) -> None:
     damage(directories[1], b"users-00150" + bytes(5000))
     code, told = check(directories[1])
     assert code == 1
-    assert "something else than what was stored" in line_of(told, "table users")
+    assert "a record with a checksum mismatch" in line_of(told, "table users")
 
 
 def flip(path: Path, offset: int) -> None:
@@ -159,8 +159,8 @@ def flip(path: Path, offset: int) -> None:
 
 
 @pytest.mark.parametrize("which", [0, 1], ids=["log", "data"])
-def test_no_flipped_bit_of_a_tree_passes(directories: Directories, which: int) -> None:
-    """But for those between a page's list of nodes and its nodes, which say nothing."""
+def test_every_flipped_bit_in_tree_page_is_detected(directories: Directories, which: int) -> None:
+    """The unused space between a page's offset list and its nodes is excluded."""
     restore(directories[which])
     file, chance = directories[which] / "data.mdb", random.Random(7)
     trees = Trees(file)
@@ -180,11 +180,11 @@ def test_no_flipped_bit_of_a_tree_passes(directories: Directories, which: int) -
     ("name", "change", "part", "expected"),
     [
         ("raft/journal", lambda path: flip(path, PAGE + 100), "journal", "is damaged: page 1"),
-        ("raft/journal", lambda path: flip(path, 30), "journal", "is damaged: its first page"),
-        ("raft/journal", lambda path: os.truncate(path, PAGE), "journal", "shorter than it was"),
+        ("raft/journal", lambda path: flip(path, 30), "journal", "is damaged: invalid first page"),
+        ("raft/journal", lambda path: os.truncate(path, PAGE), "journal", "is truncated"),
         ("raft/journal", Path.unlink, "journal", "journal is missing"),
         ("raft/checkpoint", Path.unlink, "files", "checkpoint is missing"),
-        ("raft/checkpoint", lambda path: flip(path, 100), "files", "a copy in it is damaged"),
+        ("raft/checkpoint", lambda path: flip(path, 100), "files", "one copy of a slot is damaged"),
         ("raft/data.mdb", Path.unlink, "files", "data.mdb is missing"),
         ("raft/regatta.peers", lambda path: path.write_text("1 a b"), "files", "regatta.peers"),
         ("raft/regatta.runs", lambda path: path.write_text("1 a b"), "files", "regatta.runs"),
@@ -198,7 +198,7 @@ def test_no_flipped_bit_of_a_tree_passes(directories: Directories, which: int) -
         ("state-machine-1-1/checkpoint", lambda path: path.write_bytes(b""), "files", "damaged"),
     ],
 )
-def test_what_is_wrong_with_a_file_is_told(
+def test_file_faults_are_reported(
     directories: Directories,
     name: str,
     change: Callable[[Path], object],
@@ -212,10 +212,10 @@ def test_what_is_wrong_with_a_file_is_told(
     assert any("DAMAGED" in line and expected in line for line in lines), told
 
 
-def test_directories_of_two_moments_are_told(
+def test_directories_from_different_times_are_reported(
     directories: Directories, killed: Path, certificate: Certificate, tmp_path: Path
 ) -> None:
-    """The data has applied more than its log has."""
+    """The data has applied entries that the log does not have."""
     later = tmp_path / "later"
     shutil.copytree(killed, later)
     with Daemon(later, certificate) as daemon:
@@ -226,20 +226,18 @@ def test_directories_of_two_moments_are_told(
     assert "its log ends at entry" in line_of(told, "table orders")
 
 
-def test_a_running_node_is_left_alone(
-    killed: Path, certificate: Certificate, tmp_path: Path
-) -> None:
+def test_check_rejects_running_node(killed: Path, certificate: Certificate, tmp_path: Path) -> None:
     shutil.copytree(killed, tmp_path / "node")
     with Daemon(tmp_path / "node", certificate):
         code, told = check(tmp_path / "node/raft")
     assert code == 2
-    assert "a regatta is running on" in told
+    assert "a Regatta node is running on" in told
 
 
 @pytest.mark.skipif(shutil.which("setpriv") is None, reason="needs setpriv")
-def test_another_user_is_told_so(directories: Directories) -> None:
+def test_check_as_other_user_reports_permission_denied(directories: Directories) -> None:
     if os.getuid() != 0:
-        pytest.skip("needs root, to be another user")
+        pytest.skip("needs root, to switch to another user")
     for directory in (*directories, *directories[0].parents[:3]):
         directory.chmod(0o755)
     (directories[0] / "regatta.lock").chmod(0o600)
@@ -249,7 +247,7 @@ def test_another_user_is_told_so(directories: Directories) -> None:
     assert "Permission denied" in told
 
 
-def test_a_wrong_directory_is_wrong_usage(directories: Directories) -> None:
+def test_wrong_directory_is_usage_error(directories: Directories) -> None:
     code, told = check(directories[0].parent)
     assert code == 2
     assert f"Do you mean {directories[0]} {directories[1]}?" in told

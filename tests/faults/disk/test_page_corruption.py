@@ -1,4 +1,4 @@
-"""The short form of a long table: no damaged field of a page ends or holds up the process."""
+"""A short run of `make wrecks`: no corrupted page field crashes or hangs the process."""
 
 from collections import Counter
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.faults.disk.page_corruption import SPOILERS, Fate, wreck_files
 pytestmark = pytest.mark.long
 
 
-def test_no_damaged_field_ends_the_process(tmp_path: Path) -> None:
+def test_corrupted_fields_never_crash_or_hang_process(tmp_path: Path) -> None:
     fates: Counter[Fate] = Counter()
     for counts in run_apart(wreck_files, tmp_path, 3 * len(SPOILERS), 3).values():
         fates += counts

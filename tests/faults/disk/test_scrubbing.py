@@ -1,4 +1,4 @@
-"""A node looks for damage while it serves, refuses the tables that have some, and is mended."""
+"""A running node scrubs its data, rejects requests to damaged tables, and can be repaired."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,14 +13,14 @@ from tests.integration.daemon.scrape import fetch
 from tests.integration.workers.processes import Node
 from tests.unit.storage.storage import damage
 
-DAMAGED = "pages of this table are damaged: delete all its pairs, or restore the node from a copy"
+DAMAGED = "pages of this table are damaged: delete all its keys, or restore the node from a backup"
 
 
 @pytest.fixture(params=[0, 1])
 def node(
     tmp_path: Path, certificate: Certificate, request: pytest.FixtureRequest
 ) -> Iterator[Node]:
-    """A node alone, and one with a reader process."""
+    """A single node, without and with a reader process."""
     made = Node(tmp_path, certificate, f"--api.workers={request.param}")
     yield made
     made.kill_9()
@@ -32,7 +32,7 @@ def data_dir(node: Node) -> Path:
 
 
 def error_of(call: grpc.UnaryUnaryMultiCallable, request: object) -> str:
-    """Return code and text of a call's error, nothing if there is none."""
+    """Return the code and text of an RPC's error, or "" if it succeeds."""
     try:
         call(request, timeout=TIMEOUT_S)
     except grpc.RpcError as error:
@@ -41,7 +41,7 @@ def error_of(call: grpc.UnaryUnaryMultiCallable, request: object) -> str:
 
 
 @pytest.mark.long
-def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node) -> None:
+def test_damage_during_downtime_is_found_and_repaired(node: Node) -> None:
     node.start()
     with node.channel() as channel:
         calls = KV(channel)
@@ -50,7 +50,7 @@ def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node
                 pair = PutRequest(table=table, key=b"%s-%05d" % (table, number), value=bytes(200))
                 calls.put(pair, timeout=TIMEOUT_S)
     assert node.stop() == 0
-    # A key is another one: who asks for it hears that there is none.
+    # The damage changes a key, so a read of the original key would find nothing.
     damage(data_dir(node), b"second-00050")
     node.start()
     with node.channel() as channel:
@@ -75,7 +75,7 @@ def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node
             assert error_of(calls.put, other) == ""
         assert "1 tables are damaged" in fetch(node, "/readyz").text
         wait_until(lambda: "table second is damaged" in node.stderr)
-    # Whichever process they come to.
+    # The error is the same in every process.
     for _ in range(8):
         with node.channel() as channel:
             assert error_of(KV(channel).range, lost) == told
@@ -86,7 +86,7 @@ def test_damage_that_came_while_the_node_was_down_is_found_and_mended(node: Node
         assert error_of(calls.put, put) == ""
         assert error_of(calls.range, lost) == ""
         assert "regatta_damaged_tables 0.0\n" in fetch(node, "/metrics").text
-    # What lies on the damaged page is left there, now and at the next start.
+    # The records on the damaged page stay in place, now and after a restart.
     assert node.stop() == 0
     node.start()
     with node.channel() as channel:

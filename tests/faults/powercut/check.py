@@ -1,4 +1,4 @@
-"""Starts a node on what a power cut left, and holds it against what its clients were told."""
+"""Starts a node on the files left by a power cut, and verifies all acknowledged writes."""
 
 import asyncio
 import os
@@ -25,29 +25,29 @@ NEW_KEY = b"after the cut"
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """What the clients of a node know when the power goes."""
+    """What a node's clients know at the time of the power cut."""
 
     histories: list[History]
-    tables: list[bytes]  # the names of those that may be there
-    fed: dict[int, int]  # up to which offset the partitions of the fed table are applied at least
-    remade: tuple[str, int]  # what was told last of the table that is made anew
+    tables: list[bytes]  # names of the tables that may exist
+    fed: dict[int, int]  # minimum applied offset of each partition of the fed table
+    remade: tuple[str, int]  # last reported state of the repeatedly recreated table
 
 
 def check_node(log_dir: Path, data_dir: Path, expected: Expectation) -> None:
-    """Fail unless a node starts on these directories and has all that was acknowledged.
+    """Assert that a node starts on these directories and has all acknowledged writes.
 
-    An environment must be opened once in a process at most: call it in a process of its own.
+    A process may open an environment only once, so call this in a separate process.
     """
     for directory in (log_dir, data_dir):
         if (directory / "data.mdb").exists():
-            restore(directory)  # before that, anything may be in it
+            restore(directory)  # before the rollback, the file may contain anything
     verify_environments(log_dir, data_dir)
     asyncio.run(start_and_check(log_dir, data_dir, expected))
     verify_environments(log_dir, data_dir)
 
 
 def verify_environments(*directories: Path) -> None:
-    """Let the lmdb package read every page; what is not there at all is another's to judge."""
+    """Verify every page with the lmdb package. Missing files are left to other checks."""
     for directory in directories:
         if (directory / "data.mdb").exists():
             problems = verify(str(directory))  # type: ignore[no-untyped-call]
@@ -64,9 +64,9 @@ async def start_and_check(log_dir: Path, data_dir: Path, expected: Expectation) 
         engine.attach(asyncio.get_running_loop())
         tables = engine.snapshot().groups()
         for table in tables:
-            made = log_before(table)  # by the replay, if it is not among *states*
+            made = log_before(table)  # the replay created it, if it is not in *states*
             term, last = states.get(table.group, (made.term, made.commit))
-            # The start adds the entry of a leader's new term.
+            # Startup adds the leader's entry for the new term.
             assert table.applied_index == last + 1, f"{table} after the replay of {last} entries"
             assert table.applied_term == term + 1, f"{table} after term {term}"
             assert engine.leaders.get(table.group) == (term + 1, NODE)
@@ -81,7 +81,7 @@ async def start_and_check(log_dir: Path, data_dir: Path, expected: Expectation) 
 
 
 def check_logs(stores: Stores) -> dict[int, tuple[int, int]]:
-    """Return group -> (term, last index); fail unless each log goes on where applying ended."""
+    """Return group -> (term, last index); assert that each log continues at the applied index."""
     wake = os.eventfd(0, os.EFD_CLOEXEC)
     log = RaftLog(stores.log, wake)
     promised = log.states()
@@ -91,13 +91,13 @@ def check_logs(stores: Stores) -> dict[int, tuple[int, int]]:
     for group in promised.keys() | applied.keys():
         state = promised.get(group)
         if group not in applied and snapshot.was_created(group):
-            continue  # the table was deleted, and its log is still to be
-        # One that the replay will make begins where its log does.
+            continue  # the table was deleted, but its log not yet
+        # A table that the replay will create starts where its log does.
         begin = (state.compacted_index, state.compacted_term) if state else (0, 0)
         table = applied.get(group, TableState(b"", group, *begin, 0, 0, 0))
         members = decode_conf_state(table.membership)
         assert members in (ConfState(voters=(NODE,)), ConfState()), f"{table} has other members"
-        # Refuses gaps, falling terms, and a log that does not hold what is applied or committed.
+        # Rejects gaps, decreasing terms, and a log that lacks applied or committed entries.
         stable = StableLog(
             log.group(group, state or log_before(table)),
             members,
@@ -106,10 +106,10 @@ def check_logs(stores: Stores) -> dict[int, tuple[int, int]]:
         )
         entries = log.read(group, stable.first_index(), 1 << 62, 1 << 62)
         terms = [stable.compacted_term, *[entry.term for entry in entries]]
-        assert terms == sorted(terms), f"the terms of group {group} fall"
+        assert terms == sorted(terms), f"the terms of group {group} decrease"
         assert stable.first_index() + len(entries) == stable.last_index() + 1
         last = stable.last_index()
-        assert state or last == table.first_index - 1, f"group {group} has promised nothing"
+        assert state or last == table.first_index - 1, f"group {group} has no hard state"
         if state:
             assert terms[-1] <= state.term, f"group {group} ends beyond {state}"
             assert state.commit <= last, f"group {group} ends at {last}, before {state}"
@@ -120,7 +120,7 @@ def check_logs(stores: Stores) -> dict[int, tuple[int, int]]:
 
 
 def check_pairs(snapshot: ReadSnapshot, expected: Expectation) -> None:
-    """Fail unless every pair is there that was acknowledged, and none besides."""
+    """Assert that exactly the acknowledged keys are present."""
     found: dict[bytes, bytes] = {}
     fed: dict[bytes, bytes] = {}
     fed_positions: list[Position] = []
@@ -128,7 +128,7 @@ def check_pairs(snapshot: ReadSnapshot, expected: Expectation) -> None:
     revisions: list[int] = []
     for table in snapshot.groups():
         pairs = read_table(snapshot, table)
-        assert len(pairs) == table.key_count, f"{table} has {len(pairs)} pairs"
+        assert len(pairs) == table.key_count, f"{table} has {len(pairs)} keys"
         for pair in pairs:
             assert 1 <= pair.create_revision <= pair.mod_revision <= table.applied_index
         if table.name == feeding.TABLE:
@@ -144,14 +144,14 @@ def check_pairs(snapshot: ReadSnapshot, expected: Expectation) -> None:
 
 
 def check_found(found: dict[bytes, bytes], histories: list[History]) -> None:
-    """Fail unless *found*, the pairs of all tables, is what the clients must find."""
+    """Assert that *found*, the contents of all tables, matches the clients' histories."""
     for history in histories:
         history.settle({k: v for k, v in found.items() if k.startswith(history.prefix)})
     assert len(found) == sum(len(history.acknowledged) for history in histories)
 
 
 def read_table(snapshot: ReadSnapshot, table: TableState) -> list[KeyValue]:
-    """Return all pairs of a table."""
+    """Return all keys of a table."""
     if table.group == META_GROUP:
         return []
     scan = snapshot.scan(table.table_id, RangeRequest(key=b"\0", range_end=b"\0"))
@@ -163,8 +163,8 @@ def read_table(snapshot: ReadSnapshot, table: TableState) -> list[KeyValue]:
 
 
 async def check_write(engine: Engine, table: TableState) -> None:
-    """Fail unless the table takes a write, under the index that follows."""
-    if table.closed_index:  # its deletion was under way
+    """Assert that the table accepts a write at the next index."""
+    if table.closed_index:  # its deletion was in progress
         await engine.tables.delete(table.name)
         return
     group = await engine.tables.for_write(table.name)

@@ -1,6 +1,6 @@
-"""The clients of the load: what each writes follows from its seed and from what it was answered.
+"""The load's clients. Each client's writes are determined by its seed and by the responses it got.
 
-So the notes of a recording name no operations: whoever goes through them makes them anew.
+The notes in a recording therefore need not list operations: a replay regenerates them.
 """
 
 from dataclasses import dataclass
@@ -18,7 +18,7 @@ class EmptyTable(DeleteRange):
 
 
 class Client:
-    """Puts, transactions and deletes of a key space of its own in a table that others share."""
+    """Sends puts, transactions and deletes to its own key range in a shared table."""
 
     table = SHARED_TABLE
 
@@ -27,7 +27,7 @@ class Client:
         self._workload = Workload(self.history, f"{seed}/{number}")
 
     def begin(self) -> Operation:
-        """Return the next operation, which is under way from now on."""
+        """Start and return the next operation."""
         operation = self.next_operation()
         self.history.begin(operation)
         return operation
@@ -37,17 +37,17 @@ class Client:
         return self._workload.next_operation()
 
     def acknowledge(self, revision: int) -> None:
-        """Note that the operation under way was answered."""
+        """Record that the operation in flight was acknowledged."""
         self.history.acknowledge(revision)
 
     def settle(self, took_effect: bool) -> None:
-        """Note what became of the operation under way when the daemon was killed."""
+        """Record whether the operation in flight took effect when the daemon was killed."""
         operation, state = self.history.in_flight, self.history.acknowledged
         self.history.settle(operation.apply(state) if operation and took_effect else state)
 
 
 class Replacer(Client):
-    """Fills a table of its own and empties it with one call, over and over."""
+    """Repeatedly fills its own table and empties it with one request."""
 
     table = REPLACED_TABLE
 
@@ -64,7 +64,7 @@ class Replacer(Client):
 
 
 class TableMaker(Client):
-    """Puts one pair after the other, each into a table that was not there before."""
+    """Puts each key into a new table."""
 
     def __init__(self, number: int, seed: str) -> None:
         super().__init__(number, seed)
@@ -80,18 +80,18 @@ class TableMaker(Client):
         return Put(self.history.prefix + b"%d" % self._count, b"made")
 
     def acknowledge(self, revision: int) -> None:
-        self.history.revision = 0  # each table counts its own
+        self.history.revision = 0  # each table has its own revisions
         super().acknowledge(revision)
 
 
 def make_clients(seed: str, count: int) -> list[Client]:
-    """Return *count* ordinary clients, one that replaces a table and one that makes tables."""
+    """Return *count* ordinary clients, one that empties a table and one that creates tables."""
     ordinary = [Client(number, seed) for number in range(count)]
     return [*ordinary, Replacer(count, seed), TableMaker(count + 1, seed)]
 
 
 def tables_of(clients: list[Client]) -> list[bytes]:
-    """Return the names of all tables that may be there."""
+    """Return the names of all tables that may exist."""
     made = [client for client in clients if isinstance(client, TableMaker)]
     names = [b"made-%d" % number for client in made for number in range(1, client._count + 1)]
     return [SHARED_TABLE, REPLACED_TABLE, *names]

@@ -1,4 +1,4 @@
-"""Starts a cluster on what a power cut left, and holds it against what its clients were told."""
+"""Starts a cluster on the files left by a power cut, and verifies all acknowledged writes."""
 
 import asyncio
 from collections.abc import Sequence
@@ -17,9 +17,9 @@ def check_cluster(
     histories: list[History],
     timeout_s: float = 40.0,
 ) -> None:
-    """Fail unless two of *nodes* have all that was acknowledged, and the last one follows.
+    """Assert that two of *nodes* have all acknowledged writes, and that the third catches up.
 
-    Call it in a process of its own: the nodes end with that.
+    Call this in a separate process: the nodes only stop when it exits.
     """
     asyncio.run(asyncio.wait_for(start_and_check(root, nodes, tables, histories), timeout_s))
 
@@ -27,22 +27,22 @@ def check_cluster(
 async def start_and_check(
     root: Path, nodes: Sequence[int], tables: Sequence[bytes], histories: list[History]
 ) -> None:
-    """Start two nodes, read and write, and have the third one come to the same."""
+    """Start two nodes, read and write, and check that the third reaches the same state."""
     neighbours = Neighbours(root, nodes)
     await neighbours.start(*nodes[:2])
     found = await read(neighbours, nodes[0], tables)
     check_found(found, histories)
-    assert await read(neighbours, nodes[1], tables) == found, "two nodes have different pairs"
+    assert await read(neighbours, nodes[1], tables) == found, "two nodes have different keys"
     await write(neighbours.engines[nodes[1]], put(NEW_KEY), table=tables[0])
     await neighbours.start(nodes[2])
     found[NEW_KEY] = b"value"
     third = await read(neighbours, nodes[2], tables)
-    assert third == found, "the third node has other pairs"
+    assert third == found, "the third node has different keys"
     assert not neighbours.failures, neighbours.failures
 
 
 async def read(neighbours: Neighbours, node: int, tables: Sequence[bytes]) -> dict[bytes, bytes]:
-    """Return all pairs of *tables* as a linearizable read through a node finds them."""
+    """Return the contents of *tables*, read linearizably through one node."""
     engine, found = neighbours.engines[node], {}
     for table in tables:
         await engine.catch_up(table)

@@ -1,8 +1,8 @@
-"""A load on a cluster of three, of which each stands still for a while; made to run under strace.
+"""A load on a cluster of three, in which each node is paused for a while. Runs under strace.
 
-What a client was told is noted in a file, by a write that shows in the trace like any other. A
-client whose write fails writes no more, since that may come about later; another one takes its
-place.
+Each response is logged to a file, by a write that appears in the trace like any other. A client
+whose write fails stops writing, since that write may still take effect later; a new client replaces
+it.
 Usage: python -m tests.faults.powercut.cluster_load DIRECTORY SEED CLIENTS WRITES HASTY
 """
 
@@ -23,10 +23,10 @@ from tests.integration.daemon.requests import send
 
 NODES = (1, 2, 3)
 TABLES = (b"first", b"second", b"third")
-HONEST = 1  # the node that has no planted bug in any case
-RECORDED = "nodes"  # the folder that is recorded, with one for each node by its number
+HONEST = 1  # the node that never runs the mutant
+RECORDED = "nodes"  # the recorded directory, with a numbered subdirectory for each node
 NOTES = "notes"
-PAUSE_S = 0.02  # before another client takes the place of one
+PAUSE_S = 0.02  # delay before a new client replaces a failed one
 
 
 class ClusterClient(Client):
@@ -39,7 +39,7 @@ class ClusterClient(Client):
 
 
 class Member(Daemon):
-    """A node with low bounds, and with a planted bug if it is *hasty*."""
+    """A node with low limits; it runs the mutant if it is *hasty*."""
 
     def __init__(self, directory: Path, number: int, certificate: Certificate, hasty: str) -> None:
         super().__init__(directory / RECORDED / str(number), certificate)
@@ -58,7 +58,7 @@ class Member(Daemon):
 
 
 class ClusterLoad:
-    """The nodes, their clients, and the file of their notes."""
+    """The nodes, their clients, and the notes file."""
 
     def __init__(self, directory: Path, seed: str, write_count: int, hasty: str) -> None:
         certificate = Certificate.make(directory)
@@ -66,20 +66,20 @@ class ClusterLoad:
         set_members(list(self._nodes), lambda _, called: self._nodes[called - 1].raft_port)
         self._chance = random.Random(seed)
         self._seed = seed
-        self._write_count = write_count  # in each part of the load
-        self._client_count = 0  # so far
-        self._stubs: dict[int, KV] = {}  # of the nodes that don't stand still
+        self._write_count = write_count  # writes in each phase of the load
+        self._client_count = 0  # clients created so far
+        self._stubs: dict[int, KV] = {}  # stubs of the nodes that are not paused
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
         self._notes = os.open(directory / RECORDED / NOTES, flags)
         self._written = 0
         self._is_over = False
 
     def note(self, *words: object) -> None:
-        """Let *words* be seen in the trace before anything that comes after."""
+        """Write *words* to the notes file, so that they precede later events in the trace."""
         os.write(self._notes, " ".join(map(str, words)).encode() + b"\n")
 
     async def run(self, client_count: int) -> None:
-        """Start the nodes, write, have each stand still meanwhile, and kill them."""
+        """Start the nodes, write while pausing each node in turn, and kill them."""
         for node in self._nodes:
             node.launch()
         for node in self._nodes:
@@ -119,10 +119,10 @@ class ClusterLoad:
                     client.result()
             return self._written >= enough
 
-        await wait_until_async(has_enough, "the cluster takes no writes")
+        await wait_until_async(has_enough, "the cluster accepts no writes")
 
     async def _write(self) -> None:
-        """Be one client after the other."""
+        """Write as a series of clients, replacing each one that fails."""
         while not self._is_over:
             client = ClusterClient(self._client_count, self._seed)
             self._client_count += 1

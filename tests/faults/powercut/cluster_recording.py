@@ -1,4 +1,4 @@
-"""Records a cluster under load, and goes through the recording again with a disk for each node."""
+"""Records a cluster under load, and replays the recording with a simulated disk for each node."""
 
 import copy
 from collections.abc import Iterator
@@ -12,30 +12,30 @@ from tests.faults.powercut.recording import trace_load
 from tests.faults.powercut.trace import Step
 from tests.integration.daemon.history import History
 
-# Of every second sync of a thread, and longer than an answer takes: so one node often has on its
-# disk what others still write.
+# Delays every second sync of a thread for longer than a response takes, so that one node has often
+# synced entries that the others are still writing.
 SYNC_DELAY = "delay_exit=20000:when=1+2"
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterRecording:
-    """What a load left behind, and how it was made."""
+    """The trace of a load, and its parameters."""
 
     directory: Path
     seed: str
     steps: list[Step]
 
     def place(self, node: int) -> Path:
-        """Return the folder of a node."""
+        """Return the directory of a node."""
         return self.directory / RECORDED / str(node)
 
 
 def record_cluster(
     directory: Path, seed: str, *, client_count: int, write_count: int, hasty: bool = False
 ) -> ClusterRecording:
-    """Run the load of *seed* in *directory*, *write_count* answered writes in each part of it.
+    """Run the load of *seed* in *directory*, with *write_count* acknowledged writes per phase.
 
-    With *hasty*, followers acknowledge what they may still lose.
+    With *hasty*, followers acknowledge entries before they are durable.
     """
     for node in NODES:
         (directory / RECORDED / str(node)).mkdir(parents=True)
@@ -46,17 +46,17 @@ def record_cluster(
 
 
 class ClusterReplay:
-    """A recording as far as it has been gone through: the disks, the clients, who stands still."""
+    """The state of a replay: the disks, the clients, and the paused node."""
 
     def __init__(self, recording: ClusterRecording) -> None:
         self.recording = recording
         self.disks = {node: Disk(recording.place(node)) for node in NODES}
-        self.paused = 0  # the node that stands still, if any
+        self.paused = 0  # the paused node, if any
         self.answered_count = 0
         self._clients: dict[int, ClusterClient] = {}
 
     def positions(self) -> Iterator[int]:
-        """Go through the recording; a cut may be made after each step that is returned."""
+        """Replay the recording, yielding each step after which the power may be cut."""
         disks = {self.recording.place(node): disk for node, disk in self.disks.items()}
         notes = self.recording.directory / RECORDED / NOTES
         for position, step in enumerate(self.recording.steps):
@@ -71,12 +71,12 @@ class ClusterReplay:
             self._compare(node, disk)
 
     def is_syncing(self, node: int) -> bool:
-        """Tell whether the journal of a node has something that is not on its disk yet."""
+        """Return whether a node's journal has unsynced writes."""
         journal = self.disks[node].file(self.recording.place(node) / "raft" / "journal")
         return journal is not None and bool(journal.dirty)
 
     def histories(self) -> list[History]:
-        """Return what every client knows now, as copies."""
+        """Return copies of all clients' current histories."""
         return [copy.deepcopy(client.history) for client in self._clients.values()]
 
     def _take_note(self, word: str, *numbers: str) -> None:
@@ -93,11 +93,11 @@ class ClusterReplay:
             self.answered_count += 1
 
     def _compare(self, node: int, disk: Disk) -> None:
-        """See that the trace explains every byte that a node has left: nothing was overlooked."""
+        """Assert that the trace accounts for every byte in a node's files."""
         paths = durable_files(self.recording.place(node), node)
         found = {path: path.read_bytes() for path in paths if path.exists()}
         disk.settle_killed(found)
         for path in paths:
             file = disk.file(path)
             traced = file.newest() if file is not None else None
-            assert traced == found.get(path), f"{path}: the trace is not all that was written"
+            assert traced == found.get(path), f"{path}: the trace is missing writes"

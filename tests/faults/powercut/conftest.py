@@ -1,4 +1,4 @@
-"""Where the tests of power cuts lay out what a cut has left."""
+"""Provides the directory in which power cut tests write the surviving files."""
 
 import tempfile
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ import pytest
 
 @pytest.fixture(scope="module")
 def scratch() -> Iterator[Path]:
-    """A folder in memory, where there is one: the checks sync a lot."""
+    """A directory in memory, if available, since the checks sync often."""
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as name:
         yield Path(name)

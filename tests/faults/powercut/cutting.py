@@ -1,4 +1,4 @@
-"""What is done with every cut: its files are laid out, and somebody looks at them."""
+"""Writes the files that survive each cut, and runs a check on them."""
 
 import multiprocessing
 import random
@@ -15,7 +15,7 @@ from testing.waiting import TIMEOUT_S
 
 CHECKS_AT_ONCE = 2
 
-# Each child is a fork of a process that has imported everything and opened nothing.
+# Each child is forked from a process that has imported everything and opened no environment.
 processes = multiprocessing.get_context("forkserver")
 processes.set_forkserver_preload(
     ["tests.faults.powercut.check", "tests.faults.powercut.cluster_check"]
@@ -23,16 +23,16 @@ processes.set_forkserver_preload(
 
 
 def problem_in_child(check: Callable[..., None], *arguments: object) -> str:
-    """Call *check* in a process of its own; return what is wrong, or ""."""
+    """Call *check* in a child process; return its error, or "" if it passes."""
     here, there = processes.Pipe(duplex=False)
     child = processes.Process(target=send_problem, args=(there, check, arguments))
     child.start()
     there.close()
     try:
-        return str(here.recv()) if here.poll(TIMEOUT_S) else "the start hangs"
+        return str(here.recv()) if here.poll(TIMEOUT_S) else "startup hangs"
     except EOFError:
         child.join()
-        return f"the process ended with {child.exitcode}"
+        return f"the process exited with {child.exitcode}"
     finally:
         child.kill()
         child.join()
@@ -42,7 +42,7 @@ def problem_in_child(check: Callable[..., None], *arguments: object) -> str:
 def send_problem(
     outcome: Connection, check: Callable[..., None], arguments: tuple[object, ...]
 ) -> None:
-    """Send "" if *check* finds all well, else what is wrong."""
+    """Send "" if *check* passes, and its error otherwise."""
     try:
         check(*arguments)
     except BaseException as error:
@@ -52,22 +52,22 @@ def send_problem(
 
 
 def lay_out(tree: dict[Path, bytes | None], root: Path, chance: random.Random) -> None:
-    """Write what a cut left to *root*."""
+    """Write the files that survived a cut to *root*."""
     for path, contents in tree.items():
         place = root / path
         if contents is None:
             place.mkdir()
             continue
-        place.touch(mode=0o600)  # as nodes have it
+        place.touch(mode=0o600)  # the mode that nodes use
         if path.name == "lock.mdb":
-            # Written through a mapping, which no trace shows: it may hold anything.
+            # Written through a memory map, which the trace does not show: it may hold anything.
             place.write_bytes(chance.choice((b"", contents, chance.randbytes(len(contents)))))
         else:
             place.write_bytes(contents)
 
 
 class Checks:
-    """Checks what cuts have left, a few at a time; all are done when the context ends."""
+    """Runs the checks of cuts, a few at a time; leaving the context waits for all of them."""
 
     def __init__(self) -> None:
         self.problems: list[str] = []
@@ -75,7 +75,7 @@ class Checks:
         self._waiting: deque[Future[None]] = deque()
 
     def add(self, name: str, root: Path, check: Callable[[], str]) -> None:
-        """Have *check* tell what is wrong under *root*, which is removed then."""
+        """Schedule *check* for the files under *root*, which are removed afterwards."""
         self._waiting.append(self._threads.submit(self._run, name, root, check))
         if len(self._waiting) > CHECKS_AT_ONCE:
             self._waiting.popleft().result()

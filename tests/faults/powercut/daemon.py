@@ -1,9 +1,9 @@
-"""The daemon, with bounds so low that what happens rarely happens all the time.
+"""The daemon, with limits so low that rare events happen constantly.
 
-It also notes when a compaction begins, so that cuts can be aimed at it, and feeds a table of its
-own as a topic does.
-If DEATH is not 0, it kills itself when it is about to sync a directory for the DEATH-th time; if
-CHECKPOINT is not 0, when it has written its CHECKPOINT-th checkpoint and not synced it yet.
+It also logs the start of each compaction, so that cuts can target it, and feeds one table with
+simulated Kafka batches.
+If DEATH is not 0, it kills itself just before its DEATH-th directory sync. If CHECKPOINT is not 0,
+it kills itself after writing its CHECKPOINT-th checkpoint, before syncing it.
 Usage: python -m tests.faults.powercut.daemon NOTES DEATH CHECKPOINT SIGN [flags of the daemon]
 """
 
@@ -45,7 +45,7 @@ def note_compactions(notes: int) -> None:
 
 
 def die_of(task: asyncio.Task[None]) -> None:
-    """End at once when *task* has failed, so that the load fails."""
+    """Exit immediately if *task* has failed, so that the load fails."""
     if not task.cancelled() and task.exception():
         task.print_stack()
         print(repr(task.exception()), file=sys.stderr, flush=True)
@@ -53,7 +53,7 @@ def die_of(task: asyncio.Task[None]) -> None:
 
 
 def work_beside(notes: int) -> None:
-    """Feed a table and make another one anew as soon as writes flow; *notes* is told of both."""
+    """Once the engine runs, feed one table and keep recreating another; log both to *notes*."""
     attach = Engine.attach
 
     def attached(engine: Engine, loop: asyncio.AbstractEventLoop) -> None:
@@ -66,7 +66,7 @@ def work_beside(notes: int) -> None:
 
 
 def die_at_directory_sync(number: int) -> None:
-    """Let the process be killed instead of its *number*-th sync of a directory; 0: never."""
+    """Kill the process just before its *number*-th directory sync; 0 means never."""
     sync, counter = os.fsync, itertools.count(1)
 
     def counted(descriptor: int) -> None:
@@ -78,9 +78,9 @@ def die_at_directory_sync(number: int) -> None:
 
 
 def die_at_checkpoint(number: int, sign: Path) -> None:
-    """Let the process be killed before the sync of a checkpoint; 0: never.
+    """Kill the process just before the sync of its *number*-th checkpoint; 0 means never.
 
-    It is the *number*-th one from the moment on when there is a file *sign*.
+    Checkpoints are counted from the moment that the file *sign* exists.
     """
     write, counter = CheckpointFile.write, itertools.count(1)
 

@@ -1,8 +1,8 @@
-"""A disk that forgets: what a power cut may leave of a sequence of writes and syncs. No I/O.
+"""A simulated disk: computes what a power cut may leave of a sequence of writes and syncs. No I/O.
 
-Each sector of 512 bytes, each file's length and each name in a directory is on its own: until it
-is synced, any version since the last sync may be the one that is found, or none of them. That
-is more than real disks and file systems get wrong.
+Each 512-byte sector, each file length and each directory entry is independent. Until it is synced,
+a cut may leave any version written since the last sync, or none of them. This is harsher than real
+disks and file systems.
 """
 
 import random
@@ -19,11 +19,11 @@ class Version:
     """A value that is not known to be on the disk."""
 
     value: object
-    finished: bool = False  # whether the call that brought it has ended
+    finished: bool = False  # whether the system call that wrote it has returned
 
 
 class Cell:
-    """One thing that is written as a whole: its durable value and the versions since."""
+    """An atomically written unit: its durable value and the versions written since."""
 
     __slots__ = ("durable", "pending")
 
@@ -33,11 +33,11 @@ class Cell:
 
     @property
     def newest(self) -> object:
-        """What a process finds."""
+        """The value that a process reads."""
         return self.pending[-1].value if self.pending else self.durable
 
     def settle(self, version: Version) -> None:
-        """*version* is durable, unless a newer one was already; what came before it is gone."""
+        """Make *version* durable and drop earlier versions, unless a newer one is durable."""
         if version in self.pending:
             self.durable = version.value
             del self.pending[: self.pending.index(version) + 1]
@@ -57,7 +57,7 @@ EMPTY = bytes(SECTOR)
 
 @dataclass(slots=True, eq=False)
 class File:
-    """The contents of a file; of a directory, that it is one."""
+    """The contents of a file, or the marker of a directory."""
 
     is_directory: bool = False
     sectors: dict[int, Cell] = field(default_factory=dict)
@@ -65,7 +65,7 @@ class File:
     dirty: set[Cell] = field(default_factory=set)
 
     def write(self, offset: int, data: bytes) -> Written:
-        """Take a write that begins."""
+        """Record the start of a write."""
         end = offset + len(data)
         written = []
         for number in range(offset // SECTOR, -(-end // SECTOR)):
@@ -83,7 +83,7 @@ class File:
         return written
 
     def truncate(self, length: int) -> Written:
-        """Take a change of length that begins."""
+        """Record the start of a length change."""
         return [self._add(self.length, length)]
 
     def _add(self, cell: Cell, value: object) -> tuple[Cell, Version]:
@@ -93,21 +93,21 @@ class File:
         return cell, version
 
     def settle(self, written: Written) -> None:
-        """All of *written* is durable."""
+        """Make all of *written* durable."""
         for cell, version in written:
             cell.settle(version)
             if not cell.pending:
                 self.dirty.discard(cell)
 
     def forget(self, written: Written) -> None:
-        """*written* never came to be."""
+        """Discard *written*, which never took effect."""
         for cell, version in written:
             cell.pending.remove(version)
             if not cell.pending:
                 self.dirty.discard(cell)
 
     def finished(self) -> Written:
-        """Return the newest finished version of everything: what a sync that begins now covers."""
+        """Return each cell's newest finished version, which a sync that starts now would cover."""
         covered = []
         for cell in self.dirty:
             versions = [version for version in cell.pending if version.finished]
@@ -125,7 +125,7 @@ class File:
 
     def after_cut(self, chance: random.Random, keep: float) -> bytes:
         """Return contents that a power cut may leave."""
-        # In the order of the file: that of a set would differ from run to run.
+        # Use file order, since set order would differ between runs.
         cells = [cell for _, cell in sorted(self.sectors.items()) if cell.pending]
         return self._contents({cell: cell.pick(chance, keep) for cell in (*cells, self.length)})
 
@@ -146,7 +146,7 @@ class Disk:
     """All files under one directory, fed with the steps of a trace."""
 
     def __init__(self, root: Path) -> None:
-        """*root* is there and durable from the beginning."""
+        """Create a disk on which *root* already exists durably."""
         self.root = root
         self._names: dict[Path, Cell] = {root: Cell(File(is_directory=True))}
         self._syncing_descriptors: set[tuple[Path, int]] = set()
@@ -155,11 +155,11 @@ class Disk:
         self._writes: dict[Call, tuple[File, Written]] = {}
 
     def heeds(self, call: Call) -> bool:
-        """Whether the sync or synced write *call* makes anything durable; for disks that lie."""
+        """Return whether the sync or synced write *call* is honored; control disks override it."""
         return True
 
     def feed(self, step: Step) -> None:
-        """Take the next step of the trace. Raises TraceError for calls it knows nothing of."""
+        """Apply the next step of the trace. Raises TraceError for unknown system calls."""
         name = step.call.name
         if name in ("pwrite64", "pwritev", "write", "writev", "ftruncate"):
             self._write(step)
@@ -172,37 +172,37 @@ class Disk:
         elif name in ("mkdir", "rename", "unlink", "unlinkat", "rmdir"):
             self._change_names(step)
         elif name == "fallocate" and step.call.path.suffix == ".mdb":
-            pass  # room behind the end, or for a lock file, which counts for nothing after a cut
+            pass  # preallocation past the end, or for a lock file; irrelevant after a cut
         elif name == "fallocate":
             self._write(step)
         elif name == "sync_file_range":
-            pass  # promises nothing
+            pass  # gives no durability guarantee
         else:
             raise TraceError(f"{name} on {step.call.path}")
 
     def file(self, path: Path) -> File | None:
-        """Return the file that a process finds under *path*, or None."""
+        """Return the file that a process sees at *path*, or None."""
         cell = self._names.get(path)
         found = cell.newest if cell else None
         return found if isinstance(found, File) else None
 
     def paths(self) -> list[Path]:
-        """Return every path that a process finds."""
+        """Return every path that a process sees."""
         return [path for path in self._names if self.file(path) is not None]
 
-    # What calls do.
+    # System calls.
 
     def _write(self, step: Step) -> None:
         call = step.call
         if not step.ends:
             file = self.file(call.path)
             if file is None:
-                raise TraceError(f"a write to {call.path}, which was never made")
+                raise TraceError(f"a write to {call.path}, which was never created")
             if call.name in ("write", "writev"):
                 call.offset = self._offsets[call.place]
                 self._offsets[call.place] += len(call.data)
             if call.name in ("ftruncate", "fallocate"):
-                written = file.truncate(call.length)  # nothing that we give room to is longer
+                written = file.truncate(call.length)  # preallocation never shrinks a file here
             else:
                 written = file.write(call.offset, call.data)
             self._writes[call] = file, written
@@ -210,14 +210,14 @@ class Disk:
         if call.result is None or call.result < 0:
             raise TraceError(f"a failed write to {call.path}: {call.error}")
         if call.result < len(call.data):
-            return  # cut short, as the last write of a killed process can be: like one without end
+            return  # a short write, as a killed process may leave: treat it as unfinished
         self._end_write(call)
         file, written = self._writes.pop(call)
         if self.is_synced_write(call) and self.heeds(call):
             file.settle(written)
 
     def is_synced_write(self, call: Call) -> bool:
-        """Whether *call* goes through a descriptor that syncs what is written through it."""
+        """Return whether *call* uses a descriptor opened with O_SYNC or O_DSYNC."""
         return call.place in self._syncing_descriptors
 
     def _end_write(self, call: Call) -> None:
@@ -225,7 +225,7 @@ class Disk:
             version.finished = True
 
     def settle_killed(self, found: dict[Path, bytes]) -> None:
-        """A process was killed: a write that never ended took place if *found* has its bytes."""
+        """After a kill, keep each unfinished write only if *found* contains its bytes."""
         for call, (file, written) in self._writes.items():
             if found.get(call.path, b"")[call.offset : call.offset + len(call.data)] == call.data:
                 self._end_write(call)
@@ -238,7 +238,7 @@ class Disk:
         call = step.call
         file = self.file(call.path)
         if file is None:
-            raise TraceError(f"a sync of {call.path}, which was never made")
+            raise TraceError(f"a sync of {call.path}, which was never created")
         if not step.ends:
             self._syncs[call] = self._covered(call.path, file)
         elif call.result == 0:
@@ -282,11 +282,11 @@ class Disk:
     ) -> dict[Path, bytes | None]:
         """Return what a power cut may leave: path -> contents, None for a directory.
 
-        Paths are relative to the root, parents before what is in them. With 1.0 for *keep* it is
-        all that was written, as on a machine that goes on.
+        Paths are relative to the root, with parents before their children. If *keep* is 1.0, all
+        writes survive, as on a machine that keeps running.
         """
         if keep is None:
-            # Sometimes next to nothing was written out by itself, sometimes next to everything.
+            # The kernel may have written back almost nothing, or almost everything.
             keep = chance.choice((0.0, 0.05, 0.5, 0.95, 1.0))
         left: dict[Path, bytes | None] = {}
         for path, cell in sorted(self._names.items()):

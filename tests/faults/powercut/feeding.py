@@ -1,6 +1,6 @@
-"""Feeds a table as a topic does, from within the daemon, and says what a cut may leave of it.
+"""Feeds a table with simulated Kafka batches inside the daemon, and checks the table after a cut.
 
-What a record does follows from its partition and offset, so that positions tell a table's contents.
+A record is determined by its partition and offset, so the positions determine the table's contents.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from tests.unit.cluster.replica.nodes import apply_batch
 TABLE = b"fed"
 PARTITIONS = (0, 1)
 KEYS_A_PARTITION = 5
-PAUSE_S = 0.05  # so that the clients' turns are seen alone, too
+PAUSE_S = 0.05  # so that the trace also has batches with only client writes
 
 
 def key_of(partition: int, offset: int) -> bytes:
@@ -24,17 +24,17 @@ def key_of(partition: int, offset: int) -> bytes:
 
 
 def is_skipped(offset: int) -> bool:
-    """Tell whether a record is one of those that can't be stored."""
+    """Return whether a record is invalid, and must be skipped."""
     return offset % 6 == 5
 
 
 def is_delete(offset: int) -> bool:
-    """Tell whether a record deletes its key."""
+    """Return whether a record deletes its key."""
     return offset % 4 == 3
 
 
 def batch(partition: int, first: int, stop: int) -> Command:
-    """Return the command for the records from *first* up to *stop*, the latter left out."""
+    """Return the command for the records in [first, stop)."""
     found = Command(type=Command.SEQUENCE)
     stored = [offset for offset in range(first, stop) if not is_skipped(offset)]
     for offset in stored:
@@ -48,9 +48,9 @@ def batch(partition: int, first: int, stop: int) -> Command:
 
 
 async def feed(engine: Engine, notes: int) -> None:
-    """Go on from the stored positions, for ever; *notes* is told of each batch that is applied.
+    """Feed the table forever from its stored positions, logging applied batches to *notes*.
 
-    Each is proposed twice, while others are in flight, and refused the second time.
+    Each batch is proposed twice, concurrently with others, and is rejected the second time.
     """
     for turn in itertools.count(1):
         stored = {one.partition: one.next for one in engine.positions(TABLE)}
@@ -61,7 +61,7 @@ async def feed(engine: Engine, notes: int) -> None:
 
 
 async def feed_partition(engine: Engine, notes: int, partition: int, first: int, size: int) -> None:
-    """Propose batches of up to *size* records beside each other."""
+    """Propose concurrent batches of up to *size* records."""
     begins = [first, first + size, first + 2 * size]
     commands = [batch(partition, begin, begin + size) for begin in begins]
     payloads = [Command(type=Command.SEQUENCE, sequence=[one]) for one in commands for _ in (1, 2)]
@@ -75,7 +75,7 @@ async def feed_partition(engine: Engine, notes: int, partition: int, first: int,
 
 
 def check_fed(positions: list[Position], pairs: dict[bytes, bytes], fed: dict[int, int]) -> None:
-    """Fail unless *pairs* are what *positions* say, which are not behind what was told in *fed*."""
+    """Assert that *pairs* match *positions*, which must have reached the offsets in *fed*."""
     expected: dict[bytes, bytes] = {}
     for one in positions:
         skipped_count = sum(map(is_skipped, range(one.next)))
@@ -87,4 +87,4 @@ def check_fed(positions: list[Position], pairs: dict[bytes, bytes], fed: dict[in
     assert pairs == expected, f"{positions} with {pairs}"
     found = {one.partition: one.next for one in positions}
     for partition, told in fed.items():
-        assert found.get(partition, 0) >= told, f"{positions} after {fed} was told"
+        assert found.get(partition, 0) >= told, f"{positions} after {fed} was acknowledged"

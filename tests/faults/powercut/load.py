@@ -1,6 +1,6 @@
-"""A mixed load on a daemon that is killed and started again; made to run under strace.
+"""A mixed load on a daemon that is repeatedly killed and restarted. Runs under strace.
 
-What a client was told is noted in a file, by a write that shows in the trace like any other.
+Each response is logged to a file, by a write that appears in the trace like any other.
 Usage: python -m tests.faults.powercut.load DIRECTORY SEED CLIENTS RUNS WRITES
 """
 
@@ -21,23 +21,23 @@ from testing.waiting import TIMEOUT_S, wait_until_async
 from tests.faults.powercut.clients import Client, EmptyTable, make_clients, tables_of
 from tests.integration.daemon.requests import send
 
-# All clients pause now and then, so that the last batch of each kind is seen alone, too.
+# All clients pause periodically, so that the trace also has each kind of batch in isolation.
 WRITES_BETWEEN_PAUSES = 15
 PAUSE_S = 0.04
 FIRST_START_DEATHS = 2
-CHECKPOINTS_BEFORE_DEATH = (10, 30)  # once the clients write
+CHECKPOINTS_BEFORE_DEATH = (10, 30)  # counted from when the clients start writing
 
 
 class RecordedDaemon(Daemon):
-    """The daemon with low bounds; everything that it keeps is under DIRECTORY/node."""
+    """The daemon with low limits; all of its files are under DIRECTORY/node."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory / "node", Certificate.make(directory))
         self.stderr_path = directory / "stderr.log"
         self.notes_path = directory / "node" / "notes"
-        self.death = 0  # the directory sync before which the next start is killed, 0 for none
-        self.checkpoint_death = 0  # the checkpoint before whose sync it is, 0 for none
-        self.sign = directory / "writing"  # from when on checkpoints count for that
+        self.death = 0  # kill the next run before this directory sync; 0 for never
+        self.checkpoint_death = 0  # kill it before this checkpoint's sync; 0 for never
+        self.sign = directory / "writing"  # checkpoints are counted once this file exists
 
     def command(self) -> list[str]:
         """Return the command line of the daemon."""
@@ -47,13 +47,13 @@ class RecordedDaemon(Daemon):
         return [*wrapper, str(self.notes_path), *deaths, *flags]
 
     def start_and_die(self) -> None:
-        """Start, and return once the process has been killed by itself."""
+        """Start the daemon, and wait until it has killed itself."""
         self.launch()
         assert self.wait_for_end(TIMEOUT_S) == -signal.SIGKILL, self.stderr
 
 
 class Load:
-    """All clients, and the file of their notes."""
+    """All clients, and the notes file."""
 
     def __init__(self, directory: Path, seed: str, client_count: int, write_count: int) -> None:
         self._directory = directory
@@ -67,7 +67,7 @@ class Load:
         self._killed = False
 
     def note(self, *words: object) -> None:
-        """Let *words* be seen in the trace before anything that comes after."""
+        """Write *words* to the notes file, so that they precede later events in the trace."""
         os.write(self._notes, " ".join(map(str, words)).encode() + b"\n")
 
     def die_in_first_start(self, number: int, death: int) -> None:
@@ -79,7 +79,7 @@ class Load:
         self._keep_copies(f"death-{number}")
 
     def run(self, number: int, checkpoint_death: int) -> None:
-        """Start the daemon, write, and kill it, unless it dies of its *checkpoint_death*."""
+        """Start the daemon, write, and kill it, unless it dies first at *checkpoint_death*."""
         self._killed, self._written = False, 0
         self.note("starting")
         self._daemon.checkpoint_death = checkpoint_death
@@ -93,7 +93,7 @@ class Load:
         self._keep_copies(f"run-{number}")
 
     def _keep_copies(self, name: str) -> None:
-        """Keep what the killed process left, to hold the trace against."""
+        """Copy the files of the killed process, to compare them with the trace later."""
         for path in durable_files(self._daemon.directory):
             if path.exists():
                 folder = self._directory / name / path.parent.name
@@ -160,14 +160,14 @@ async def empty(calls: KV, client: Client) -> int:
 
 
 def durable_files(node: Path, number: int = 1) -> list[Path]:
-    """Return the files in the directory of a node that the next start may build on."""
+    """Return the files of a node that its next startup relies on."""
     folders = (node / "raft", node / f"state-machine-1-{number}")
     files = [folder / name for folder in folders for name in ("data.mdb", "checkpoint")]
     return [*files, folders[0] / "journal"]
 
 
 def read_all(daemon: Daemon, tables: list[bytes]) -> dict[bytes, bytes]:
-    """Return every pair of all *tables*; no key is in two of them."""
+    """Return the contents of all *tables*; no key occurs in two of them."""
     found: dict[bytes, bytes] = {}
     with daemon.channel() as channel:
         for table in tables:

@@ -1,6 +1,6 @@
-"""A node of a cluster, with bounds so low that what happens rarely happens all the time.
+"""A cluster node, with limits so low that rare events happen constantly.
 
-If HASTY is "hasty" it has a planted bug: as a follower it acknowledges what it has yet to write.
+If HASTY is "hasty", it runs a mutant: as a follower, it acknowledges entries before writing them.
 Usage: python -m tests.faults.powercut.member HASTY [flags of the daemon]
 """
 
@@ -18,13 +18,13 @@ from regatta.raft import Message, MessageType
 from tests.faults.powercut.daemon import short_logs
 from tests.unit.cluster.replica.interpreted import interpret
 
-# Three nodes at once write more than one: what a recording takes grows with the checkpoints.
+# Checkpoint less often than a single node does: each checkpoint enlarges the recording.
 limits.checkpoint_interval_s = 0.1
-WRITES_LATER_S = 0.2  # of the planted bug: longer than an answer takes
+WRITES_LATER_S = 0.2  # the mutant's write delay; longer than a response takes
 
 
 def acknowledge_early() -> None:
-    """Plant the bug: entries are acknowledged at once, and go to the log a little later."""
+    """Install the mutant, which acknowledges entries immediately and logs them a little later."""
     _, ready, _ = interpret(pytest.MonkeyPatch())
     append = ready.ReadyHandler._append
     waiting: deque[tuple[ReadyHandler, Replica, Message, list[Message]]] = deque()

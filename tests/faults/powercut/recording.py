@@ -1,4 +1,4 @@
-"""Records a daemon under load, and goes through the recording again, step by step."""
+"""Records a daemon under load, and replays the recording step by step."""
 
 import copy
 import subprocess
@@ -15,15 +15,15 @@ from tests.integration.daemon.history import History
 
 TIMEOUT_S = 600
 META_SECTORS = 16  # LMDB's two meta pages, of 4 KiB each
-# Long enough that an answer sent before its sync has ended is noted before that end is.
+# Long enough that a response sent before its sync has finished appears first in the trace.
 SYNC_DELAY_US = 3000
-CHECKPOINTS_OF_DISCARD = 3  # after a table was replaced, while its old pairs go
-LOG_TURNS_OF_COMPACTION = 2  # after the checkpoint: one may have begun before
+CHECKPOINTS_OF_DISCARD = 3  # checkpoints after a table replacement, while its old keys are deleted
+LOG_TURNS_OF_COMPACTION = 2  # log batches after the checkpoint; one may have started before it
 
 
 @dataclass(frozen=True, slots=True)
 class Recording:
-    """What a load left behind, and how it was made."""
+    """The trace of a load, and its parameters."""
 
     directory: Path
     seed: str
@@ -32,18 +32,18 @@ class Recording:
 
     @property
     def root(self) -> Path:
-        """The directory that everything durable is under."""
+        """The directory that contains all durable files."""
         return self.directory / "node"
 
     @property
     def acknowledged_count(self) -> int:
-        """How many writes were acknowledged in all."""
+        """The total number of acknowledged writes."""
         notes = [step.call for step in self.steps if step.call.name == "write" and step.ends]
         return sum(call.data.startswith(b"answered") for call in notes)
 
     @property
     def fed_count(self) -> int:
-        """How many times the feeding of a table was told to have gone on."""
+        """The number of acknowledged rounds of Kafka batches."""
         notes = [step.call for step in self.steps if step.call.name == "write" and step.ends]
         return sum(call.data.startswith(b"fed") for call in notes)
 
@@ -54,7 +54,7 @@ class Recording:
 
     @property
     def journal_path(self) -> Path:
-        """The file in which the log's newest turns are."""
+        """The journal, which holds the log's newest batches."""
         return self.log_path.with_name("journal")
 
     @property
@@ -64,15 +64,16 @@ class Recording:
 
     @property
     def checkpoint_path(self) -> Path:
-        """The file that says to which state the data is restored."""
+        """The checkpoint file of the data."""
         return self.data_path.with_name("checkpoint")
 
 
 def record(
     directory: Path, seed: str, *, client_count: int, run_count: int, write_count: int
 ) -> Recording:
-    """Run the load of *seed* in *directory*: the daemon is killed *run_count* times, each after
-    *write_count* answered writes.
+    """Run the load of *seed* in *directory*.
+
+    The daemon is killed *run_count* times, each time after *write_count* acknowledged writes.
     """
     numbers = map(str, (client_count, run_count, write_count))
     load = ["tests.faults.powercut.load", str(directory), seed, *numbers]
@@ -82,10 +83,10 @@ def record(
 def trace_load(
     load: Sequence[str], directory: Path, recorded: str, delay: str = f"delay_exit={SYNC_DELAY_US}"
 ) -> list[Step]:
-    """Run the module and arguments *load*; return what was done to files in a part of *directory*.
+    """Run the module and arguments in *load*; return its file operations in *directory*/*recorded*.
 
-    Syncs have a *delay*, in the words of strace. Raises RuntimeError if the load fails, with what
-    there is in ``stderr.log``.
+    *delay* is an strace injection that delays syncs. Raises RuntimeError, with the contents of
+    ``stderr.log``, if the load fails.
     """
     trace = directory / "trace"
     options = ["-e", f"inject=fdatasync:{delay}", "-o", str(trace)]
@@ -107,24 +108,24 @@ def trace_load(
 
 
 class Replay:
-    """A recording as far as it has been gone through: the disk, the clients, what is going on."""
+    """The state of a replay: the disk, the clients, and the current phase."""
 
     def __init__(self, recording: Recording, disk: Disk | None = None) -> None:
         self.recording = recording
         self.disk = disk or Disk(recording.root)
         self.clients = make_clients(recording.seed, recording.client_count)
-        self.fed: dict[int, int] = {}  # of the fed table, up to which offset it was told
-        self.remade = ("deleted", 0)  # the last word of the table that is made anew, and its index
+        self.fed: dict[int, int] = {}  # acknowledged offset of each partition of the fed table
+        self.remade = ("deleted", 0)  # last reported state and index of the recreated table
         self.has_served = False
         self._starting = True
         self._compacting = False  # until there is a checkpoint
-        self._log_turns_left = 0  # of a compaction
+        self._log_turns_left = 0  # log batches until a compaction is over
         self._is_checkpointing = False
-        self._checkpoints_left = 0  # of a replacement
+        self._checkpoints_left = 0  # checkpoints until a table replacement is over
         self._notes = recording.root / "notes"
 
     def positions(self) -> Iterator[int]:
-        """Go through the recording; a cut may be made after each step that is returned."""
+        """Replay the recording, yielding each step after which the power may be cut."""
         for position, step in enumerate(self.recording.steps):
             if step.call.path != self._notes:
                 self._watch(step)
@@ -136,12 +137,12 @@ class Replay:
                 yield position
 
     def histories(self) -> list[History]:
-        """Return what every client knows now, as copies."""
+        """Return copies of all clients' current histories."""
         return [copy.deepcopy(client.history) for client in self.clients]
 
     @property
     def phase(self) -> str:
-        """What a cut at this moment falls into."""
+        """The phase that a cut at this moment would interrupt."""
         if self._starting:
             return "later start" if self.has_served else "first start"
         if self._compacting or self._log_turns_left:
@@ -206,7 +207,7 @@ class Replay:
             self._compare(self.recording.directory / arguments[0])
 
     def _compare(self, copies: Path) -> None:
-        """See that the trace explains every byte of the environments: nothing was overlooked."""
+        """Assert that the trace accounts for every byte of the environments."""
         paths = durable_files(self.recording.root)
         copy_of = {path: copies / path.parent.name / path.name for path in paths}
         found = {path: kept.read_bytes() for path, kept in copy_of.items() if kept.exists()}
@@ -214,4 +215,4 @@ class Replay:
         for path in paths:
             file = self.disk.file(path)
             traced = file.newest() if file is not None else None
-            assert traced == found.get(path), f"{path}: the trace is not all that was written"
+            assert traced == found.get(path), f"{path}: the trace is missing writes"

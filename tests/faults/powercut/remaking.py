@@ -1,4 +1,4 @@
-"""Makes and deletes a table over and over, within the daemon, and says what a cut may leave."""
+"""Repeatedly creates and deletes a table inside the daemon, and checks the table after a cut."""
 
 import asyncio
 import itertools
@@ -13,9 +13,9 @@ PAUSE_S = 0.03
 
 
 async def remake(engine: Engine, notes: int) -> None:
-    """Go on for ever; *notes* is told of what is done and of what is begun.
+    """Create and delete the table forever, logging started and finished steps to *notes*.
 
-    Some of the tables get no pair.
+    Some of the tables stay empty.
     """
     for turn in itertools.count():
         if TABLE in engine.tables:
@@ -31,9 +31,9 @@ async def remake(engine: Engine, notes: int) -> None:
 
 
 def check_remade(table: TableState | None, revisions: list[int], told: tuple[str, int]) -> None:
-    """Fail unless the table with pairs of these *revisions* may be there after what was *told*.
+    """Assert that a table with keys of these *revisions* is consistent with the last note, *told*.
 
-    The index is that of the last pair that was acknowledged.
+    The note's index is that of the last acknowledged put.
     """
     word, index = told
     if word == "made":

@@ -1,7 +1,7 @@
-"""A cluster survives power cuts: any two of its three nodes have all that was acknowledged.
+"""A cluster survives power cuts: any two of its three nodes have all acknowledged writes.
 
-The power of all nodes goes at once, or that of one while another one stands still. REGATTA_CUTS is
-the number of cuts, 1,000 at most (20 if unset), and REGATTA_CUT_SEED varies everything.
+Either all nodes lose power at once, or one does while another is paused. REGATTA_CUTS is the number
+of cuts, at most 1,000 (20 if unset), and REGATTA_CUT_SEED is the random seed.
 """
 
 import os
@@ -39,12 +39,12 @@ CONTROL_CUT_COUNT = 10
 DAEMON_CUT_COUNT = max(1, CUT_COUNT // 50)
 CALL_S = 20.0
 
-# Tells what is wrong with the nodes in a folder, given their order and what clients know.
+# Checks the nodes in a directory, given their start order and the client histories; returns errors.
 Check = Callable[[Path, tuple[int, ...], list[History]], str]
 
 
 class Cut(NamedTuple):
-    """A moment of a recording, the order in which nodes start again, and whose power goes."""
+    """A position in a recording, the restart order of the nodes, and the nodes that lose power."""
 
     position: int
     order: tuple[int, ...]
@@ -52,14 +52,14 @@ class Cut(NamedTuple):
 
     @property
     def kind(self) -> str:
-        """What happens."""
+        """A description of the cut."""
         return "all at once" if self.powerless == NODES else "one while another stands still"
 
 
 def choose(
     recording: ClusterRecording, count: int, chance: random.Random, *, after_answers: bool = False
 ) -> list[Cut]:
-    """Return *count* cuts in their order, with *after_answers* only right after those."""
+    """Return *count* sorted cuts; with *after_answers*, only directly after responses."""
     replay = ClusterReplay(recording)
     moments = []
     for position in replay.positions():
@@ -67,7 +67,7 @@ def choose(
             moments.append((position, replay.paused, set(filter(replay.is_syncing, NODES))))
     cuts = []
     for position, paused, syncing in sorted(chance.choices(moments, k=count), key=itemgetter(0)):
-        # Those first that may lose something: nobody else can make up for it.
+        # Start the nodes with unsynced writes first, so that no other node can mask a loss.
         order = sorted(chance.sample(NODES, len(NODES)), key=lambda node: node not in syncing)
         powerless = NODES
         if paused and chance.random() < 0.7:
@@ -80,7 +80,7 @@ def choose(
 def cut_power(
     recording: ClusterRecording, cuts: list[Cut], scratch: Path, check: Check
 ) -> list[str]:
-    """Make *cuts* in *recording*, and return what *check* finds wrong after them."""
+    """Make *cuts* in *recording*, and return the errors that *check* finds after them."""
     replay = ClusterReplay(recording)
     waiting = list(reversed(cuts))
     with Checks() as checks:
@@ -105,7 +105,7 @@ def problem_of_nodes(
 
 
 def recordings_of(folder: Path, count: int, *, hasty: bool = False) -> list[ClusterRecording]:
-    """Record clusters under load, each with a load of its own."""
+    """Record *count* clusters, each under a different load."""
     found = []
     for number in range(count):
         directory = folder / str(number)
@@ -120,7 +120,7 @@ def recordings_of(folder: Path, count: int, *, hasty: bool = False) -> list[Clus
 
 @pytest.fixture(scope="module")
 def recordings(tmp_path_factory: pytest.TempPathFactory) -> list[ClusterRecording]:
-    """Recordings of clusters as they are."""
+    """Recordings of unmodified clusters."""
     count = max(1, CUT_COUNT // CUTS_A_RECORDING)
     return recordings_of(tmp_path_factory.mktemp("clusters"), count)
 
@@ -144,7 +144,7 @@ def test_acknowledged_writes_survive_power_cuts_of_clusters(
 
 @pytest.mark.timeout(300 + 30 * DAEMON_CUT_COUNT)
 @pytest.mark.long
-def test_whole_daemons_start_after_power_cuts(
+def test_cluster_of_daemons_starts_after_power_cuts(
     recordings: list[ClusterRecording], scratch: Path, tmp_path: Path
 ) -> None:
     certificate = Certificate.make(tmp_path)
@@ -175,14 +175,14 @@ def test_whole_daemons_start_after_power_cuts(
 
 
 def forget_places(runs: Path) -> None:
-    """Have directories that were laid out anew pass for those that the power cut has left."""
+    """Remove the file identities from *runs*, so that recreated files pass as the originals."""
     if runs.exists():
         lines = runs.read_bytes().splitlines(keepends=True)
         runs.write_bytes(b"".join(line for line in lines if not line.startswith(b"file ")))
 
 
 def read_all(node: Daemon) -> dict[bytes, bytes]:
-    """Return every pair of all tables that there are, read linearizably."""
+    """Return the contents of all existing tables, read linearizably."""
     found: dict[bytes, bytes] = {}
     with node.channel() as channel:
         for table in TABLES:
@@ -192,22 +192,20 @@ def read_all(node: Daemon) -> dict[bytes, bytes]:
             except grpc.RpcError as error:
                 if error.code() is not grpc.StatusCode.NOT_FOUND:
                     raise
-                continue  # the cut came before it was made, or writes to it will be missed
+                continue  # the cut preceded its creation; otherwise its writes count as lost
             assert not answer.more
             found |= {pair.key: pair.value for pair in answer.kvs}
     return found
 
 
 @pytest.mark.long
-def test_followers_that_acknowledge_before_their_sync_lose_writes(
-    tmp_path: Path, scratch: Path
-) -> None:
+def test_followers_that_acknowledge_before_sync_lose_writes(tmp_path: Path, scratch: Path) -> None:
     (recording,) = recordings_of(tmp_path, 1, hasty=True)
     cuts = [
         cut._replace(order=(*set(NODES) - {HONEST}, HONEST), powerless=NODES)
         for cut in choose(recording, CONTROL_CUT_COUNT, random.Random(SEED), after_answers=True)
     ]
-    # Some come to no leader, or to no end with each other.
+    # Some of these clusters never elect a leader, or never converge.
     check = partial(problem_of_nodes, timeout_s=10.0)
     problems = cut_power(recording, cuts, scratch, check)
     print(f"{len(problems)} of {len(cuts)} cuts with problems, for example")

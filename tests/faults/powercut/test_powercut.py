@@ -1,7 +1,7 @@
-"""A node survives power cuts: nothing that was acknowledged is lost, nothing is damaged.
+"""A node survives power cuts: no acknowledged write is lost, and no file is damaged.
 
-REGATTA_CUTS is the number of cut points (100 if unset), REGATTA_CUT_SEED varies everything. Many
-cut points come from several recordings, each of a daemon that is killed and started again.
+REGATTA_CUTS is the number of cut points (100 if unset), and REGATTA_CUT_SEED is the random seed.
+Large counts are spread over several recordings, each of a daemon that is killed and restarted.
 """
 
 import os
@@ -34,7 +34,7 @@ CUTS_A_RECORDING = 200
 CONTROL_CUT_COUNT = 40
 DAEMON_CUT_COUNT = max(3, CUT_COUNT // 50)
 
-# Of all cut points. What is left over goes to every moment alike.
+# Each phase's share of the cut points. The remainder is spread uniformly over the recording.
 SHARES = {
     "first start": 0.15,
     "later start": 0.1,
@@ -50,7 +50,7 @@ SHARES = {
 
 
 def problem_after_cut(root: Path, recording: Recording, expected: Expectation) -> str:
-    """Start a node on the directories under *root*; return what is wrong, or ""."""
+    """Start a node on the directories under *root*; return the error, or "" if all is well."""
     log_dir, data_dir = (
         root / path.parent.relative_to(recording.root)
         for path in (recording.log_path, recording.data_path)
@@ -63,7 +63,7 @@ def problem_after_cut(root: Path, recording: Recording, expected: Expectation) -
 
 @pytest.fixture(scope="module")
 def recordings(tmp_path_factory: pytest.TempPathFactory) -> list[Recording]:
-    """Recordings of daemons under load, each with a load of its own."""
+    """Recordings of daemons, each under a different load."""
     count = max(1, CUT_COUNT // CUTS_A_RECORDING)
     return [
         record(
@@ -78,7 +78,7 @@ def recordings(tmp_path_factory: pytest.TempPathFactory) -> list[Recording]:
 
 
 def choose(recording: Recording, count: int, chance: random.Random) -> list[tuple[int, str]]:
-    """Return the positions of *count* cuts with their phases, in order; some positions twice."""
+    """Return the sorted positions and phases of *count* cuts; positions may repeat."""
     replay = Replay(recording)
     positions: dict[str, list[int]] = defaultdict(list)
     for position in replay.positions():
@@ -92,7 +92,7 @@ def choose(recording: Recording, count: int, chance: random.Random) -> list[tupl
 
 @dataclass(slots=True)
 class Outcome:
-    """What became of the cuts."""
+    """The results of the cuts."""
 
     phases: Counter[str] = field(default_factory=Counter)
     problems: list[str] = field(default_factory=list)
@@ -106,7 +106,7 @@ def cut_power(
     check: Callable[[Path, Recording, Expectation], str],
     disk: Disk | None = None,
 ) -> Outcome:
-    """Make *cuts* in *recording*, and let *check* tell what is wrong after each."""
+    """Make *cuts* in *recording*, and run *check* after each."""
     outcome = Outcome()
     replay = Replay(recording, disk)
     phases = defaultdict(list)
@@ -129,7 +129,7 @@ def cut_power(
     return outcome
 
 
-# The claims.
+# Tests.
 
 
 @pytest.mark.timeout(300 + CUT_COUNT)
@@ -156,7 +156,7 @@ def test_acknowledged_writes_survive_power_cuts(recordings: list[Recording], scr
 
 
 @pytest.mark.long
-def test_the_whole_daemon_starts_after_power_cuts(
+def test_daemon_starts_after_power_cuts(
     recordings: list[Recording], scratch: Path, tmp_path: Path
 ) -> None:
     certificate = Certificate.make(tmp_path)
@@ -187,7 +187,7 @@ class WithoutLogSyncs(Disk):
 
 
 @pytest.mark.long
-def test_without_syncs_of_the_log_power_cuts_lose_writes(
+def test_power_cuts_lose_writes_without_log_syncs(
     recordings: list[Recording], scratch: Path
 ) -> None:
     recording = recordings[0]
@@ -200,14 +200,14 @@ def test_without_syncs_of_the_log_power_cuts_lose_writes(
 
 
 class WithoutJournalSyncs(Disk):
-    """A disk on which the log's turns are not synced, only its checkpoints are."""
+    """A disk on which the journal is not synced; only the log's checkpoints are."""
 
     def heeds(self, call: Call) -> bool:
         return call.path.name != "journal"
 
 
 @pytest.mark.long
-def test_without_syncs_of_the_journal_power_cuts_lose_writes(
+def test_power_cuts_lose_writes_without_journal_syncs(
     recordings: list[Recording], scratch: Path
 ) -> None:
     recording = recordings[0]
@@ -222,7 +222,7 @@ def test_without_syncs_of_the_journal_power_cuts_lose_writes(
     outcome = cut_power(recording, cuts, SEED, scratch, problem_after_cut, disk)
     print(f"{len(outcome.problems)} of {len(cuts)} cuts with problems, for example")
     print("\n".join(outcome.problems[:5]))
-    # The clients miss writes, or the data has what the log has not.
+    # Either acknowledged writes are missing, or the data is ahead of the log.
     losses = ("HistoryError: missing", "entries are applied")
     assert [one for one in outcome.problems if any(loss in one for loss in losses)]
 
@@ -242,7 +242,7 @@ class WithoutSyncsBehindTheJournal(Disk):
 
 
 class WithoutCheckpointSyncs(Disk):
-    """A disk on which a checkpoint is not synced before one counts on it."""
+    """A disk on which the checkpoint file is never synced."""
 
     def heeds(self, call: Call) -> bool:
         return call.path.name != "checkpoint"
@@ -252,7 +252,7 @@ class WithoutCheckpointSyncs(Disk):
     "make_disk", [WithoutDataSyncs, WithoutSyncsBehindTheJournal, WithoutCheckpointSyncs]
 )
 @pytest.mark.long
-def test_without_its_syncs_a_checkpoint_is_worth_nothing(
+def test_checkpoints_fail_without_their_syncs(
     recordings: list[Recording], scratch: Path, make_disk: type[Disk]
 ) -> None:
     recording = recordings[0]

@@ -1,8 +1,8 @@
-"""What strace wrote, as the calls that change files, each with its beginning and its end.
+"""Parses strace output into the system calls that change files, each with its start and end.
 
-strace handles one stop at a time, and no thread goes on before the line about its call is written.
-So the order of the lines is an order of cause and effect, over all threads and processes: whoever
-acts on the outcome of a call does so further down. No clock is needed.
+strace handles one stop at a time, and no thread continues before the line for its call is written.
+The order of the lines is therefore a causal order across all threads and processes: any action that
+depends on a call's result appears on a later line. No clock is needed.
 """
 
 import re
@@ -22,8 +22,8 @@ STRACE += ["-e", "signal=none", "-e", f"trace={SYSCALLS}"]
 
 LINE = re.compile(r"(?P<thread>\d+) +(?P<text>.*)")
 RESUMED = re.compile(r"<\.\.\. \w+ resumed>(?P<rest>.*)")
-# EINTR, or a number without a name, is what the kernel gives to a write that a kill has met: nobody
-# hears of it any more.
+# A write that is interrupted by a kill returns EINTR, or an error number without a name. The
+# process never sees that result.
 CALL = re.compile(
     r"(?P<name>\w+)\((?P<arguments>.*)\) += (?P<result>-?\d+|\?)(?: (?P<error>E\w+))?"
 )
@@ -44,17 +44,17 @@ class Call:
     name: str
     path: Path
     descriptor: int = -1
-    target: Path | None = None  # of a rename
+    target: Path | None = None  # destination of a rename
     offset: int = 0
     data: bytes = b""
-    length: int = 0  # of a truncation, or up to which there is to be room
-    flags: str = ""  # of an open
+    length: int = 0  # new length for a truncation, or end of a preallocation
+    flags: str = ""  # flags of an open
     result: int | None = None  # None: it never returned
     error: str | None = None  # such as ENOSPC
 
     @property
     def place(self) -> tuple[Path, int]:
-        """What tells this descriptor from others that are open on the file."""
+        """The key that distinguishes this descriptor from others open on the same file."""
         return self.path, self.descriptor
 
 
@@ -68,12 +68,12 @@ class Step:
 
 @dataclass(slots=True)
 class Reader:
-    """Takes the trace line by line."""
+    """Parses the trace line by line."""
 
-    root: Path  # calls on other paths are left out
-    directory: Path  # what relative paths are relative to
+    root: Path  # calls on other paths are ignored
+    directory: Path  # base of relative paths
     open_calls: dict[str, tuple[Call | None, str]] = field(default_factory=dict)
-    ended: dict[str, str] = field(default_factory=dict)  # threads, with their last words
+    ended: dict[str, str] = field(default_factory=dict)  # killed threads, each with its last line
 
     def steps(self, lines: Iterable[str]) -> Iterator[Step]:
         """Return every beginning and end of a call on a file under the root, in order."""
@@ -84,7 +84,7 @@ class Reader:
             yield from self._step(found["thread"], found["text"])
 
     def _step(self, thread: str, text: str) -> Iterator[Step]:
-        if text.startswith(("+++", "---", "???")):  # the last: nothing is known but its end
+        if text.startswith(("+++", "---", "???")):  # "???" is a call of which only the end is known
             return
         if thread in self.ended:
             raise TraceError(f"{self.ended[thread]}, and then {text[:80]}")
@@ -118,7 +118,7 @@ class Reader:
         if begun is None:
             begun = call
             yield Step(begun, ends=False)
-        # An open tells its descriptor, and with it the path, only at the end.
+        # An open only reveals its descriptor, and thus the path, when it returns.
         begun.descriptor, begun.result, begun.error = call.descriptor, result, whole["error"]
         if begun.name in ("openat", "creat") and result is not None:
             begun.descriptor = result
@@ -136,7 +136,7 @@ class Reader:
             source, target = (self.directory / string.decode() for string in strings)
             call = Call(name, source, target=target)
         elif first is None:
-            return None  # a closed descriptor, or one that is no file
+            return None  # a closed descriptor, or one that is not a file
         else:
             path = Path(unhex(first["path"]).decode())
             call = Call(name, path, int(first["number"]))

@@ -1,7 +1,7 @@
 """Describes the storage format by example: every logged command and every stored record.
 
-`python -m tests.unit.storage.golden` writes the description of a new format number to formats/. It never
-replaces a file: directories of that format may exist.
+`python -m tests.unit.storage.golden` writes the description of a new format number to formats/. It
+never replaces a file, since data directories in that format may already exist.
 """
 
 import sys
@@ -58,7 +58,7 @@ Log = dict[str, Command | bytes]  # commands by their descriptions
 
 
 def schema(message: Descriptor, seen: set[str]) -> Iterator[str]:
-    """Yield the numbers and types of all fields and enum values in a message and below it."""
+    """Yield the numbers and types of all fields and enum values of a message, recursively."""
     seen.add(message.full_name)
     for field in message.fields:
         yield f"field {field.full_name} = {field.number}, type {field.type}"
@@ -101,7 +101,7 @@ def topic_batch() -> bytes:
 
 def restore_part() -> bytes:
     pair = Command(kv=KeyValue(key=b"saved", value=b"1", deadline_ms=NOW_MS)).SerializeToString()
-    records = RecordReader(ID, 0, 0, Support(revision_floors=False))  # which depend on the clock
+    records = RecordReader(ID, 0, 0, Support(revision_floors=False))  # floors depend on the clock
     records.add(snappy_frames.stream_identifier)
     for packed in snappy_frames.pack(len(pair).to_bytes(8, "little") + pair, 1 << 20):
         records.add(packed)
@@ -200,7 +200,7 @@ def apply(machine: StateMachine, group: int, log: Log, lines: list[str]) -> list
 
 
 def data_lines(path: Path) -> list[str]:
-    """Return the commands of all logs, and the records that they leave."""
+    """Return the commands of all logs, and the records that they produce."""
     lines: list[str] = []
     with running(StateMachine, path) as machine:
         machine.set_membership(
@@ -243,14 +243,14 @@ def record_lines(name: str, path: Path) -> list[str]:
     lines = []
     for database, records in zip(("data", "meta"), dump(path), strict=True):
         for key, value in records.items():
-            # The journal's record begins with its random id, and a checksum of that.
+            # Mask the start of the journal record: a checksum and the journal's random id.
             shown = bytes(24) + value[24:] if key == b"journal" else value
             lines.append(f"record {name}/{database} {key.hex()}: {shown.hex()}")
     return lines
 
 
 def file_lines(path: Path) -> list[str]:
-    """Return what the small files beside the environments contain."""
+    """Return the contents of the small files next to the environments."""
     heartbeat_file.AliveFile(str(path)).write(heartbeat_file.Alive(NOW_MS, -5, 1000))
     alive = (path / heartbeat_file.file_name).read_text().rpartition(" ")[0]  # without the boot id
     return [

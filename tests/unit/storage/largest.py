@@ -19,7 +19,7 @@ OPERATIONS = 10_000
 
 
 class Timed(Applier):
-    """Knows how much processor time the data thread has used."""
+    """An Applier that measures the data thread's CPU time."""
 
     def __init__(self, machine: StateMachine, thread: threading.Thread) -> None:
         super().__init__(machine)
@@ -35,7 +35,7 @@ class Timed(Applier):
         return after - before
 
     def fill(self, count: int) -> None:
-        """Write the first *count* pairs of the table."""
+        """Write the first *count* keys of the table."""
         for begin in range(0, count, 10_000):
             self.apply(filling(begin, begin + 10_000))
 

@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Lookups for the tests: all keys side by side, as the calls of a batch."""
+"""Exposes key lookups to the tests. All lookups are interleaved, as in a batch of requests."""
 from libc.stdint cimport uint8_t, uint64_t
 from libc.stdlib cimport calloc, free, malloc
 from libc.string cimport memcpy
@@ -11,9 +11,9 @@ from regatta.storage._lookup cimport (
 
 
 def find_in(BatchReader view not None, list keys not None):
-    """Return for each stored key its value, None where LMDB has to be asked."""
+    """Return the value of each stored key, or None where the lookup falls back to LMDB."""
     if view.renew() != 0:
-        raise RuntimeError("can't read")
+        raise RuntimeError("cannot read")
     try:
         return find_all(&view.pages, keys)
     finally:
@@ -21,7 +21,7 @@ def find_in(BatchReader view not None, list keys not None):
 
 
 def find(bytes data not None, size_t page_size, uint64_t root, int depth, list keys not None):
-    """The same in *data*, which is copied to memory that ends where it does."""
+    """Like find_in, for the pages in *data*, which are copied to a buffer of exactly that size."""
     cdef Pages pages
     cdef uint8_t *copy = <uint8_t *>malloc(len(data))
     if copy == NULL:

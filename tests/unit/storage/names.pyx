@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Names of tables for the tests: how they are hashed, found, and taken in by a BatchReader."""
+"""Exposes the hashing, lookup and caching of table names in a BatchReader to the tests."""
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memcpy
 
@@ -19,7 +19,7 @@ def siphash(bytes key not None, bytes text not None):
 
 
 def colliding(size_t count, uint64_t mask):
-    """Return names whose FNV-1a, which has no key, agrees in the bits of *mask*."""
+    """Return names whose unkeyed FNV-1a hashes collide in the bits of *mask*."""
     cdef uint64_t number = 0
     cdef uint64_t value, rest
     cdef uint8_t[8] name
@@ -38,18 +38,18 @@ def colliding(size_t count, uint64_t mask):
 
 
 def find_all(BatchReader view not None, list names not None):
-    """Return (group, table id) or None for each name in a new snapshot; nothing looked up twice."""
+    """Return (group, table id) or None for each name, with one lookup each in a new snapshot."""
     cdef const Named *table
     cdef bytes name
     cdef int code
     found = []
     if view.renew() != 0:
-        raise RuntimeError("can't read")
+        raise RuntimeError("cannot read")
     try:
         for name in names:
             code = view.find(<const uint8_t *><char *>name, len(name), &table)
             if code != 0 and code != MDB_NOTFOUND:
-                raise RuntimeError(f"can't find: {code}")
+                raise RuntimeError(f"cannot find: {code}")
             found.append((table.id, table.table_id) if code == 0 else None)
     finally:
         view.release()
@@ -57,17 +57,17 @@ def find_all(BatchReader view not None, list names not None):
 
 
 def is_behind(BatchReader view not None):
-    """Return whether there are changes that it has yet to take in."""
+    """Return whether the reader has catalogue changes left to load."""
     return view.is_incomplete
 
 
 def taken(BatchReader view not None):
-    """Return how many tables it has in memory."""
+    """Return the number of tables in the reader's cache."""
     return view.names.count
 
 
 def places_looked_at(BatchReader view not None, bytes name not None):
-    """Return how many places of its hash table a search for *name* goes through."""
+    """Return how many hash table slots a search for *name* probes."""
     cdef size_t mask = view.names.capacity - 1
     cdef size_t i = siphash_1_3(view.names.key, <const uint8_t *><char *>name, len(name)) & mask
     cdef size_t count = 1

@@ -1,4 +1,4 @@
-"""Makes trees of pages as LMDB lays them out, and the module that looks for keys in them."""
+"""Builds page trees in LMDB's layout, and compiles the module that searches them."""
 
 import struct
 from pathlib import Path
@@ -8,7 +8,7 @@ from testing.compiled import compiled
 
 PAGE_BYTES = 4096
 BRANCH, LEAF = 1, 2
-LARGE = 1  # flag of a node whose value is elsewhere
+LARGE = 1  # node flag: the value is on overflow pages
 Pairs = list[tuple[bytes, bytes]]
 
 
@@ -18,7 +18,7 @@ def lookups() -> ModuleType:
 
 
 def page(number: int, kind: int, nodes: list[bytes]) -> bytes:
-    """Lay out a page: its head, where the nodes are, and they from its end on."""
+    """Build a page: its header, the node offsets, and the nodes from its end backwards."""
     offsets, end = [], PAGE_BYTES
     for node in nodes:
         end -= (len(node) + 1) & ~1
@@ -34,19 +34,19 @@ def page(number: int, kind: int, nodes: list[bytes]) -> bytes:
 
 
 def leaf_node(key: bytes, value: bytes) -> bytes:
-    """Return a node with a value of its own."""
+    """Return a leaf node with an inline value."""
     return struct.pack("=IHH", len(value), 0, len(key)) + key + value
 
 
 def branch_node(key: bytes, child: int) -> bytes:
-    """Return a node that leads to the page *child*, which holds the keys from *key* on."""
+    """Return a node that points to the page *child*, which holds the keys from *key* on."""
     return struct.pack("=IHH", child & 0xFFFF_FFFF, child >> 32, len(key)) + key
 
 
 def tree(pairs: Pairs, leaf_pairs: int, branch_pages: int) -> tuple[bytes, int, int]:
-    """Lay out sorted pairs, so many on a leaf and so many pages below a branch.
+    """Build a tree of sorted *pairs*, with *leaf_pairs* per leaf and *branch_pages* per branch.
 
-    Returns the pages, of which the first two are left blank, the root's number, and the depth.
+    Returns the pages (the first two are blank), the root's page number, and the depth.
     """
     pages: list[bytes] = [bytes(PAGE_BYTES)] * 2
     level: list[tuple[bytes, int]] = []
@@ -60,7 +60,7 @@ def tree(pairs: Pairs, leaf_pairs: int, branch_pages: int) -> tuple[bytes, int, 
         for at in range(0, len(level), branch_pages):
             (first, child), *others = level[at : at + branch_pages]
             above.append((first, len(pages)))
-            # LMDB leaves out a branch's first key.
+            # LMDB omits a branch's first key.
             nodes = [branch_node(b"", child), *[branch_node(*other) for other in others]]
             pages.append(page(len(pages), BRANCH, nodes))
         level, depth = above, depth + 1

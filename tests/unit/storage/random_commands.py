@@ -38,7 +38,7 @@ def increment_until(key: bytes, deadline_ms: int, now_ms: int, by: int = 1) -> C
 
 
 def random_command(random: Random) -> Command:
-    """Return a command for a few keys and deadlines."""
+    """Return a random command over a small set of keys and expiry times."""
     key = bytes([random.choice(b"abcdef")])
     end = random.choice([None, END, bytes([random.choice(b"bcdefg")])])
     deadline_ms = random.randrange(1, 9)

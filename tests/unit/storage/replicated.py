@@ -27,20 +27,20 @@ def created(machine: StateMachine, creation: Command) -> Applier:
 
 
 def copy_end(revision: int = COPIED) -> Command:
-    """Return the command that replaces a table by an empty copy as of *revision*."""
+    """Return the command that replaces a table with an empty initial copy at *revision*."""
     end = upstream_command(Command.FINISH_RESTORE, Upstream(CLUSTER, revision))
     end.restore.id = end.restore.incarnation = INCARNATION
     return end
 
 
 def followed(machine: StateMachine, name: bytes = b"table") -> Applier:
-    """Create a followed table with an empty copy of the revision COPIED."""
+    """Create a followed table with an empty initial copy at revision COPIED."""
     applier = created(machine, followed_creation(name))
     assert applier.apply(copy_end()) == [(0, False, b"")]
     return applier
 
 
 def batch(previous: int, revision: int, entries: bytes) -> bytes:
-    """Return the command that applies encoded entries of the leader."""
+    """Return the command that applies encoded entries from the leader cluster."""
     head = upstream_command(Command.REPLICATED, Upstream(CLUSTER, revision), previous)
     return entries + head.SerializeToString()

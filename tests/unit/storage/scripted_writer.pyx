@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""A storage thread for the tests, whose items fail as they are told to."""
+"""A storage thread for tests, whose items fail according to a script."""
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 from posix.unistd cimport usleep
 
@@ -20,20 +20,20 @@ cdef struct Done:
 
 
 cdef class Scripted(BatchWriter):
-    """Each item is put into ``data``: its group and index, and whether it was refused."""
+    """Writes each item to ``data``: its group and index, and whether it was rejected."""
 
-    cdef Done[DONE_MAX] log     # of committed turns
+    cdef Done[DONE_MAX] log     # the items of committed batches
     cdef size_t committed_count, count
     cdef uint64_t refused_group, refused_index
     cdef size_t in_transaction
     cdef readonly uint64_t tries
 
     def add(self, uint64_t group, uint64_t index, int64_t code=0, uint32_t room=0, int busy_us=0):
-        """Add an item that fails with *code* where more than *room* are written before it."""
+        """Add an item that fails with *code* if it is not among the first *room* of its batch."""
         self.enqueue(room, <uint32_t>busy_us, group, index, <uint64_t>code, NULL, 0)
 
     def order(self):
-        """Return (group, index, refused) of all that is committed, in that order."""
+        """Return (group, index, rejected) for each committed item, in commit order."""
         return [(self.log[i].group, self.log[i].index, bool(self.log[i].refused))
                 for i in range(self.committed_count)]
 

@@ -1,4 +1,4 @@
-"""Runs the storage threads, and looks at what they wrote with other eyes than theirs."""
+"""Runs the storage threads, and inspects their output with independent code."""
 
 import os
 import pickle
@@ -24,14 +24,14 @@ from regatta.storage import (
 from regatta.storage._env import Environment
 from testing.waiting import TIMEOUT_S, wait_until
 
-GROUP = 10001  # of the first table
+GROUP = 10001  # group id of the first table
 
 W = TypeVar("W", RaftLog, StateMachine)
 
 
 @contextmanager
 def in_thread(part: RaftLog | StateMachine | Checkpointer) -> Iterator[None]:
-    """Run *part* in a thread of its own, and let it end afterwards."""
+    """Run *part* in its own thread, and stop it on exit."""
     thread = threading.Thread(target=part.run, daemon=True)
     thread.start()
     try:
@@ -44,7 +44,7 @@ def in_thread(part: RaftLog | StateMachine | Checkpointer) -> Iterator[None]:
 
 @contextmanager
 def checkpointing(machine: StateMachine) -> Iterator[Checkpointer]:
-    """Run what makes checkpoints of *machine*, and a last one at the end."""
+    """Run a checkpointer for *machine*; it writes a final checkpoint on exit."""
     descriptor = os.eventfd(0)
     checkpointer = Checkpointer(machine, descriptor)
     try:
@@ -56,7 +56,7 @@ def checkpointing(machine: StateMachine) -> Iterator[Checkpointer]:
 
 @contextmanager
 def running(make: type[W], path: Path) -> Iterator[W]:
-    """Run a storage thread on the environment in *path*, which is made if need be."""
+    """Run a storage thread on the environment in *path*, which is created if necessary."""
     path.mkdir(exist_ok=True)
     environment = Environment(path, checkpointed=True)
     if make is RaftLog:
@@ -74,13 +74,13 @@ def running(make: type[W], path: Path) -> Iterator[W]:
 
 
 def settle(writer: RaftLog | StateMachine) -> None:
-    """Let the thread work on what was put in and wait until it is all there or has failed."""
+    """Flush the writer, and wait until all queued items are written or it has failed."""
     writer.flush()
     wait_until(lambda: writer.done == writer.queued or writer.failure)
 
 
 class Applier:
-    """Feeds one machine: makes a table, and numbers the entries that it is given."""
+    """Drives a state machine: creates a table, and assigns log indexes to commands."""
 
     def __init__(self, machine: StateMachine, table: bytes = b"table") -> None:
         self.machine = machine
@@ -102,7 +102,7 @@ class Applier:
         return found
 
     def queue(self, *commands: Command | bytes) -> None:
-        """Put commands in without waiting for anything."""
+        """Queue commands without waiting."""
         for command in commands:
             payload = command if isinstance(command, bytes) else command.SerializeToString()
             self.machine.apply(GROUP, [Entry(1, self.next_index, data=payload)])
@@ -117,7 +117,7 @@ class Applier:
         return self.machine.take_results()
 
     def pairs(self) -> dict[bytes, bytes]:
-        """Return what the table holds."""
+        """Return the table's keys and values."""
         return {kv.key: kv.value for kv in self.key_values()}
 
     def key_values(self) -> list[KeyValue]:
@@ -160,14 +160,14 @@ with open(1, "wb") as out:
 
 
 def dump(path: Path) -> tuple[dict[bytes, bytes], dict[bytes, bytes]]:
-    """Return what ``data`` and ``meta`` of an environment hold, read by another process."""
+    """Return the contents of an environment's ``data`` and ``meta``, read by another process."""
     done = subprocess.run([sys.executable, "-c", DUMP, path], stdout=subprocess.PIPE, check=True)
     data, meta = pickle.loads(done.stdout)
     return data, meta
 
 
 def damage(path: Path, marker: bytes) -> None:
-    """Flip a bit of the last byte of *marker* wherever it stands in an environment's file."""
+    """Flip a bit in the last byte of each occurrence of *marker* in an environment's file."""
     file = path / "data.mdb"
     content = file.read_bytes()
     assert marker in content
@@ -175,7 +175,7 @@ def damage(path: Path, marker: bytes) -> None:
 
 
 def tamper(path: Path, key: bytes, old: bytes, new: bytes) -> None:
-    """Change a pair's value wherever it stands in a data.mdb, so that no checksum tells of it."""
+    """Change every copy of a key's value in data.mdb, and fix the checksums to hide it."""
     assert len(old) == len(new)
     content = (path / "data.mdb").read_bytes()
     changes: dict[int, bytes] = {}
@@ -188,7 +188,7 @@ def tamper(path: Path, key: bytes, old: bytes, new: bytes) -> None:
             crc, was = (checksum(stored_key + tail + value) for value in (new, old))
             assert content[crc_at : crc_at + 4] == was.to_bytes(4, "little")
             changes[crc_at], changes[value_at] = crc.to_bytes(4, "little"), new
-            changes[at // 4096 * 4096 + 8] = bytes(2)  # says nothing of the page
+            changes[at // 4096 * 4096 + 8] = bytes(2)  # page checksum 0 means "none"
         at = content.find(key, crc_at)
     assert changes
     with (path / "data.mdb").open("r+b", buffering=0) as file:

@@ -1,6 +1,6 @@
-"""Every page of a sound environment is accounted for; of a damaged one, the first bad page is told.
+"""The page check accounts for every page of an intact environment, and reports the first bad page.
 
-LMDB itself never opens a damaged file in this process: it may die of it.
+LMDB never opens a damaged file in this process, since it might crash.
 """
 
 import os
@@ -50,24 +50,22 @@ def fault(path: Path) -> str:
     with pytest.raises(StartError) as caught:
         check_pages(path)
     assert "\n" not in str(caught.value)
-    assert "from a copy" in caught.value.remedy
+    assert "from the same backup" in caught.value.remedy
     return str(caught.value).removeprefix(f"{path}/data.mdb is damaged: ")
 
 
 @pytest.mark.parametrize("value_size", [0, 100, 3000, 10_000])
-def test_every_page_of_a_sound_environment_is_in_use_or_free(
-    tmp_path: Path, value_size: int
-) -> None:
+def test_every_page_of_intact_environment_is_used_or_free(tmp_path: Path, value_size: int) -> None:
     make(tmp_path, {b"%06d" % i * 10: bytes(value_size) for i in range(2000)}, rounds=20)
     assert check_pages(tmp_path) + 2 == last_page(tmp_path) + 1
 
 
-def test_an_empty_environment_is_sound(tmp_path: Path) -> None:
+def test_empty_environment_passes(tmp_path: Path) -> None:
     make(tmp_path, {})
     assert check_pages(tmp_path) + 2 == last_page(tmp_path) + 1
 
 
-def test_a_shorter_value_may_take_the_place_of_a_longer_one(tmp_path: Path) -> None:
+def test_shorter_value_may_reuse_pages_of_longer_one(tmp_path: Path) -> None:
     with lmdb.open(str(tmp_path), max_dbs=2, map_size=1 << 30) as environment:
         data = environment.open_db(b"data")
         with environment.begin(write=True, db=data) as transaction:
@@ -94,7 +92,7 @@ def patch(offset: int, replacement: bytes) -> Damage:
 
 
 def point_to(number: int) -> Damage:
-    """Make the second child of a branch another page."""
+    """Return a damage that points a branch's second child at page *number*."""
 
     def damage(content: bytearray, page: int) -> None:
         (offset,) = struct.unpack_from("<H", content, page * PAGE + 18)
@@ -111,20 +109,20 @@ def swap_keys(content: bytearray, page: int) -> None:
 @pytest.mark.parametrize(
     ("kind", "damage", "expected"),
     [
-        (2, patch(0, b"\xff" * PAGE), "page {page} bears another number"),
-        (2, patch(0, bytes(PAGE)), "page {page} bears another number"),
-        (2, patch(10, b"\x01\x00"), "page {page} is of the wrong kind"),
-        (1, patch(10, b"\x02\x00"), "page {page} is of the wrong kind"),
-        (2, patch(12, b"\xff\xff"), "page {page} has impossible bounds"),
-        (2, patch(16, b"\xff\x0f"), "page {page} has a node or a key outside of it"),
+        (2, patch(0, b"\xff" * PAGE), "page {page} has a wrong page number"),
+        (2, patch(0, bytes(PAGE)), "page {page} has a wrong page number"),
+        (2, patch(10, b"\x01\x00"), "page {page} has a wrong page type"),
+        (1, patch(10, b"\x02\x00"), "page {page} has a wrong page type"),
+        (2, patch(12, b"\xff\xff"), "page {page} has invalid bounds"),
+        (2, patch(16, b"\xff\x0f"), "page {page} has a node or key out of bounds"),
         (2, swap_keys, "page {page} has keys out of order"),
-        (1, point_to(60_000), "page 60000 is referred to, but is outside of the file"),
-        (1, point_to(0), "page 0 is referred to, but is outside of the file"),
-        (4, patch(10, b"\x02\x00"), "page {page} is not the large value that it should be"),
-        (8, patch(16, b"\xff" * 4), "page {page} is no head of a database"),
+        (1, point_to(60_000), "page 60000 is referenced but lies outside the file"),
+        (1, point_to(0), "page 0 is referenced but lies outside the file"),
+        (4, patch(10, b"\x02\x00"), "page {page} is not the expected overflow page"),
+        (8, patch(16, b"\xff" * 4), "page {page} is not a valid meta page"),
     ],
 )
-def test_damage_is_told(tmp_path: Path, kind: int, damage: Damage, expected: str) -> None:
+def test_page_damage_is_reported(tmp_path: Path, kind: int, damage: Damage, expected: str) -> None:
     small = {b"%06d" % i * 10: b"value" for i in range(2000)}
     make(tmp_path, small | {b"9" * 10: bytes(10_000)})
     file = tmp_path / "data.mdb"
@@ -135,7 +133,7 @@ def test_damage_is_told(tmp_path: Path, kind: int, damage: Damage, expected: str
     assert fault(tmp_path) == expected.format(page=page)
 
 
-def test_a_child_that_belongs_to_two_parents_is_told(tmp_path: Path) -> None:
+def test_page_referenced_twice_is_reported(tmp_path: Path) -> None:
     make(tmp_path, {b"%06d" % i * 10: b"value" for i in range(2000)})
     file = tmp_path / "data.mdb"
     content = bytearray(file.read_bytes())
@@ -147,7 +145,7 @@ def test_a_child_that_belongs_to_two_parents_is_told(tmp_path: Path) -> None:
     assert fault(tmp_path) == f"page {first_child} is in use twice"
 
 
-def test_a_file_that_is_too_short_is_told(tmp_path: Path) -> None:
+def test_truncated_file_is_reported(tmp_path: Path) -> None:
     make(tmp_path, {b"%06d" % i * 10: b"value" for i in range(2000)})
     file = tmp_path / "data.mdb"
     file.write_bytes(file.read_bytes()[: 10 * PAGE])
@@ -172,7 +170,7 @@ with open(1, "wb") as out:
 
 
 @pytest.mark.long
-def test_what_passes_with_a_flipped_byte_still_has_every_key(tmp_path: Path) -> None:
+def test_undetected_bit_flips_lose_no_keys(tmp_path: Path) -> None:
     sound = tmp_path / "sound"
     keys = sorted(make(sound, {b"%06d" % i * 4: b"" for i in range(1500)}))
     content = (sound / "data.mdb").read_bytes()
@@ -182,7 +180,7 @@ def test_what_passes_with_a_flipped_byte_still_has_every_key(tmp_path: Path) -> 
         path = tmp_path / "flipped" / f"{number:03}"
         path.mkdir(parents=True)
         flipped = bytearray(content)
-        # The heads of pages more often than their share.
+        # Favor page headers.
         offset = chance.randrange(2 * PAGE, len(content))
         if chance.random() < 0.5:
             offset = offset // PAGE * PAGE + chance.randrange(64)
@@ -198,7 +196,7 @@ def test_what_passes_with_a_flipped_byte_still_has_every_key(tmp_path: Path) -> 
     done = subprocess.run(command, stdout=subprocess.PIPE, check=True)
     for path, found in zip(passed, pickle.loads(done.stdout), strict=True):
         if found is None:
-            continue  # the database's own name was hit: opening refuses that
-        # A flip within a key that stays in its place makes another key, which no order tells.
+            continue  # the database name was hit; opening the environment rejects that
+        # A flip that changes a key but keeps the sort order cannot be detected here.
         wrong = [key for key, right in zip(found, keys, strict=True) if key != right]
         assert len(wrong) <= 1, path

@@ -1,4 +1,4 @@
-"""Checkpoints: what a start finds of data that was committed without a sync."""
+"""Checkpoints: what a startup recovers of data that was committed without a sync."""
 
 import os
 import shutil
@@ -30,13 +30,13 @@ def pairs_in(path: Path) -> dict[bytes, bytes]:
 
 
 def churn(applier: Applier, rounds: int) -> None:
-    """Write over, delete and write again, each round a transaction that frees and takes pages."""
+    """Repeatedly write and delete keys, so that transactions free and reuse pages."""
     for number in range(rounds):
         applier.apply(*[put(b"%d" % i, b"%d" % number * 100) for i in range(200)])
         applier.apply(delete(b"0", b"\0"))
 
 
-def test_a_start_finds_the_newest_checkpoint_and_nothing_newer(path: Path, tmp_path: Path) -> None:
+def test_startup_recovers_exactly_the_newest_checkpoint(path: Path, tmp_path: Path) -> None:
     copies = []
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
@@ -49,7 +49,7 @@ def test_a_start_finds_the_newest_checkpoint_and_nothing_newer(path: Path, tmp_p
     assert [pairs_in(copy) for copy in copies] == [{b"key": b"%d" % i} for i in range(5)]
 
 
-def test_no_page_of_a_checkpoint_is_used_again_before_the_next(path: Path, tmp_path: Path) -> None:
+def test_checkpoint_pages_are_not_reused_before_next_checkpoint(path: Path, tmp_path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         churn(applier, 5)
@@ -63,10 +63,10 @@ def test_no_page_of_a_checkpoint_is_used_again_before_the_next(path: Path, tmp_p
     assert pairs_in(tmp_path / "copy") == expected
 
 
-def test_after_a_restored_start_its_checkpoint_stays_whole(path: Path, tmp_path: Path) -> None:
+def test_checkpoint_stays_intact_after_recovery(path: Path, tmp_path: Path) -> None:
     with running(StateMachine, path) as machine:
         Applier(machine).apply(*[put(b"%d" % i, b"kept" * 100) for i in range(300)])
-    for number in range(3):  # each time the process dies without a checkpoint of its own
+    for number in range(3):  # each time, the process dies before its first checkpoint
         copy = tmp_path / f"copy-{number}"
         with running(StateMachine, path) as machine:
             applier = Applier(machine)
@@ -77,7 +77,7 @@ def test_after_a_restored_start_its_checkpoint_stays_whole(path: Path, tmp_path:
     assert len(pairs_in(path)) == 300
 
 
-def test_pages_are_used_again_after_the_next_checkpoints(path: Path) -> None:
+def test_pages_are_reused_after_later_checkpoints(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         sizes = []
@@ -103,7 +103,7 @@ def flip(checkpoint: Path, *blocks: int) -> None:
 
 @pytest.fixture
 def killed(path: Path) -> Path:
-    """Return the directory of a node that was killed after two checkpoints, and wrote meanwhile."""
+    """Return the directory of a node that was killed while writing after two checkpoints."""
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         for value in (b"older", b"newer"):
@@ -116,7 +116,7 @@ def killed(path: Path) -> Path:
 
 
 @pytest.mark.parametrize("copies", [[0], [1]])
-def test_one_rotten_copy_of_a_checkpoint_is_mended(
+def test_one_damaged_copy_of_checkpoint_is_repaired(
     killed: Path, copies: list[int], caplog: pytest.LogCaptureFixture
 ) -> None:
     whole = (killed / "checkpoint").read_bytes()
@@ -124,15 +124,15 @@ def test_one_rotten_copy_of_a_checkpoint_is_mended(
     flip(killed / "checkpoint", *[slot + 2 * copy for copy in copies])
     restore(killed)
     assert (killed / "checkpoint").read_bytes() == whole
-    assert "mended" in caplog.text
+    assert "repaired a damaged copy" in caplog.text
     assert pairs_in(killed) == {b"key": b"newer"}
 
 
 @pytest.mark.parametrize("newer", [False, True])
-def test_a_slot_without_a_whole_copy_never_makes_the_other_one_count(
+def test_startup_never_falls_back_to_other_slot_if_both_copies_are_damaged(
     killed: Path, newer: bool
 ) -> None:
-    """The pages of the older state are used again already, and which one is older can't be told."""
+    """The older state's pages are already reused, and it is unknown which slot is older."""
     slot = newer_slot((killed / "checkpoint").read_bytes())
     if not newer:
         slot = 1 - slot
@@ -146,11 +146,11 @@ def test_a_slot_without_a_whole_copy_never_makes_the_other_one_count(
 
 
 def as_earlier(checkpoint: Path) -> None:
-    """Have the file as an earlier version leaves it: one record a slot."""
+    """Convert the file to the layout of earlier versions: one record per slot."""
     os.truncate(checkpoint, 2 * BLOCK_BYTES)
 
 
-def test_a_file_of_an_earlier_version_is_taken_and_written_anew(killed: Path) -> None:
+def test_checkpoint_file_of_earlier_version_is_converted(killed: Path) -> None:
     as_earlier(killed / "checkpoint")
     restore(killed)
     content = (killed / "checkpoint").read_bytes()
@@ -160,17 +160,15 @@ def test_a_file_of_an_earlier_version_is_taken_and_written_anew(killed: Path) ->
     assert pairs_in(killed) == {b"key": b"newer"}
 
 
-def test_a_rotten_slot_of_an_earlier_version_is_refused(killed: Path) -> None:
+def test_damaged_slot_of_earlier_version_is_rejected(killed: Path) -> None:
     as_earlier(killed / "checkpoint")
     flip(killed / "checkpoint", newer_slot((killed / "checkpoint").read_bytes()))
-    with pytest.raises(StartError, match="can't be told"):
+    with pytest.raises(StartError, match="cannot determine the state"):
         restore(killed)
 
 
-def test_what_was_being_written_at_a_power_cut_counts_only_whole(
-    killed: Path, caplog: pytest.LogCaptureFixture
-) -> None:
-    """Each sector is the old one or the new one; both slots have a record in any case."""
+def test_torn_checkpoint_write_is_recovered(killed: Path, caplog: pytest.LogCaptureFixture) -> None:
+    """Each sector is either old or new, so both slots always have a valid record."""
     content = (killed / "checkpoint").read_bytes()
     slot = newer_slot(content)
     older = content[(1 - slot) * BLOCK_BYTES :][:BLOCK_BYTES]
@@ -204,13 +202,13 @@ def put_older_data_beside_it(path: Path) -> None:
 @pytest.mark.parametrize(
     ("spoil", "problem"),
     [
-        (spoil_both, "it is damaged"),
-        (cut_short, "it is damaged"),
+        (spoil_both, "both copies of slot 0 are damaged"),
+        (cut_short, "the file is damaged"),
         (remove, "checkpoint is missing"),
         (put_older_data_beside_it, "is older"),
     ],
 )
-def test_a_start_without_a_good_checkpoint_is_refused(
+def test_startup_fails_without_valid_checkpoint(
     path: Path, spoil: Callable[[Path], None], problem: str
 ) -> None:
     with running(StateMachine, path) as machine:
@@ -223,11 +221,11 @@ def test_a_start_without_a_good_checkpoint_is_refused(
     spoil(path)
     with pytest.raises(StartError, match=problem) as caught:
         Environment(path, checkpointed=True)
-    assert "from a copy" in caught.value.remedy
+    assert "from the same backup" in caught.value.remedy
 
 
-def test_an_older_checkpoint_beside_newer_data_is_refused_and_does_no_harm(path: Path) -> None:
-    """As a copy of a running node has it, whose files were read one after the other."""
+def test_stale_checkpoint_is_rejected_without_changing_data(path: Path) -> None:
+    """This happens when the files of a running node are copied one after the other."""
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         churn(applier, 1)
@@ -241,15 +239,15 @@ def test_an_older_checkpoint_beside_newer_data_is_refused_and_does_no_harm(path:
     (path / "checkpoint").write_bytes(older)
     with pytest.raises(StartError, match="older than data") as caught:
         Environment(path, checkpointed=True)
-    assert "from a copy" in caught.value.remedy
+    assert "from the same backup" in caught.value.remedy
     (path / "checkpoint").write_bytes(newest)
     assert pairs_in(path) == expected
 
 
-def test_data_of_before_a_restart_is_refused_beside_a_later_checkpoint(
+def test_data_from_before_restart_is_rejected_with_later_checkpoint(
     killed: Path, tmp_path: Path
 ) -> None:
-    """It may have more transactions than the checkpoint: others, with the same numbers."""
+    """The data may have higher transaction ids than the checkpoint, from a different history."""
     shutil.copy(killed / "data.mdb", tmp_path / "earlier.mdb")
     for number in range(3):
         with running(StateMachine, killed) as machine:
@@ -263,7 +261,7 @@ def test_data_of_before_a_restart_is_refused_beside_a_later_checkpoint(
 
 
 @pytest.mark.parametrize("kills", range(1, 4))
-def test_a_note_that_a_kill_left_out_is_made_up_for(killed: Path, kills: int) -> None:
+def test_startup_repairs_checkpoint_note_lost_in_kill(killed: Path, kills: int) -> None:
     for number in range(kills):
         copy = killed.with_name(f"killed-{number}")
         with running(StateMachine, killed) as machine:
@@ -279,8 +277,8 @@ def test_a_note_that_a_kill_left_out_is_made_up_for(killed: Path, kills: int) ->
     assert len(pairs_in(killed)) == 1 + kills
 
 
-def test_data_without_a_checkpoint_is_as_it_was_left(path: Path) -> None:
-    """As an earlier version leaves it, which has synced everything."""
+def test_data_without_checkpoint_is_opened_unchanged(path: Path) -> None:
+    """Earlier versions synced every commit and wrote no checkpoint."""
     with running(StateMachine, path) as machine:
         Applier(machine).apply(put(b"key"))
         shutil.copytree(path, path.parent / "fresh")
@@ -288,7 +286,7 @@ def test_data_without_a_checkpoint_is_as_it_was_left(path: Path) -> None:
     assert pairs_in(path.parent / "fresh") == {b"key": b"value"}
 
 
-def test_a_checkpoint_of_lost_data_is_forgotten(path: Path) -> None:
+def test_checkpoint_of_missing_data_file_is_removed(path: Path) -> None:
     with running(StateMachine, path) as machine:
         Applier(machine).apply(put(b"key"))
     (path / "data.mdb").unlink()
@@ -298,10 +296,10 @@ def test_a_checkpoint_of_lost_data_is_forgotten(path: Path) -> None:
     environment.close()
 
 
-def test_a_start_syncs_the_checkpoint_before_it_builds_on_it(
+def test_startup_syncs_checkpoint_before_using_it(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A killed process may have written it without a sync, and the pages of the older one go."""
+    """A killed process may not have synced it, and the older checkpoint's pages will be reused."""
     with running(StateMachine, path) as machine:
         Applier(machine).apply(put(b"key"))
     calls = []
@@ -327,7 +325,7 @@ def test_a_start_syncs_the_checkpoint_before_it_builds_on_it(
 
 
 @pytest.mark.parametrize("also_replaced", [False, True])
-def test_without_its_file_no_checkpoint_is_made(path: Path, also_replaced: bool) -> None:
+def test_checkpoint_fails_if_its_file_was_moved(path: Path, also_replaced: bool) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(put(b"key"))
@@ -342,7 +340,7 @@ def test_without_its_file_no_checkpoint_is_made(path: Path, also_replaced: bool)
         (path / "moved").rename(file)
 
 
-def test_the_file_is_as_documented(path: Path) -> None:
+def test_checkpoint_file_has_documented_layout(path: Path) -> None:
     with running(StateMachine, path) as machine:
         Applier(machine).apply(put(b"key"))
     content = (path / "checkpoint").read_bytes()
@@ -351,5 +349,5 @@ def test_the_file_is_as_documented(path: Path) -> None:
         _, size = struct.unpack_from("<II", content, block * BLOCK_BYTES)
         assert size == 152
         meta = content[block * BLOCK_BYTES + 8 :][:size]
-        assert meta[16:20] == (0xBEEFC0DE).to_bytes(4, "little")  # LMDB's
-        assert meta == content[block % 2 * BLOCK_BYTES + 8 :][:size]  # each slot twice
+        assert meta[16:20] == (0xBEEFC0DE).to_bytes(4, "little")  # LMDB's magic number
+        assert meta == content[block % 2 * BLOCK_BYTES + 8 :][:size]  # each slot is stored twice

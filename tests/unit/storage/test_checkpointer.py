@@ -1,4 +1,4 @@
-"""When checkpoints are made, and what becomes of one that fails."""
+"""When checkpoints are written, and what happens if one fails."""
 
 import time
 from pathlib import Path
@@ -22,7 +22,7 @@ def slow(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "checkpoint_interval_s", TIMEOUT_S)
 
 
-def test_what_was_committed_is_durable_after_the_next_checkpoint(tmp_path: Path) -> None:
+def test_commits_are_durable_after_next_checkpoint(tmp_path: Path) -> None:
     with (
         running(StateMachine, tmp_path / "data") as machine,
         checkpointing(machine) as checkpointer,
@@ -37,13 +37,13 @@ def test_what_was_committed_is_durable_after_the_next_checkpoint(tmp_path: Path)
 
 
 @pytest.mark.usefixtures("slow")
-def test_one_is_made_at_once_only_if_that_is_asked_for(tmp_path: Path) -> None:
+def test_checkpoint_is_immediate_only_on_request(tmp_path: Path) -> None:
     with (
         running(StateMachine, tmp_path / "data") as machine,
         checkpointing(machine) as checkpointer,
     ):
         applier = Applier(machine)
-        checkpointer.ask()  # the first one waits for nothing
+        checkpointer.ask()  # the first checkpoint is not delayed
         wait_until(lambda: checkpointer.durable == machine.committed)
         applier.apply(put(b"key"))
         checkpointer.ask()
@@ -54,7 +54,7 @@ def test_one_is_made_at_once_only_if_that_is_asked_for(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("slow")
-def test_the_last_one_is_made_at_the_end(tmp_path: Path) -> None:
+def test_close_writes_final_checkpoint(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         with checkpointing(machine) as checkpointer:
             applier = Applier(machine)
@@ -66,7 +66,7 @@ def test_the_last_one_is_made_at_the_end(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
+def test_no_checkpoint_is_written_without_request(tmp_path: Path) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
         Applier(machine)
@@ -78,7 +78,7 @@ def test_none_is_made_while_nobody_asks(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_costly_ones_are_made_less_often() -> None:
+def test_costly_checkpoints_are_less_frequent() -> None:
     begun_s = []
 
     def checkpoint() -> int:
@@ -95,7 +95,7 @@ def test_costly_ones_are_made_less_often() -> None:
     assert begun_s[1] - begun_s[0] > 2 * limits.checkpoint_interval_s
 
 
-def test_one_that_fails_is_the_last(tmp_path: Path) -> None:
+def test_failed_checkpoint_stops_checkpointer(tmp_path: Path) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
         applier = Applier(machine)

@@ -1,4 +1,4 @@
-"""What copies of a table are compared by takes in all that they answer, and nothing else."""
+"""The digest that compares replicas covers everything that clients can see, and nothing else."""
 
 import os
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ DUMMY = Command(type=Command.DUMMY)
 
 @contextmanager
 def table(path: Path, *commands: Command) -> Iterator[Applier]:
-    """Run a machine whose table has had *commands*."""
+    """Run a state machine whose table has applied *commands*."""
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(*commands)
@@ -50,36 +50,36 @@ SAME = [put(b"a", b"1"), put(b"b", b"2"), DUMMY, DUMMY]
         pytest.param([put(b"a", b"1"), put(b"c", b"2"), DUMMY, DUMMY], id="key"),
         pytest.param([put(b"a", b"1"), DUMMY, put(b"b", b"2"), DUMMY], id="both revisions"),
         pytest.param([put(b"a", b"1"), put(b"b", b"2"), put(b"b", b"2"), DUMMY], id="mod revision"),
-        pytest.param([put(b"a", b"1"), DUMMY, DUMMY, DUMMY], id="missing pair"),
-        pytest.param([*SAME[:2], put(b"c", b""), DUMMY], id="further pair"),
-        pytest.param([put(b"a1", b""), put(b"b", b"2"), DUMMY, DUMMY], id="where a key ends"),
+        pytest.param([put(b"a", b"1"), DUMMY, DUMMY, DUMMY], id="missing key"),
+        pytest.param([*SAME[:2], put(b"c", b""), DUMMY], id="extra key"),
+        pytest.param([put(b"a1", b""), put(b"b", b"2"), DUMMY, DUMMY], id="key-value boundary"),
         pytest.param(
             [*SAME[:3], Command(type=Command.DUMMY, closes_table=True)], id="is being deleted"
         ),
     ],
 )
-def test_each_difference_changes_it(tmp_path: Path, other: list[Command]) -> None:
+def test_every_difference_changes_digest(tmp_path: Path, other: list[Command]) -> None:
     with table(tmp_path / "one", *SAME) as one, table(tmp_path / "other", *other) as changed:
         assert one.state().applied_index == changed.state().applied_index
         assert digest(one) != digest(changed)
 
 
-def test_the_create_revision_is_in_it(tmp_path: Path) -> None:
+def test_digest_covers_create_revision(tmp_path: Path) -> None:
     once = [put(b"a"), delete(b"a"), put(b"a")]
     twice = [put(b"a"), DUMMY, put(b"a")]
     with table(tmp_path / "one", *once) as one, table(tmp_path / "two", *twice) as two:
         assert digest(one) != digest(two)
 
 
-def test_a_part_knows_how_many_pairs_the_table_has(tmp_path: Path) -> None:
-    """A delete of the whole table answers that."""
+def test_digest_of_part_covers_table_key_count(tmp_path: Path) -> None:
+    """Clients can see the count, in the response to a delete of the whole table."""
     more = [*SAME[:2], put(b"c"), DUMMY]
     with table(tmp_path / "one", *SAME) as one, table(tmp_path / "other", *more) as other:
         assert digest(one, size=1) != digest(other, size=1)
 
 
-def test_ids_and_incarnations_are_not_in_it(tmp_path: Path) -> None:
-    """Nodes give them out themselves where tables are copied, or older than these."""
+def test_digest_ignores_table_ids_and_incarnations(tmp_path: Path) -> None:
+    """Nodes assign them locally for transferred tables, and for tables of older formats."""
     emptied = [delete(b"\0", b"\0"), *SAME]
     emptied[0].kv.value = b"another instance"
     with table(tmp_path / "one", DUMMY, *SAME) as one, table(tmp_path / "two", *emptied) as two:
@@ -88,7 +88,7 @@ def test_ids_and_incarnations_are_not_in_it(tmp_path: Path) -> None:
         assert digest(one) == digest(two)
 
 
-def test_the_parts_of_a_table_have_all_of_it(tmp_path: Path) -> None:
+def test_parts_cover_whole_table(tmp_path: Path) -> None:
     keys = [b"%03d" % number for number in range(20)]
     with table(tmp_path, *[put(key, b"0123456789") for key in keys]) as applier:
         assert ends(applier, 77 * 4) == keys[3::4]
@@ -103,12 +103,12 @@ def test_the_parts_of_a_table_have_all_of_it(tmp_path: Path) -> None:
             before = after
 
 
-def test_what_comes_before_is_in_it(tmp_path: Path) -> None:
+def test_digest_covers_previous_part(tmp_path: Path) -> None:
     with table(tmp_path, *SAME) as applier:
         assert digest(applier, start=1) != digest(applier, start=2)
 
 
-def test_a_damaged_pair_has_none(tmp_path: Path) -> None:
+def test_digest_of_damaged_record_raises_data_loss(tmp_path: Path) -> None:
     with table(tmp_path, put(b"key", b"marked value")) as applier:
         damage(tmp_path, b"marked value")
         with pytest.raises(DataLoss):
@@ -120,7 +120,7 @@ def comparison(**fields: int) -> Command:
 
 
 def as_of(snapshot: ReadSnapshot | None) -> int:
-    """Return which entry a snapshot is as of, and end it."""
+    """Return the applied index of a snapshot, and close it."""
     assert snapshot is not None
     with snapshot:
         table = snapshot.find(b"table")
@@ -128,13 +128,13 @@ def as_of(snapshot: ReadSnapshot | None) -> int:
     return table.applied_index
 
 
-def test_a_comparison_has_the_table_as_of_its_entry(tmp_path: Path) -> None:
-    """Whatever is in the queue behind it."""
+def test_comparison_gets_snapshot_as_of_its_entry(tmp_path: Path) -> None:
+    """Entries that are queued after the comparison are not visible."""
     asks, answers = comparison(size=7), comparison(index=5, node=1)
     puts = [put(b"%d" % number) for number in range(50)]
     with table(tmp_path) as applier:
         comparisons = applier.machine.comparisons
-        applier.apply(asks)  # while nobody listens
+        applier.apply(asks)  # ignored, since nothing collects comparisons yet
         wake = os.eventfd(0, os.EFD_NONBLOCK)
         comparisons.open(wake)
         for _ in range(3):
@@ -154,8 +154,8 @@ def test_a_comparison_has_the_table_as_of_its_entry(tmp_path: Path) -> None:
         os.close(wake)
 
 
-def test_what_waits_for_too_long_has_no_snapshot(tmp_path: Path) -> None:
-    """Each of them keeps pages from being used again."""
+def test_comparisons_beyond_slot_limit_get_no_snapshot(tmp_path: Path) -> None:
+    """The number of snapshots is limited, since each prevents page reuse."""
     with table(tmp_path) as applier:
         wake = os.eventfd(0)
         applier.machine.comparisons.open(wake)

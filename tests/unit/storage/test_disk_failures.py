@@ -1,4 +1,4 @@
-"""A full disk is waited for, and a failed sync is the end."""
+"""The storage threads wait out a full disk, and stop after a failed sync."""
 
 import shutil
 import subprocess
@@ -26,7 +26,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     path.mkdir()
     command = ["mount", "-t", "tmpfs", "-o", "size=1m", "none", str(path)]
     if subprocess.run(command, capture_output=True, check=False).returncode != 0:
-        pytest.skip("needs the right to mount a small file system")
+        pytest.skip("needs permission to mount a small file system")
     yield path
     subprocess.run(["umount", path], check=True)
 
@@ -36,12 +36,12 @@ def grow(disk: Path) -> None:
 
 
 def too_much() -> list[Command]:
-    """Return commands of which already the first has no room: a batch may end after any of them."""
+    """Return commands whose first one already does not fit, since a batch may end after any."""
     large = put(b"large", bytes(limits.value_bytes_max))
     return [large, *(put(b"%d" % i, bytes([i]) * 20_000) for i in range(99))]
 
 
-def test_a_batch_that_meets_a_full_disk_is_kept_until_there_is_room(small_disk: Path) -> None:
+def test_batch_is_retried_until_disk_has_space(small_disk: Path) -> None:
     with running(StateMachine, small_disk / "data") as machine:
         applier = Applier(machine)
         applier.apply(put(b"before"))
@@ -50,7 +50,7 @@ def test_a_batch_that_meets_a_full_disk_is_kept_until_there_is_room(small_disk: 
         wait_until(lambda: machine.stalled)
         assert machine.failure is None
         assert machine.stalled in ("No space left on device", "Input/output error")
-        assert applier.pairs() == {b"before": b"value"}  # reads go on
+        assert applier.pairs() == {b"before": b"value"}  # reads continue
         grow(small_disk)
         assert applier.apply(put(b"after")) == [(0, False, b"")] * 101
         assert machine.stalled is None
@@ -60,7 +60,7 @@ def test_a_batch_that_meets_a_full_disk_is_kept_until_there_is_room(small_disk: 
         assert (state.key_count, state.applied_index) == (102, 102)
 
 
-def test_a_machine_can_be_closed_while_the_disk_is_full(small_disk: Path) -> None:
+def test_state_machine_can_be_closed_while_disk_is_full(small_disk: Path) -> None:
     with running(StateMachine, small_disk / "data") as machine:
         applier = Applier(machine)
         applier.queue(*too_much())
@@ -70,7 +70,7 @@ def test_a_machine_can_be_closed_while_the_disk_is_full(small_disk: Path) -> Non
         assert Applier(machine).pairs() == {}
 
 
-def test_a_checkpoint_that_meets_a_full_disk_is_tried_again(small_disk: Path) -> None:
+def test_checkpoint_is_retried_on_full_disk(small_disk: Path) -> None:
     path = small_disk / "data"
     with running(StateMachine, path) as machine, checkpointing(machine) as checkpointer:
         filler = fill(small_disk)
@@ -82,7 +82,7 @@ def test_a_checkpoint_that_meets_a_full_disk_is_tried_again(small_disk: Path) ->
         wait_until((path / "checkpoint").exists)
 
 
-# Prints what was heard before and after the failing syncs of the storage thread.
+# Prints the log's counters and failure after its syncs have started to fail.
 APPENDING = """
 import sys
 from pathlib import Path
@@ -96,7 +96,7 @@ with running(RaftLog, Path(sys.argv[1])) as log:
     print(log.committed, log.queued, log.failure)
 """
 
-# Prints what was heard of two checkpoints, of which the first fails.
+# Prints the errors of two checkpoints, the first of which has a failing sync.
 CHECKPOINTING = """
 import os
 import sys
@@ -121,7 +121,7 @@ def under_strace(*arguments: str | Path, failing_from: int) -> list[str | Path]:
         strace is None
         or subprocess.run([strace, "-o", "/dev/null", "true"], check=False).returncode
     ):
-        pytest.skip("needs strace, and the right to use it")
+        pytest.skip("needs strace, and permission to use it")
     inject = f"inject=fdatasync:error=EIO:when={failing_from}+"
     return [
         strace,
@@ -137,21 +137,19 @@ def under_strace(*arguments: str | Path, failing_from: int) -> list[str | Path]:
     ]
 
 
-def test_after_a_failed_sync_nothing_more_is_told(tmp_path: Path) -> None:
+def test_nothing_is_committed_after_failed_sync(tmp_path: Path) -> None:
     with running(RaftLog, tmp_path / "log"):
-        pass  # makes the environment, which takes syncs of its own
-    # The start takes fewer syncs, and the log's thread one for each append.
+        pass  # creates the environment, which needs syncs of its own
+    # Startup needs fewer than ten syncs, and the log thread needs one per append.
     command = under_strace(*(sys.executable, "-c", APPENDING, tmp_path / "log"), failing_from=10)
     done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True)
     expected = f"9 12 a sync failed in {tmp_path / 'log'}: Input/output error"
     assert done.stdout.startswith(expected)
 
 
-# The start takes three syncs; then that of the data fails, or that of the checkpoint's own file.
+# Startup needs three syncs. The fourth is that of data.mdb, the fifth that of the checkpoint file.
 @pytest.mark.parametrize("failing_from", [4, 5])
-def test_after_a_failed_sync_there_are_no_more_checkpoints(
-    tmp_path: Path, failing_from: int
-) -> None:
+def test_no_checkpoint_succeeds_after_failed_sync(tmp_path: Path, failing_from: int) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         Applier(machine).apply(put(b"key"))
     command = under_strace(
@@ -176,4 +174,4 @@ def test_syncs_are_counted(tmp_path: Path) -> None:
         applier.apply(put(b"key"))
         assert sync_counts()[0] == before
         machine.environment.checkpoint()
-        assert sync_counts()[0] == before + 2  # of the data, and of the checkpoint itself
+        assert sync_counts()[0] == before + 2  # data.mdb and the checkpoint file

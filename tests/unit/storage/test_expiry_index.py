@@ -1,4 +1,4 @@
-"""Pairs have deadlines, and a record beside them knows in which order these come."""
+"""Expiry times of keys, and the index that keeps them in order."""
 
 from pathlib import Path
 from random import Random
@@ -26,13 +26,13 @@ LATEST = 1 << 62
 
 
 def deadlines(applier: Applier) -> list[tuple[int, bytes]]:
-    """Return the deadlines that are stored beside the pairs."""
+    """Return the contents of the expiry index."""
     with ReadSnapshot(applier.machine.environment) as snapshot:
         return due_keys(snapshot, applier.state().table_id, LATEST, 10_000, 1 << 30)
 
 
 def check(applier: Applier) -> dict[bytes, int]:
-    """See that these are the pairs' deadlines, and that all is counted; return them by key."""
+    """Assert that the index and the key count match the table; return expiry times by key."""
     pairs = applier.key_values()
     found = {pair.key: pair.deadline_ms for pair in pairs}
     expected = sorted((pair.deadline_ms, pair.key) for pair in pairs if pair.deadline_ms)
@@ -47,7 +47,7 @@ def result_of(results: list[tuple[int, bool, bytes]]) -> CommandResult:
     return CommandResult.FromString(payload)
 
 
-def test_deadlines_follow_their_pairs(tmp_path: Path) -> None:
+def test_expiry_index_tracks_puts_and_deletes(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put_until(b"a", 50), put_until(b"b", 40), put(b"c"))
@@ -62,7 +62,7 @@ def test_deadlines_follow_their_pairs(tmp_path: Path) -> None:
             assert first_deadlines(snapshot) == {}
 
 
-def test_a_touch_only_makes_deadlines_later(tmp_path: Path) -> None:
+def test_touch_never_shortens_ttl(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put_until(b"a", 50), put_until(b"b", 90, b"x" * 9000), put(b"c"))
@@ -84,7 +84,7 @@ def test_a_touch_only_makes_deadlines_later(tmp_path: Path) -> None:
     assert [pair.mod_revision for pair in after] == [pair.mod_revision for pair in before]
 
 
-def test_add_ttl_gives_keys_their_first_deadline_and_shortens_none(tmp_path: Path) -> None:
+def test_add_ttl_sets_missing_ttls_and_shortens_none(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put(b"a"), put_until(b"b", 90), put(b"c", b"x" * 9000), put(b"d"), put(b"e"))
@@ -113,7 +113,7 @@ def test_add_ttl_gives_keys_their_first_deadline_and_shortens_none(tmp_path: Pat
         (b"text", 50, (3, 200)),
     ],
 )
-def test_an_increment_with_a_ttl_counts_within_a_window(
+def test_increment_with_ttl_counts_within_window(
     tmp_path: Path, value: bytes | None, deadline_ms: int, expected: tuple[int, int]
 ) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
@@ -125,7 +125,7 @@ def test_an_increment_with_a_ttl_counts_within_a_window(
         assert applier.key_values()[0].value == b"%d" % number
 
 
-def test_a_refused_increment_adds_no_ttl(tmp_path: Path) -> None:
+def test_rejected_increment_adds_no_ttl(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put(b"a", b"text"))
@@ -133,19 +133,19 @@ def test_a_refused_increment_adds_no_ttl(tmp_path: Path) -> None:
         assert (code, check(applier)) == (Code.FAILED_PRECONDITION, {b"a": 0})
 
 
-def test_what_expires_goes_up_to_a_deadline_and_a_key(tmp_path: Path) -> None:
+def test_expire_deletes_up_to_time_and_key(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(*(put_until(key, 50) for key in (b"a", b"b", b"c")), put_until(b"d", 40))
         assert result_of(applier.apply(expire(39))).number == 0
         assert result_of(applier.apply(expire(50, b"b"))).number == 3
         assert check(applier) == {b"c": 50}
-        applier.apply(put_until(b"c", 60))  # renewed, while an expiry was on its way
+        applier.apply(put_until(b"c", 60))  # renewed while an EXPIRE was in flight
         assert result_of(applier.apply(expire(50))).number == 0
         assert check(applier) == {b"c": 60}
 
 
-def test_times_to_live_in_a_transaction_begin_with_it(tmp_path: Path) -> None:
+def test_ttls_in_transaction_start_at_its_time(tmp_path: Path) -> None:
     ops = [
         RequestOp(request_put=RequestOp.Put(key=b"a", ttl_ms=7)),
         RequestOp(request_put=RequestOp.Put(key=b"b", keep_ttl=True)),
@@ -170,13 +170,13 @@ def test_times_to_live_in_a_transaction_begin_with_it(tmp_path: Path) -> None:
         (Compare(key=b"x", target=Compare.MOD_REVISION), True),
         (Compare(key=b"x", target=Compare.CREATE_REVISION, result=Compare.NOT_EQUAL), False),
         (Compare(key=b"a", target=Compare.CREATE_REVISION), False),
-        # All keys of a range; one without any has the revision 0.
+        # A range compares all of its keys; an empty range has revision 0.
         (Compare(key=b"a", range_end=END, target=Compare.MOD_REVISION, result="GREATER"), True),
         (Compare(key=b"a", range_end=END, target=Compare.MOD_REVISION, mod_revision=2), False),
         (Compare(key=b"x", range_end=END, target=Compare.MOD_REVISION), True),
     ],
 )
-def test_revisions_are_compared(tmp_path: Path, condition: Compare, *, holds: bool) -> None:
+def test_transaction_compares_revisions(tmp_path: Path, condition: Compare, *, holds: bool) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put(b"a"), put(b"a"), put(b"b"))
@@ -199,7 +199,9 @@ MOST, LEAST = (1 << 63) - 1, -(1 << 63)
         (b"0", LEAST, LEAST),
     ],
 )
-def test_numbers_are_added_to(tmp_path: Path, before: bytes | None, by: int, after: int) -> None:
+def test_increment_adds_to_number_and_keeps_ttl(
+    tmp_path: Path, before: bytes | None, by: int, after: int
+) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         if before is not None:
@@ -218,7 +220,7 @@ def test_numbers_are_added_to(tmp_path: Path, before: bytes | None, by: int, aft
         (b"-1", LEAST),
     ],
 )
-def test_what_is_no_number_or_has_no_room_stays(tmp_path: Path, before: bytes, by: int) -> None:
+def test_increment_rejects_non_number_and_overflow(tmp_path: Path, before: bytes, by: int) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put(b"a", before))
@@ -229,7 +231,7 @@ def test_what_is_no_number_or_has_no_room_stays(tmp_path: Path, before: bytes, b
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_no_deadline_is_left_behind_or_forgotten(tmp_path: Path, seed: int) -> None:
+def test_expiry_index_stays_consistent_under_random_commands(tmp_path: Path, seed: int) -> None:
     random = Random(seed)
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
@@ -238,11 +240,11 @@ def test_no_deadline_is_left_behind_or_forgotten(tmp_path: Path, seed: int) -> N
             check(applier)
 
 
-def test_the_deadlines_of_an_emptied_table_go_with_its_pairs(tmp_path: Path) -> None:
+def test_emptying_table_removes_its_expiry_index(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(*(put_until(b"%d" % n, n + 1) for n in range(100)), delete(END, END))
         applier.apply(put_until(b"a", 5))
         assert check(applier) == {b"a": 5}
     data, _ = dump(tmp_path / "table")
-    assert len(data) == 2  # the pair and its deadline
+    assert len(data) == 2  # the key and its index record

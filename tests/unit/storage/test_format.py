@@ -30,7 +30,7 @@ def types_in(command: Command) -> Iterator[int]:
 
 
 @pytest.mark.long
-def test_stored_bytes_are_those_of_the_format_number() -> None:
+def test_stored_bytes_match_golden_file() -> None:
     assert golden.PATH.exists(), ADVICE
     assert golden.description() == lines(""), ADVICE
 
@@ -42,7 +42,7 @@ def test_golden_file_has_every_command_type() -> None:
 
 
 def test_golden_file_has_every_kind_of_record() -> None:
-    # The records x only last until their table's pairs are deleted.
+    # The x records only exist until their table's keys are deleted.
     letters = {bytes.fromhex(line.split()[2][:2]) for line in lines("record data/meta")}
     assert letters == {letter.encode() for letter in "cdghimoprtv"}
 
@@ -65,7 +65,7 @@ def directories(tmp_path: Path, log_format: int, data_format: int) -> tuple[Path
     return paths
 
 
-def test_refusal_of_a_newer_format_marks_neither_directory(tmp_path: Path) -> None:
+def test_rejecting_newer_format_changes_neither_directory(tmp_path: Path) -> None:
     paths = directories(tmp_path, 6, format_version + 1)
     with pytest.raises(StartError, match="written by a newer version"):
         open_stores(*paths)

@@ -1,4 +1,4 @@
-"""The journal: what was synced comes back after a crash, and damage to it never goes unnoticed."""
+"""The journal: synced batches survive a crash, and damage is always detected."""
 
 import os
 import random
@@ -27,7 +27,7 @@ Entries = dict[int, list[bytes]]  # payloads by group
 
 @pytest.fixture(scope="module", autouse=True)
 def _small() -> Iterator[None]:
-    """Make journals of 1 MiB."""
+    """Limit journals to 1 MiB."""
     with pytest.MonkeyPatch.context() as patches:
         patches.setattr(limits, "journal_bytes", limits.MIB)
         patches.setattr(journal, "bytes_min", limits.MIB)
@@ -40,7 +40,7 @@ def path(tmp_path: Path) -> Path:
 
 
 def append_batch(log: RaftLog, entries: Entries, batch: list[tuple[int, bytes]]) -> None:
-    """Append (group, payload) pairs in one batch, and return once they are durable."""
+    """Append (group, payload) tuples in one batch, and wait until they are durable."""
     for group, payload in batch:
         payloads = entries.setdefault(group, [])
         payloads.append(payload)
@@ -51,7 +51,7 @@ def append_batch(log: RaftLog, entries: Entries, batch: list[tuple[int, bytes]])
 
 
 def crash(log: RaftLog, path: Path, after: Path) -> None:
-    """Leave to *after* what a crash at this moment leaves."""
+    """Copy the files to *after*, as a crash at this moment would leave them."""
     shutil.rmtree(after, ignore_errors=True)
     after.mkdir()
     for name in ("checkpoint", "data.mdb", "journal"):
@@ -59,14 +59,14 @@ def crash(log: RaftLog, path: Path, after: Path) -> None:
 
 
 def found(path: Path, groups: Entries) -> Entries:
-    """Start on *path*; return what is there of *groups*."""
+    """Start a log on *path*, and return its entries for *groups*."""
     with running(RaftLog, path) as log:
         read = {group: log.read(group, 1, 1 << 40, 1 << 30) for group in groups}
     return {group: [entry.data for entry in entries] for group, entries in read.items()}
 
 
 def used_pages(path: Path) -> int:
-    """Return how many pages of a journal's ring have batches, if it has had one epoch."""
+    """Return how many ring pages hold batches. The journal must have had only one epoch."""
     content = (path / "journal").read_bytes()
     return (len(content.rstrip(b"\0")) - 1) // PAGE
 
@@ -83,7 +83,7 @@ batches = st.lists(
 
 @settings(max_examples=examples(25), deadline=None)
 @given(runs=st.lists(batches, min_size=1, max_size=4))
-def test_what_was_synced_comes_back_after_each_crash(
+def test_synced_entries_survive_every_crash(
     runs: list[list[list[tuple[int, int]]]],
 ) -> None:
     with TemporaryDirectory() as folder:
@@ -91,7 +91,7 @@ def test_what_was_synced_comes_back_after_each_crash(
 
 
 def write_and_crash(folder: Path, runs: list[list[list[tuple[int, int]]]]) -> None:
-    """Write the batches of each run, and see after each crash that all are there."""
+    """Write the batches of each run, and check after each crash that all are present."""
     entries: Entries = {}
     for number, run in enumerate(runs):
         path = folder / str(number)
@@ -105,7 +105,7 @@ def write_and_crash(folder: Path, runs: list[list[list[tuple[int, int]]]]) -> No
     assert found(folder / str(len(runs)), entries) == entries
 
 
-def test_a_batch_may_be_larger_than_the_journal(path: Path, tmp_path: Path) -> None:
+def test_batch_may_be_larger_than_journal(path: Path, tmp_path: Path) -> None:
     entries: Entries = {}
     with running(RaftLog, path) as log:
         size = (path / "journal").stat().st_size
@@ -115,9 +115,7 @@ def test_a_batch_may_be_larger_than_the_journal(path: Path, tmp_path: Path) -> N
     assert found(tmp_path / "after", entries) == entries
 
 
-def test_the_ring_is_used_again_once_a_checkpoint_has_what_was_there(
-    path: Path, tmp_path: Path
-) -> None:
+def test_ring_is_reused_after_checkpoint(path: Path, tmp_path: Path) -> None:
     entries: Entries = {}
     with running(RaftLog, path) as log:
         size = (path / "journal").stat().st_size
@@ -131,7 +129,7 @@ def test_the_ring_is_used_again_once_a_checkpoint_has_what_was_there(
 
 
 def crashed(path: Path, after: Path, batch_count: int = 20) -> Entries:
-    """Leave a log to *after* that has needed its journal."""
+    """Write a crashed log to *after*, whose entries must be recovered from the journal."""
     entries: Entries = {}
     with running(RaftLog, path) as log:
         for number in range(batch_count):
@@ -141,7 +139,7 @@ def crashed(path: Path, after: Path, batch_count: int = 20) -> Entries:
 
 
 @pytest.mark.long
-def test_no_flipped_bit_loses_entries_silently(path: Path, tmp_path: Path) -> None:
+def test_bit_flips_never_lose_entries_silently(path: Path, tmp_path: Path) -> None:
     after, chance = tmp_path / "after", random.Random(7)
     entries = crashed(path, after)
     content = (after / "journal").read_bytes()
@@ -162,7 +160,7 @@ def test_no_flipped_bit_loses_entries_silently(path: Path, tmp_path: Path) -> No
     assert all("journal" in refusal for refusal in refusals)
 
 
-def test_a_batch_that_is_missing_before_others_is_noticed(path: Path, tmp_path: Path) -> None:
+def test_missing_batch_before_later_ones_is_detected(path: Path, tmp_path: Path) -> None:
     after = tmp_path / "after"
     crashed(path, after)
     with (after / "journal").open("r+b") as file:
@@ -193,7 +191,7 @@ def make_newer(journal_path: Path) -> None:
 
 
 def tell_of(page_count: int) -> Callable[[Path], None]:
-    """Have a journal's first page say that so many follow."""
+    """Return a function that sets the page count in a journal's header."""
 
     def change(journal_path: Path) -> None:
         identity = journal_path.read_bytes()[8:24]
@@ -206,15 +204,15 @@ def tell_of(page_count: int) -> Callable[[Path], None]:
 @pytest.mark.parametrize(
     ("damage", "told"),
     [
-        (tell_of(0), "is damaged: it tells of 0 pages"),
-        (tell_of(2**64 - 1), "is damaged: it tells of 18446744073709551615 pages"),
+        (tell_of(0), "is damaged: invalid page count 0"),
+        (tell_of(2**64 - 1), "is damaged: invalid page count 18446744073709551615"),
         (Path.unlink, "is missing"),
-        (cut, "is shorter than it was made"),
-        (exchange, "is that of another log"),
+        (cut, "is truncated"),
+        (exchange, "belongs to another log"),
         (make_newer, "was written by a newer version of Regatta"),
     ],
 )
-def test_a_journal_that_is_not_the_logs_own_is_refused(
+def test_invalid_or_foreign_journal_is_rejected(
     path: Path, tmp_path: Path, damage: Callable[[Path], None], told: str
 ) -> None:
     after = tmp_path / "after"
@@ -226,7 +224,7 @@ def test_a_journal_that_is_not_the_logs_own_is_refused(
 
 
 @pytest.mark.parametrize("size", [2**64 - 1, 2**64 - 488, 2**40, 2**24])
-def test_a_batch_that_is_larger_than_the_journal_takes_no_memory(path: Path, size: int) -> None:
+def test_impossible_batch_size_is_rejected_without_allocation(path: Path, size: int) -> None:
     path.mkdir()
     journal.make(path / "journal", bytes(16))
     with (path / "journal").open("r+b") as file:

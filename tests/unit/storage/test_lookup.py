@@ -14,7 +14,7 @@ from testing import dataset
 from tests.unit.storage import pages
 
 TABLE_ID = (1).to_bytes(8, "big")
-# Keys with much in common, of lengths around those of words.
+# Keys with long common prefixes, and lengths near word boundaries.
 user_keys = st.binary(min_size=1, max_size=20).map(
     lambda key: bytes(b"aab"[byte % 3] for byte in key)
 )
@@ -36,7 +36,7 @@ def stored(keys: set[bytes]) -> list[bytes]:
     leaf_pairs=st.integers(1, 30),
     branch_pages=st.integers(2, 20),
 )
-def test_each_key_that_is_there_is_found_and_no_other(
+def test_lookup_finds_exactly_the_existing_keys(
     lookups: ModuleType,
     present: set[bytes],
     absent: set[bytes],
@@ -51,7 +51,7 @@ def test_each_key_that_is_there_is_found_and_no_other(
 
 
 @given(present=key_sets, places=st.lists(st.tuples(st.integers(0), st.integers(0, 255))))
-def test_damaged_pages_do_no_harm(
+def test_lookup_stays_in_bounds_on_damaged_pages(
     lookups: ModuleType, present: set[bytes], places: list[tuple[int, int]]
 ) -> None:
     keys = stored(present)
@@ -66,17 +66,15 @@ def test_damaged_pages_do_no_harm(
 @pytest.mark.parametrize(
     ("offset", "field"),
     [
-        (10, struct.pack("=H", 5)),  # a page of another kind
-        (12, struct.pack("=H", 15)),  # no room for its own head
+        (10, struct.pack("=H", 5)),  # wrong page type
+        (12, struct.pack("=H", 15)),  # the offset list ends inside the header
         (12, struct.pack("=H", 16)),  # no nodes
-        (12, struct.pack("=H", 4098)),  # more of them than a page has room for
-        (16, struct.pack("=2H", 4089, 4089)),  # nodes that begin outside of it
+        (12, struct.pack("=H", 4098)),  # more nodes than fit into a page
+        (16, struct.pack("=2H", 4089, 4089)),  # nodes that start out of bounds
         (16, struct.pack("=2H", 65535, 65535)),
     ],
 )
-def test_a_page_that_makes_no_sense_is_left_to_lmdb(
-    lookups: ModuleType, offset: int, field: bytes
-) -> None:
+def test_invalid_page_falls_back_to_lmdb(lookups: ModuleType, offset: int, field: bytes) -> None:
     keys = stored({b"a", b"b"})
     leaf, root, depth = pages.tree([(key, b"v") for key in keys], 2, 2)
     branch, top, levels = pages.tree([(key, b"v") for key in keys], 1, 2)
@@ -90,21 +88,19 @@ def test_a_page_that_makes_no_sense_is_left_to_lmdb(
 @pytest.mark.parametrize(
     ("node", "what"),
     [
-        (struct.pack("=IHH", 5000, 0, 9), "a value that goes on outside of the page"),
+        (struct.pack("=IHH", 5000, 0, 9), "a value that extends past the page"),
         (struct.pack("=IHH", 1, pages.LARGE, 9), "a value that is on other pages"),
-        (struct.pack("=IHH", 1, 0, 4090), "a key that goes on outside of the page"),
+        (struct.pack("=IHH", 1, 0, 4090), "a key that extends past the page"),
         (struct.pack("=IHH", 1, 0, 8), "a shorter key"),
     ],
 )
-def test_a_node_that_makes_no_sense_is_left_to_lmdb(
-    lookups: ModuleType, node: bytes, what: str
-) -> None:
+def test_invalid_node_falls_back_to_lmdb(lookups: ModuleType, node: bytes, what: str) -> None:
     [key] = stored({b"a"})
     data = bytes(2 * pages.PAGE_BYTES) + pages.page(2, pages.LEAF, [node + key + b"v"])
     assert lookups.find(data, pages.PAGE_BYTES, 2, 1, [key]) == [None], what
 
 
-def test_a_page_that_is_not_there_is_left_to_lmdb(lookups: ModuleType) -> None:
+def test_missing_page_falls_back_to_lmdb(lookups: ModuleType) -> None:
     keys = stored({b"a"})
     data, root, _ = pages.tree([(keys[0], b"v")], 1, 2)
     assert lookups.find(data, pages.PAGE_BYTES, root + 1, 1, keys) == [None]
@@ -130,8 +126,8 @@ def environment(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environmen
     environment.close()
 
 
-def test_lmdb_s_own_pages_are_understood(lookups: ModuleType, environment: Environment) -> None:
-    """Every pair of three levels of pages is found without LMDB's help."""
+def test_lookup_reads_pages_written_by_lmdb(lookups: ModuleType, environment: Environment) -> None:
+    """Every key of a three-level tree is found without falling back to LMDB."""
     view = BatchReader(environment)
     table_id = stored_id_of(environment)
     found = lookups.find_in(view, [table_id + key for key in KEYS])

@@ -1,4 +1,4 @@
-"""Which table a name means: hashed with a key in memory, and brought up to date by changes."""
+"""The cache of table names: a keyed hash table that is updated incrementally."""
 
 import random
 import struct
@@ -31,17 +31,17 @@ def native() -> ModuleType:
 
 
 class Tables:
-    """Makes tables and empties them."""
+    """Creates, empties and deletes tables."""
 
     def __init__(self, machine: StateMachine) -> None:
         self.machine = machine
         self.environment: Environment = machine.environment
-        self._next = {META_GROUP: 1}  # index, by group
+        self._next = {META_GROUP: 1}  # next log index of each group
         self.groups: dict[bytes, int] = {}
         self._made = 0
 
     def make(self, *names: bytes) -> None:
-        """Make the tables that are not there yet, all in one batch."""
+        """Create the tables that do not exist yet, in one batch."""
         for name in dict.fromkeys(names):
             if name not in self.groups:
                 self.groups[name] = GROUP + self._made
@@ -90,7 +90,7 @@ def rotate(number: int, bits: int) -> int:
 
 
 def sip(key: bytes, text: bytes, rounds: int, last_rounds: int) -> int:
-    """Return SipHash as its authors define it."""
+    """Return SipHash, implemented directly from its specification."""
     first, second = (int.from_bytes(key[i : i + 8], "little") for i in (0, 8))
     constants = (b"somepseu", b"dorandom", b"lygenera", b"tedbytes")
     a, b, c, d = (
@@ -119,7 +119,7 @@ def sip(key: bytes, text: bytes, rounds: int, last_rounds: int) -> int:
     return a ^ b ^ c ^ d
 
 
-def test_the_definition_gives_the_published_example() -> None:
+def test_reference_siphash_matches_published_vector() -> None:
     assert sip(bytes(range(16)), bytes(range(15)), 2, 4) == 0xA129CA6149BE45E5
 
 
@@ -129,7 +129,7 @@ def test_names_are_hashed_by_siphash(native: ModuleType, key: bytes, text: bytes
 
 
 @pytest.mark.long
-def test_each_reader_has_a_key_of_its_own_and_no_choice_of_names_makes_it_slow(
+def test_random_hash_key_per_reader_defeats_colliding_names(
     tables: Tables, native: ModuleType
 ) -> None:
     names = native.colliding(500, 0xFFFF)
@@ -139,7 +139,7 @@ def test_each_reader_has_a_key_of_its_own_and_no_choice_of_names_makes_it_slow(
         view = BatchReader(tables.environment)
         assert native.taken(view) == len(names)
         places = [native.places_looked_at(view, name) for name in names]
-        # Half of the places are free at least: 1.5 on average, and 200 once in very many years.
+        # At least half the slots are free: 1.5 probes on average, and 200 almost never.
         assert sum(places) < 5 * len(names)
         assert max(places) < 200
         orders.append(places)
@@ -164,7 +164,7 @@ def shared_tables(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tables]:
 
 @given(steps=steps)
 @pytest.mark.long
-def test_what_is_taken_in_bit_by_bit_is_what_is_stored(
+def test_incrementally_updated_cache_matches_catalogue(
     shared_tables: Tables, native: ModuleType, steps: list[tuple[str, list[int]]]
 ) -> None:
     tables, before = shared_tables, len(shared_tables.groups)
@@ -191,9 +191,7 @@ def test_what_is_taken_in_bit_by_bit_is_what_is_stored(
 
 
 @pytest.mark.long
-def test_very_many_changes_are_taken_in_a_part_at_a_time(
-    tables: Tables, native: ModuleType
-) -> None:
+def test_many_changes_are_loaded_in_several_steps(tables: Tables, native: ModuleType) -> None:
     count = 2 * limits.view_tables_max + 500
     every = [b"table %d" % i for i in range(count)]
     random.Random(1).shuffle(every)
@@ -203,13 +201,13 @@ def test_very_many_changes_are_taken_in_a_part_at_a_time(
     for asked in (every[:3], every[-3:], [], every):
         assert native.find_all(view, asked) == tables.stored(asked)
         seen.append((native.taken(view), native.is_behind(view)))
-    # The tables that were asked for before they were taken in are there, too.
+    # Tables that were looked up before being loaded are cached too.
     first, second, third, last = (taken for taken, _ in seen)
     assert limits.view_tables_max <= first <= limits.view_tables_max + 3
     assert 2 * limits.view_tables_max <= second <= 2 * limits.view_tables_max + 6
     assert third == last == count
     assert [behind for _, behind in seen] == [True, True, False, False]
-    # A snapshot that is newer than what was taken in: each name means what it means now.
+    # If the snapshot is newer than the cache, each name still resolves to its current table.
     tables.empty(*every)
     assert native.find_all(view, every[:5]) == tables.stored(every[:5])
     assert native.is_behind(view)
@@ -221,7 +219,7 @@ def test_very_many_changes_are_taken_in_a_part_at_a_time(
     assert not native.is_behind(BatchReader(tables.environment))
 
 
-# What earlier versions leave.
+# Data written by earlier versions.
 
 
 def crc32c(data: bytes) -> int:
@@ -235,14 +233,14 @@ def crc32c(data: bytes) -> int:
 
 
 def forget_index(environment: Environment) -> None:
-    """Do to the counters what a version does that has no records by table id."""
+    """Rewrite the counters record as a version without ``v`` records would."""
     counters = environment.read_meta(b"i")
     assert counters is not None
     content = bytes(4) + counters[8:]
     environment.write_meta({b"i": crc32c(b"i" + content).to_bytes(4, "little") + content})
 
 
-def test_what_an_earlier_version_has_written_is_indexed_at_the_start(
+def test_catalogue_of_earlier_version_is_indexed_at_startup(
     tmp_path: Path, native: ModuleType
 ) -> None:
     every = [b"a", b"b", b"c", b"d"]
@@ -252,11 +250,11 @@ def test_what_an_earlier_version_has_written_is_indexed_at_the_start(
         tables.empty(b"b")
         environment = machine.environment
         forget_index(environment)
-        # As if table b had been emptied, and again, without a note.
+        # Stale records, as if an earlier version had emptied table b repeatedly.
         wrong = {b"v" + n.to_bytes(8, "big"): bytes(6) + b"\x27\x12" for n in (2, 9, 77)}
         environment.write_meta(wrong)
         view = BatchReader(environment)
-        for _ in range(2):  # right all the same, and never taken in
+        for _ in range(2):  # lookups are still correct, but the cache stays incomplete
             assert native.find_all(view, every) == tables.stored(every)
             assert native.is_behind(view)
         update_catalogue(environment)
@@ -282,7 +280,7 @@ def forget_history(environment: Environment, group: int) -> None:
     environment.write_meta({key: crc32c(key + content).to_bytes(4, "little") + content})
 
 
-def test_a_table_of_an_earlier_version_gets_an_incarnation_that_stays(tmp_path: Path) -> None:
+def test_table_of_earlier_version_gets_stable_incarnation(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         tables = Tables(machine)
         tables.make(b"a", b"b")
@@ -302,12 +300,14 @@ def test_a_table_of_an_earlier_version_gets_an_incarnation_that_stays(tmp_path: 
     assert len({*found[0], bytes(16)}) == 3
 
 
-def test_a_record_that_leads_elsewhere_is_damage(tables: Tables, native: ModuleType) -> None:
+def test_record_pointing_to_wrong_table_counts_as_damage(
+    tables: Tables, native: ModuleType
+) -> None:
     tables.make(b"a", b"b")
     view = BatchReader(tables.environment)
     tables.make(b"c")
     (found,) = tables.stored([b"c"])
     assert found is not None
     tables.environment.write_meta({b"v" + found[1].to_bytes(8, "big"): bytes(6) + b"\x27\x11"})
-    with pytest.raises(RuntimeError, match="can't read"):
+    with pytest.raises(RuntimeError, match="cannot read"):
         native.find_all(view, [b"a"])

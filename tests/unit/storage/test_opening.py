@@ -1,4 +1,4 @@
-"""Opening a node's two environments: what is refused, with which line, and what is not."""
+"""Opening a node's two environments: what is accepted, what is rejected, and with which error."""
 
 import os
 import shutil
@@ -37,7 +37,7 @@ def refusal(log_dir: Path, data_dir: Path) -> StartError:
 
 
 def write_something(log_dir: Path, data_dir: Path) -> None:
-    """Make a node, and put an entry into its log and a pair into its data."""
+    """Create a node with one log entry and some keys."""
     open_stores(log_dir, data_dir).close()
     with running(RaftLog, log_dir) as log:
         log.group(5).append([Entry(1, 1, data=b"entry")])
@@ -46,16 +46,14 @@ def write_something(log_dir: Path, data_dir: Path) -> None:
         Applier(machine).apply(*[put(b"%d" % i, bytes(3000)) for i in range(100)])
 
 
-def test_a_first_start_makes_the_directories_for_this_user_alone(
-    log_dir: Path, data_dir: Path
-) -> None:
+def test_first_startup_creates_private_directories(log_dir: Path, data_dir: Path) -> None:
     open_stores(log_dir, data_dir).close()
     for directory in (log_dir, data_dir):
         assert directory.stat().st_mode & 0o777 == 0o700
         assert (directory / "data.mdb").stat().st_mode & 0o777 == 0o600
 
 
-def test_a_node_opens_again(log_dir: Path, data_dir: Path) -> None:
+def test_node_can_be_reopened(log_dir: Path, data_dir: Path) -> None:
     write_something(log_dir, data_dir)
     stores = open_stores(log_dir, data_dir)
     with ReadSnapshot(stores.data) as snapshot:
@@ -64,7 +62,7 @@ def test_a_node_opens_again(log_dir: Path, data_dir: Path) -> None:
     stores.close()
 
 
-def test_data_that_is_missing_can_be_brought_back(log_dir: Path, data_dir: Path) -> None:
+def test_missing_data_file_can_be_put_back(log_dir: Path, data_dir: Path) -> None:
     write_something(log_dir, data_dir)
     (data_dir / "data.mdb").rename(data_dir.parent / "kept")
     assert "data.mdb is missing" in str(refusal(log_dir, data_dir))
@@ -80,7 +78,7 @@ def node_of(stores: Stores) -> bytes | None:
 
 
 @pytest.mark.parametrize("first", ["log", "data"])
-def test_an_interrupted_first_start_goes_on(log_dir: Path, data_dir: Path, first: str) -> None:
+def test_interrupted_first_startup_is_completed(log_dir: Path, data_dir: Path, first: str) -> None:
     half = Environment(prepare(log_dir if first == "log" else data_dir))
     mark(half, b"n" * 16)
     half.close()
@@ -90,27 +88,29 @@ def test_an_interrupted_first_start_goes_on(log_dir: Path, data_dir: Path, first
 
 
 @pytest.mark.parametrize("lost", ["log", "data"])
-def test_half_a_node_is_refused_with_the_remedy(log_dir: Path, data_dir: Path, lost: str) -> None:
+def test_lost_directory_is_rejected_with_remedy(log_dir: Path, data_dir: Path, lost: str) -> None:
     write_something(log_dir, data_dir)
     if lost == "log":
         gone, kept, held, flag = log_dir, data_dir, "data", "--raft.node-host-dir"
     else:
         gone, kept, held, flag = data_dir, log_dir, "log", "--raft.state-machine-dir"
     shutil.rmtree(gone)
-    for _ in range(2):  # a refused start changes nothing about that
+    for _ in range(2):  # a failed startup does not change the result
         error = refusal(log_dir, data_dir)
-        assert str(error) == f"{gone} is new, but {kept} has the {held} of a node"
+        assert str(error) == f"{gone} is new, but {kept} contains a node's {held}"
         assert flag in error.remedy.partition("If it is lost")[0]
 
 
-def test_a_wrong_id_is_told_with_the_directory_that_is_there(log_dir: Path, tmp_path: Path) -> None:
+def test_wrong_node_id_error_names_existing_directory(log_dir: Path, tmp_path: Path) -> None:
     write_something(log_dir, tmp_path / "data-1-1")
     error = refusal(log_dir, tmp_path / "data-1-2")
-    assert str(error).endswith(f" has the log of a node, and {tmp_path}/data-1-1 is there")
+    assert str(error).endswith(f" contains a node's log (found {tmp_path}/data-1-1)")
     assert "--raft.node-id" in error.remedy
 
 
-def test_halves_of_two_nodes_are_refused(log_dir: Path, data_dir: Path, tmp_path: Path) -> None:
+def test_directories_of_different_nodes_are_rejected(
+    log_dir: Path, data_dir: Path, tmp_path: Path
+) -> None:
     write_something(log_dir, data_dir)
     other_dir = tmp_path / "other"
     open_stores(tmp_path / "other-log", other_dir).close()
@@ -118,18 +118,19 @@ def test_halves_of_two_nodes_are_refused(log_dir: Path, data_dir: Path, tmp_path
     assert str(error) == f"{log_dir} and {other_dir} belong to different nodes"
 
 
-def test_a_newer_format_is_refused(log_dir: Path, data_dir: Path) -> None:
+def test_newer_format_is_rejected(log_dir: Path, data_dir: Path) -> None:
     stores = open_stores(log_dir, data_dir)
     stores.data.write_meta({b"format": (9).to_bytes(4, "little")})
     stores.close()
     error = refusal(log_dir, data_dir)
     assert str(error) == (
-        f"{data_dir} was written by a newer version of Regatta (format 9, this one knows 8)"
+        f"{data_dir} was written by a newer version of Regatta "
+        "(format 9, this version supports up to 8)"
     )
 
 
 @pytest.mark.parametrize("version", [1, 2, 3, 4, 5, 6, 7])
-def test_an_older_format_is_taken_over(log_dir: Path, data_dir: Path, version: int) -> None:
+def test_older_format_is_upgraded(log_dir: Path, data_dir: Path, version: int) -> None:
     stores = open_stores(log_dir, data_dir)
     for environment in (stores.log, stores.data):
         environment.write_meta({b"format": version.to_bytes(4, "little")})
@@ -140,21 +141,21 @@ def test_an_older_format_is_taken_over(log_dir: Path, data_dir: Path, version: i
     stores.close()
 
 
-def test_a_second_daemon_is_kept_off_either_directory(
+def test_second_daemon_cannot_use_either_directory(
     log_dir: Path, data_dir: Path, tmp_path: Path
 ) -> None:
     stores = open_stores(log_dir, data_dir)
     try:
         error = refusal(log_dir, tmp_path / "own")
-        assert str(error) == f"another regatta is running on {log_dir}"
+        assert str(error) == f"another Regatta node is running on {log_dir}"
         error = refusal(tmp_path / "own-log", data_dir)
-        assert str(error) == f"another regatta is running on {data_dir}"
+        assert str(error) == f"another Regatta node is running on {data_dir}"
     finally:
         stores.close()
     open_stores(log_dir, data_dir).close()
 
 
-def test_a_refused_start_lets_go_of_everything(log_dir: Path, data_dir: Path) -> None:
+def test_failed_startup_releases_all_descriptors(log_dir: Path, data_dir: Path) -> None:
     open_stores(log_dir, data_dir).close()
     before = len(os.listdir("/proc/self/fd"))
     content = (data_dir / "data.mdb").read_bytes()
@@ -165,30 +166,30 @@ def test_a_refused_start_lets_go_of_everything(log_dir: Path, data_dir: Path) ->
     assert len(os.listdir("/proc/self/fd")) == before
 
 
-def test_what_is_no_environment_is_refused(log_dir: Path, data_dir: Path) -> None:
+def test_file_that_is_not_lmdb_is_rejected(log_dir: Path, data_dir: Path) -> None:
     prepare(log_dir)
     (log_dir / "data.mdb").write_bytes(b"something else entirely" * 1000)
     error = refusal(log_dir, data_dir)
-    assert str(error).startswith(f"can't open {log_dir}: ")
+    assert str(error).startswith(f"cannot open {log_dir}: ")
     assert error.remedy
 
 
 @pytest.mark.parametrize("name", [b"data", b"meta"])
-def test_a_database_whose_name_is_damaged_is_refused_and_not_made_anew(
+def test_database_with_damaged_name_is_rejected_not_recreated(
     log_dir: Path, data_dir: Path, name: bytes
 ) -> None:
     write_something(log_dir, data_dir)
     file = data_dir / "data.mdb"
     content = file.read_bytes()
-    # In its node, the name stands behind its length and before the root of its tree.
+    # In its node, the name comes after its length and before its tree record.
     node = b"\x04\x00" + name + bytes(4)
     assert node in content
     file.write_bytes(
         content.replace(node, b"\x04\x00" + bytes([name[0] ^ 1]) + name[1:] + bytes(4))
     )
     error = refusal(log_dir, data_dir)
-    assert str(error).startswith(f"can't open {data_dir}: ")
-    assert "from a copy" in error.remedy
+    assert str(error).startswith(f"cannot open {data_dir}: ")
+    assert "from a backup" in error.remedy
 
 
 def pages(path: Path) -> int:
@@ -196,23 +197,19 @@ def pages(path: Path) -> int:
 
 
 @pytest.mark.parametrize("kept_share", [0.99, 0.5, 0.1])
-def test_a_file_that_was_cut_short_is_refused(
-    log_dir: Path, data_dir: Path, kept_share: float
-) -> None:
+def test_truncated_file_is_rejected(log_dir: Path, data_dir: Path, kept_share: float) -> None:
     write_something(log_dir, data_dir)
     os.truncate(data_dir / "data.mdb", int(pages(data_dir) * kept_share) * 4096)
     cut = (data_dir / "data.mdb").read_bytes()
     error = refusal(log_dir, data_dir)
-    assert "pages shorter than its contents" in str(error)
-    assert "from a copy" in error.remedy
-    # All but the meta pages, which were restored.
+    assert "data.mdb is truncated" in str(error)
+    assert "from a backup" in error.remedy
+    # The file is unchanged, except for the restored meta pages.
     assert (data_dir / "data.mdb").read_bytes()[2 * 4096 :] == cut[2 * 4096 :]
 
 
 @pytest.mark.parametrize("size", [0, 1000, 4096, 5000])
-def test_a_file_without_its_first_pages_is_refused(
-    log_dir: Path, data_dir: Path, size: int
-) -> None:
+def test_file_without_meta_pages_is_rejected(log_dir: Path, data_dir: Path, size: int) -> None:
     write_something(log_dir, data_dir)
     os.truncate(data_dir / "data.mdb", size)
     refusal(log_dir, data_dir)
@@ -220,12 +217,12 @@ def test_a_file_without_its_first_pages_is_refused(
 
 def test_free_pages_at_the_end_may_be_missing(log_dir: Path, data_dir: Path) -> None:
     write_something(log_dir, data_dir)
-    # Pages of a large value that is gone: they are at the end, and on the free list.
+    # The pages of a deleted large value are at the end of the file, and on the free list.
     with running(StateMachine, data_dir) as machine:
         applier = Applier(machine)
         for command in (put(b"large", bytes(1 << 20)), delete(b"large"), *[put(b"0")] * 3):
             applier.apply(command)
-            machine.checkpoint()  # the next one may use the pages that this one has freed
+            machine.checkpoint()  # lets the next command reuse the pages that this one freed
     with lmdb.open(str(data_dir), readonly=True, lock=False) as environment:
         used = environment.info()["last_pgno"] + 1
     assert pages(data_dir) > used - 20
@@ -248,9 +245,9 @@ except StartError as error:
 
 
 @pytest.mark.parametrize("case", ["directory", "file", "parent"])
-def test_an_unwritable_directory_is_one_line(tmp_path: Path, case: str) -> None:
+def test_unwritable_directory_gives_one_line_error(tmp_path: Path, case: str) -> None:
     if os.getuid() != 0:
-        pytest.skip("needs root, to start a process as somebody else")
+        pytest.skip("needs root, to start a process as another user")
     # Under /tmp, since others may not enter pytest's own directories.
     home = Path(subprocess.check_output(["mktemp", "-d"], text=True).strip())
     log_dir = home / ("missing" if case == "parent" else "log")
@@ -258,7 +255,7 @@ def test_an_unwritable_directory_is_one_line(tmp_path: Path, case: str) -> None:
         home.chmod(0o755)
         if case != "parent":
             open_stores(log_dir, home / "data").close()
-            # A group's, as Kubernetes makes them: one that all may write to is refused before.
+            # Group-owned, as in Kubernetes; a world-writable directory would be rejected earlier.
             os.chown(log_dir, -1, 65534)
             log_dir.chmod(0o755 if case == "directory" else 0o775)
         command = [sys.executable, "-c", UNPRIVILEGED, str(log_dir), str(home / "data")]
@@ -270,7 +267,7 @@ def test_an_unwritable_directory_is_one_line(tmp_path: Path, case: str) -> None:
         )
     finally:
         shutil.rmtree(home)
-    assert done.stdout == f"can't write to {log_dir}: Permission denied\n"
+    assert done.stdout == f"cannot write to {log_dir}: Permission denied\n"
 
 
 VIEW_OUTLIVES_ENVIRONMENT = """
@@ -291,14 +288,14 @@ except Internal:
 """
 
 
-def test_a_view_may_outlive_a_closed_environment(tmp_path: Path) -> None:
+def test_reader_may_outlive_closed_environment(tmp_path: Path) -> None:
     command = [sys.executable, "-c", VIEW_OUTLIVES_ENVIRONMENT, str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout) == (0, "refused\n"), done.stderr
 
 
-def test_a_first_start_that_was_cut_short_is_made_anew(tmp_path: Path) -> None:
-    # A file that has its length and not yet its contents, which LMDB would refuse.
+def test_unfinished_environment_is_recreated(tmp_path: Path) -> None:
+    # A file with its final length but no contents yet, which LMDB would reject.
     unfinished = tmp_path / "log" / "unfinished"
     unfinished.mkdir(parents=True)
     (unfinished / "data.mdb").write_bytes(bytes(8192))
@@ -309,12 +306,12 @@ def test_a_first_start_that_was_cut_short_is_made_anew(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("index", "term", "expected", "last_index"),
     [
-        pytest.param(2, 1, GroupState(1, 7), 3, id="the log has the last entry of the copy"),
+        pytest.param(2, 1, GroupState(1, 7), 3, id="the log has the last entry of the snapshot"),
         pytest.param(2, 2, GroupState(2, 0, 2, 2, 2), 2, id="the log has a conflicting entry"),
-        pytest.param(9, 1, GroupState(1, 7, 9, 9, 1), 9, id="the log ends before the copy"),
+        pytest.param(9, 1, GroupState(1, 7, 9, 9, 1), 9, id="the log ends before the snapshot"),
     ],
 )
-def test_a_start_resets_the_log_to_a_copy_that_was_installed_before_a_crash(
+def test_startup_resets_log_to_snapshot_installed_before_crash(
     log_dir: Path, index: int, term: int, expected: GroupState, last_index: int
 ) -> None:
     with running(RaftLog, log_dir) as log:
@@ -324,7 +321,7 @@ def test_a_start_resets_the_log_to_a_copy_that_was_installed_before_a_crash(
         settle(log)
     environment = Environment(log_dir, checkpointed=True)
     RaftLog(environment, -1).replay()
-    for _ in range(2):  # the next start may crash, too
+    for _ in range(2):  # the next startup may crash too
         reset_log_to_copy(environment, CopyState(GROUP, index, term, True, bytes(16), 0, b""))
         log = RaftLog(environment, -1)
         assert (log.states()[GROUP], log.last_index(GROUP) or index) == (expected, last_index)

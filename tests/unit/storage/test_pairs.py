@@ -1,4 +1,4 @@
-"""Deletes of ranges, by whole pages where that is possible, against a model."""
+"""Compares range deletes, which drop whole pages where possible, with a model."""
 
 import random
 from pathlib import Path
@@ -16,7 +16,7 @@ Model = dict[bytes, bytes]
 
 
 def fill(applier: Applier, chance: random.Random, model: Model, count: int) -> None:
-    """Put *count* pairs, of which some are on pages of their own."""
+    """Put *count* keys, some with values on overflow pages."""
     long = chance.random() < 0.3
     made: Model = {}
     for _ in range(count):
@@ -45,7 +45,7 @@ def within(key: bytes, start: bytes, end: bytes) -> bool:
     ("seed", "rounds"),
     [(0, 4), *(pytest.param(seed, 12, marks=pytest.mark.long) for seed in range(8))],
 )
-def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int, rounds: int) -> None:
+def test_range_deletes_match_model(tmp_path: Path, seed: int, rounds: int) -> None:
     chance = random.Random(seed)
     model: Model = {}
     path = tmp_path / "data"
@@ -57,7 +57,7 @@ def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int, rounds: int
                 keys = sorted(model) or [b"0"]
                 start, end = draw_range(chance, keys)
                 gone = [key for key in model if within(key, start, end)]
-                # What was put in the same transaction is deleted with it.
+                # Keys put in the same transaction are deleted too.
                 before = [put(key) for key in gone[:5]]
                 *_, (code, _, result) = applier.apply(*before, delete(start, end, count=True))
                 answer = CommandResult.FromString(result).responses[0].response_delete_range
@@ -71,7 +71,7 @@ def test_ranges_are_deleted_as_in_a_model(tmp_path: Path, seed: int, rounds: int
     check_pages(path)
 
 
-def test_the_pages_of_other_tables_stay(tmp_path: Path) -> None:
+def test_range_delete_keeps_pages_of_other_tables(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         applier = Applier(machine)
         pairs = [KeyValue(key=b"%06d" % n, value=bytes(50)) for n in range(20_000)]
@@ -88,9 +88,7 @@ def test_the_pages_of_other_tables_stay(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("seed", mostly_long(range(4)))
-def test_a_step_ends_where_the_pairs_say_however_they_are_laid_out(
-    tmp_path: Path, seed: int
-) -> None:
+def test_delete_step_ends_at_same_key_regardless_of_page_layout(tmp_path: Path, seed: int) -> None:
     chance = random.Random(seed)
     model: Model = {}
     with (
@@ -99,7 +97,7 @@ def test_a_step_ends_where_the_pairs_say_however_they_are_laid_out(
     ):
         appliers = [Applier(one), Applier(other)]
         fill(appliers[0], chance, model, 6000)
-        # The same pairs on other pages.
+        # The same keys in a different page layout.
         pairs = list(appliers[0].pairs().items())
         chance.shuffle(pairs)
         for key, value in pairs:
@@ -127,19 +125,19 @@ def test_a_step_ends_where_the_pairs_say_however_they_are_laid_out(
         assert appliers[0].pairs() == appliers[1].pairs() == model
 
 
-def test_a_pair_on_many_pages_counts_for_as_many(tmp_path: Path) -> None:
+def test_large_record_counts_once_per_page_in_delete_step(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         applier = Applier(machine)
         for number in range(10):
             applier.apply(put(b"%02d" % number, bytes(40_000)))
         step = delete(b"\0", b"\xff", count=True)
-        step.pairs_max = 25  # ten each
+        step.pairs_max = 25  # each record counts as ten
         ((_, _, result),) = applier.apply(step)
         found = CommandResult.FromString(result)
         assert (found.responses[0].response_delete_range.deleted, found.more) == (3, True)
 
 
-def test_previous_pairs_are_answered_for_a_step_or_not_at_all(tmp_path: Path) -> None:
+def test_delete_with_previous_values_must_fit_one_step(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         applier = Applier(machine)
         applier.apply(*[put(b"%02d" % number) for number in range(10)])
@@ -147,7 +145,7 @@ def test_previous_pairs_are_answered_for_a_step_or_not_at_all(tmp_path: Path) ->
         step.pairs_max = 9
         ((code, _, text),) = applier.apply(step)
         assert (code, len(applier.pairs())) == (Code.RESOURCE_EXHAUSTED, 10)
-        assert text == b"there are more than 150,000 previous pairs; nothing was changed"
+        assert text == b"there are more than 150,000 previous values; nothing was changed"
         step.pairs_max = 10
         ((code, _, result),) = applier.apply(step)
         found = CommandResult.FromString(result)

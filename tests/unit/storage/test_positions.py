@@ -1,4 +1,4 @@
-"""The rule for batches of a topic's records, and that positions and data move together."""
+"""A Kafka batch is applied only at the stored position, and the position moves with the data."""
 
 import shutil
 import struct
@@ -54,10 +54,10 @@ def deletes(*keys: bytes) -> Command:
     return Command(type=Command.DELETE_BATCH, batch=[KeyValue(key=key) for key in keys])
 
 
-# The rule.
+# The position rule.
 
 
-def test_a_batch_moves_its_position_and_counts_its_records(applier: Applier) -> None:
+def test_batch_advances_position_and_counts_records(applier: Applier) -> None:
     runs = (puts(b"a", b"b"), deletes(b"a", b"none"), put(b"c"), delete(b"d"))
     batch = sequence(*runs, source=source(0, 9, skipped=3, topic_id=b"id"))
     assert applier.apply(sequence(batch))[0][0] == 0
@@ -75,7 +75,7 @@ def test_a_batch_from_elsewhere_is_refused_and_changes_nothing(applier: Applier)
     assert applier.apply(sequence(puts(b"b"), source=source(5, 7))) == [DONE]
 
 
-def test_each_partition_of_an_entry_is_judged_by_itself(applier: Applier) -> None:
+def test_each_partition_of_entry_is_checked_independently(applier: Applier) -> None:
     entry = sequence(
         sequence(puts(b"a"), source=source(0, 1)),
         sequence(puts(b"b"), source=source(3, 4, partition=1)),
@@ -87,7 +87,7 @@ def test_each_partition_of_an_entry_is_judged_by_itself(applier: Applier) -> Non
     assert [(one.partition, one.next) for one in positions(applier)] == [(0, 1), (2, 2)]
 
 
-def test_positions_of_topics_and_tables_are_apart(path: Path) -> None:
+def test_positions_are_separate_per_topic_and_table(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         other = Command(kv=KeyValue(key=b"other")).SerializeToString()
@@ -112,7 +112,7 @@ def test_positions_of_topics_and_tables_are_apart(path: Path) -> None:
         assert ReadSnapshot(machine.environment).positions(META_GROUP) == []
 
 
-def test_a_topics_id_is_kept_until_another_is_told(applier: Applier) -> None:
+def test_topic_id_is_kept_until_replaced(applier: Applier) -> None:
     ids = [b"", b"first", b"", b"s" * 64, b"third"]
     told = []
     for offset, topic_id in enumerate(ids):
@@ -122,7 +122,7 @@ def test_a_topics_id_is_kept_until_another_is_told(applier: Applier) -> None:
     assert told == [b"", b"first", b"first", b"s" * 64, b"third"]
 
 
-def test_the_epoch_is_that_of_the_last_record(applier: Applier) -> None:
+def test_leader_epoch_is_taken_from_last_record(applier: Applier) -> None:
     epochs = [None, 0, 7, None, 2**31 - 1]
     told = []
     for offset, epoch in enumerate(epochs):
@@ -131,7 +131,7 @@ def test_the_epoch_is_that_of_the_last_record(applier: Applier) -> None:
     assert told == [-1, 0, 7, -1, 2**31 - 1]
 
 
-def test_the_time_at_which_a_table_was_complete_never_goes_back(applier: Applier) -> None:
+def test_complete_time_never_decreases(applier: Applier) -> None:
     told = []
     for offset, time_ms in enumerate([0, 5_000, 0, 4_000, 6_000]):
         applier.apply(sequence(source=source(offset, offset + 1, complete_ms=time_ms)))
@@ -139,7 +139,7 @@ def test_the_time_at_which_a_table_was_complete_never_goes_back(applier: Applier
     assert told == [0, 5_000, 5_000, 5_000, 6_000]
 
 
-def test_the_ttl_stays_unless_a_source_has_one(applier: Applier) -> None:
+def test_ttl_is_kept_unless_source_sets_one(applier: Applier) -> None:
     stored = []
     for offset, ttl_ms in enumerate([0, -1, 0, 2**40, -2]):
         where = source(offset, offset + 1, topic_id=b"identity")
@@ -150,13 +150,13 @@ def test_the_ttl_stays_unless_a_source_has_one(applier: Applier) -> None:
     assert positions(applier) == [Position("topic", 0, 5, 0, 0, b"identity", ttl_ms=-2)]
 
 
-def test_a_position_may_be_moved_back(applier: Applier) -> None:
+def test_position_can_move_backwards(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a"), source=source(0, 1000)))
     assert applier.apply(sequence(source=source(1000, 0))) == [DONE]
     assert positions(applier) == [Position("topic", 0, 0, 1, 0, b"")]
 
 
-def test_a_record_by_itself_may_have_a_source(applier: Applier) -> None:
+def test_single_put_or_delete_may_have_source(applier: Applier) -> None:
     one, two = put(b"a"), delete(b"a")
     one.source.CopyFrom(source(0, 1))
     two.source.CopyFrom(source(1, 2))
@@ -166,7 +166,7 @@ def test_a_record_by_itself_may_have_a_source(applier: Applier) -> None:
     assert positions(applier) == [Position("topic", 0, 2, 2, 0, b"")]
 
 
-def test_a_transaction_counts_no_records(applier: Applier) -> None:
+def test_transaction_counts_no_records(applier: Applier) -> None:
     operation = RequestOp(request_put=RequestOp.Put(key=b"a", value=b"1"))
     txn = Command(type=Command.TXN, txn=Txn(success=[operation]))
     txn.source.CopyFrom(source(0, 1))
@@ -189,7 +189,7 @@ BAD_SOURCES = {
 
 
 @pytest.mark.parametrize("bad", BAD_SOURCES.values(), ids=BAD_SOURCES)
-def test_a_malformed_source_is_refused_and_the_rest_goes_on(
+def test_malformed_source_is_rejected_and_other_commands_are_applied(
     applier: Applier, bad: Command.Source
 ) -> None:
     entry = sequence(sequence(puts(b"a"), source=bad), puts(b"b"))
@@ -198,22 +198,22 @@ def test_a_malformed_source_is_refused_and_the_rest_goes_on(
     assert positions(applier) == []
 
 
-def test_a_source_that_breaks_off_is_refused(applier: Applier) -> None:
+def test_truncated_source_is_rejected(applier: Applier) -> None:
     payload = puts(b"a").SerializeToString() + b"\xa2\x06\x02\x0a\x05"
     assert applier.apply(payload) == [MALFORMED]
     assert applier.pairs() == {}
 
 
-def test_a_source_within_a_source_is_refused(applier: Applier) -> None:
+def test_nested_source_is_rejected(applier: Applier) -> None:
     inner = sequence(puts(b"inner"), source=source(0, 5, partition=1))
     entry = sequence(inner, puts(b"outer"), source=source(0, 3))
     ((code, _, text),) = applier.apply(entry, put(b"after"))[:1]
-    assert (code, text) == (Code.INTERNAL, b"sources in the log are nested")
+    assert (code, text) == (Code.INTERNAL, b"nested sources in the log")
     assert sorted(applier.pairs()) == [b"after", b"outer"]
     assert [(one.partition, one.next) for one in positions(applier)] == [(0, 3)]
 
 
-def test_a_record_that_cannot_be_carried_out_is_not_counted(applier: Applier) -> None:
+def test_rejected_record_is_not_counted(applier: Applier) -> None:
     batch = sequence(puts(b"a", b"", b"b"), source=source(0, 3))
     assert applier.apply(batch)[0][0] == Code.INTERNAL
     assert positions(applier) == [Position("topic", 0, 3, 2, 0, b"")]
@@ -223,7 +223,7 @@ def test_a_record_that_cannot_be_carried_out_is_not_counted(applier: Applier) ->
 
 
 @pytest.mark.parametrize("prev_kvs", [False, True])
-def test_emptying_a_table_drops_its_positions(applier: Applier, prev_kvs: bool) -> None:
+def test_emptying_table_drops_its_positions(applier: Applier, prev_kvs: bool) -> None:
     batches = [sequence(puts(b"a"), source=source(0, 5, partition=n)) for n in range(50)]
     applier.apply(sequence(*batches))
     empty = delete(b"\0", b"\0", prev_kvs=prev_kvs, count=True)
@@ -236,7 +236,7 @@ def test_emptying_a_table_drops_its_positions(applier: Applier, prev_kvs: bool) 
     assert applier.pairs() == {b"c": b"value"}
 
 
-def test_emptying_a_table_keeps_the_positions_of_others(path: Path) -> None:
+def test_emptying_table_keeps_positions_of_other_tables(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         others = [Command(kv=KeyValue(key=name)).SerializeToString() for name in (b"b", b"c")]
@@ -253,23 +253,23 @@ def test_emptying_a_table_keeps_the_positions_of_others(path: Path) -> None:
         assert counts == [1, 0, 1]
 
 
-def test_deleting_a_part_keeps_the_positions(applier: Applier) -> None:
+def test_partial_delete_keeps_positions(applier: Applier) -> None:
     applier.apply(sequence(puts(b"a"), source=source(0, 5)))
     applier.apply(delete(b"\0", b"\xff"), delete(b"a", b"\0"), delete(b"a"))
     assert [one.next for one in positions(applier)] == [5]
 
 
-def test_an_emptying_that_is_refused_keeps_the_positions(applier: Applier) -> None:
+def test_rejected_delete_of_all_keys_keeps_positions(applier: Applier) -> None:
     applier.apply(*[put(b"%d" % i, bytes(1 << 20)) for i in range(5)])
     applier.apply(sequence(source=source(0, 5)))
     assert applier.apply(delete(b"\0", b"\0", prev_kvs=True))[0][0] == Code.RESOURCE_EXHAUSTED
     assert [one.next for one in positions(applier)] == [5]
 
 
-# Records on the disk.
+# Stored records.
 
 
-def test_a_position_is_stored_as_documented(path: Path) -> None:
+def test_position_is_stored_as_documented(path: Path) -> None:
     with running(StateMachine, path) as machine:
         where = source(0, 7, topic="orders", partition=258, skipped=2, topic_id=b"identity")
         Applier(machine).apply(sequence(puts(b"a", b"b"), source=where))
@@ -279,7 +279,7 @@ def test_a_position_is_stored_as_documented(path: Path) -> None:
     assert meta[key] == struct.pack("<I", checksum(key + rest)) + rest
 
 
-def test_the_end_of_what_is_applied_is_stored_behind_the_topics_id(path: Path) -> None:
+def test_optional_fields_are_stored_after_topic_id(path: Path) -> None:
     with running(StateMachine, path) as machine:
         where = source(0, 7, topic_id=b"identity", leader_epoch=3, complete_ms=2**40)
         applier = Applier(machine)
@@ -292,7 +292,7 @@ def test_the_end_of_what_is_applied_is_stored_behind_the_topics_id(path: Path) -
 
 
 @pytest.mark.parametrize("marker", [b"identity", b"orders"], ids=["value", "key"])
-def test_a_damaged_position_is_told_and_not_trusted(path: Path, marker: bytes) -> None:
+def test_damaged_position_is_reported_and_not_used(path: Path, marker: bytes) -> None:
     where = source(0, 7, topic="orders", topic_id=b"identity")
     with running(StateMachine, path) as machine:
         Applier(machine).apply(sequence(puts(b"a"), source=where))
@@ -305,20 +305,20 @@ def test_a_damaged_position_is_told_and_not_trusted(path: Path, marker: bytes) -
         ((code, _, _),) = applier.apply(sequence(puts(b"b"), source=source(7, 8, topic="orders")))
         assert code in (Code.DATA_LOSS, Code.ABORTED)
         assert applier.pairs() == {b"a": b"value"}
-        # It is mended as the whole table is: by emptying it.
+        # Emptying the table repairs it, like any other damage.
         applier.apply(delete(b"\0", b"\0"))
         assert positions(applier) == []
         assert applier.apply(sequence(puts(b"b"), source=where)) == [DONE]
         assert applier.state().table_id != table_id
 
 
-# The rule and a model of it.
+# Model-based test of the position rule.
 
 KEYS = [b"a", b"b", b"c" * 1024, b"\0", b"\xff"]
 TOPICS = ["one", "two"]
 PARTITIONS = [0, 1, 300]
-# A run of puts, or of deletes; a batch of one partition, which begins at its stored position plus
-# a shift; an entry of batches.
+# A Run is a series of puts or of deletes. A Batch belongs to one partition, and starts at the
+# stored position plus a shift. An entry is a list of batches.
 Run = tuple[bool, list[bytes]]
 Batch = tuple[str, int, int | None, int, list[Run]]
 
@@ -329,7 +329,7 @@ runs = st.lists(
     ),
     max_size=3,
 )
-# Where it should begin, a little or far off, or at the very beginning.
+# The batch starts at the right offset, slightly or far off, or (None) at offset 0.
 shifts = st.sampled_from([0, 0, 0, -1, 1, 1000, None])
 batches = st.lists(
     st.tuples(
@@ -341,7 +341,7 @@ batches = st.lists(
 
 
 class RuleAndModel(RuleBasedStateMachine):
-    """A machine that is fed, restarted and set back, and what a table must be by then."""
+    """Feeds, restarts and rolls back a state machine, and compares its table with a model."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -365,14 +365,14 @@ class RuleAndModel(RuleBasedStateMachine):
         self._stop()
         self._folder.cleanup()
 
-    # What goes in.
+    # Inputs.
 
     @rule(entry=batches)
     def feed(self, entry: list[Batch]) -> None:
         self._apply(self._entry(entry, dict(self._positions)))
 
     def _entry(self, entry: list[Batch], positions: dict[tuple[str, int], Position]) -> Command:
-        """Make a command, and move *positions* as if it were applied."""
+        """Build a command, and advance *positions* as if it were applied."""
         parts = []
         for topic, partition, shift, skipped, found in entry:
             stored = positions.get((topic, partition))
@@ -386,7 +386,7 @@ class RuleAndModel(RuleBasedStateMachine):
                 commands.append(deletes(*keys) if is_delete else puts(*keys, value=value))
             where = source(previous, end, topic=topic, partition=partition, skipped=skipped)
             parts.append(sequence(*commands, source=where))
-            if previous == begin:  # several of one partition may follow each other in an entry
+            if previous == begin:  # an entry may have consecutive batches of one partition
                 positions[topic, partition] = Position(topic, partition, end, 0, 0, b"")
         return sequence(*parts)
 
@@ -411,7 +411,7 @@ class RuleAndModel(RuleBasedStateMachine):
     def write_beside_it(self, key: bytes) -> None:
         self._apply(put(key, b"beside"))
 
-    # What happens to the machine.
+    # Restarts and rollbacks.
 
     @rule()
     def restart(self) -> None:
@@ -427,7 +427,7 @@ class RuleAndModel(RuleBasedStateMachine):
 
     @rule()
     def fall_behind_and_replay(self) -> None:
-        """Find the data of an earlier moment, as after a power cut; the log has all since."""
+        """Roll the data back to an earlier state, as a power cut would, and replay the log."""
         if not self._saved.exists():
             return
         self._stop()

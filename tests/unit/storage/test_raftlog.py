@@ -1,4 +1,4 @@
-"""The durable log of all groups: what goes in comes out, and nothing damaged does."""
+"""The durable log of all groups returns what was written, and never a damaged entry."""
 
 import os
 import struct
@@ -52,7 +52,7 @@ def write(path: Path, group: int, *payloads: bytes) -> None:
         append(log, group, *payloads)
 
 
-def test_entries_come_out_as_they_went_in(path: Path) -> None:
+def test_entries_round_trip(path: Path) -> None:
     write(path, 5, b"one", b"", b"three" * 100_000)
     with running(RaftLog, path) as log:
         payloads = (b"one", b"", b"three" * 100_000)
@@ -61,7 +61,7 @@ def test_entries_come_out_as_they_went_in(path: Path) -> None:
         ]
 
 
-def test_the_kind_of_an_entry_is_kept(path: Path) -> None:
+def test_entry_kind_is_preserved(path: Path) -> None:
     with running(RaftLog, path) as log:
         entry = Entry(9, 1, EntryKind.CONF_CHANGE_V2, b"membership")
         log.group(5).append([entry])
@@ -69,7 +69,7 @@ def test_the_kind_of_an_entry_is_kept(path: Path) -> None:
         assert read(log, 5) == [entry]
 
 
-def test_an_entry_is_stored_as_documented(path: Path) -> None:
+def test_entry_is_stored_as_documented(path: Path) -> None:
     write(path, 5, b"payload")
     data, _ = dump(path)
     key = struct.pack(">QQ", 5, 1)
@@ -77,13 +77,13 @@ def test_an_entry_is_stored_as_documented(path: Path) -> None:
     assert data == {key: struct.pack("<I", checksum(key + rest)) + rest}
 
 
-def test_one_entry_comes_out_however_large_it_is(path: Path) -> None:
+def test_read_returns_at_least_one_entry_regardless_of_size(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, b"x" * 5000, b"y")
         assert [entry.index for entry in read(log, 5, 1, 1)] == [1]
 
 
-def test_reading_stops_at_the_bound(path: Path) -> None:
+def test_read_stops_at_size_limit(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[b"x" * 1000] * 10)
         entry_bytes = Entry(7, 1, data=b"x" * 1000).size
@@ -95,7 +95,7 @@ def test_reading_stops_at_the_bound(path: Path) -> None:
 
 @settings(max_examples=examples(25))
 @given(st.dictionaries(st.sampled_from([1, 2, 255, 256, 2**63]), st.integers(1, 30)))
-def test_groups_do_not_see_each_other(counts: dict[int, int]) -> None:
+def test_groups_are_isolated(counts: dict[int, int]) -> None:
     with TemporaryDirectory() as folder, running(RaftLog, Path(folder)) as log:
         for group, count in counts.items():
             append(log, group, *[b"%d" % group] * count)
@@ -107,7 +107,7 @@ def test_groups_do_not_see_each_other(counts: dict[int, int]) -> None:
             assert {entry.data for entry in entries} <= {b"%d" % group}
 
 
-def test_a_truncation_removes_the_newest_entries_of_one_group(path: Path) -> None:
+def test_truncation_removes_newest_entries_of_one_group(path: Path) -> None:
     with running(RaftLog, path) as log:
         for group in (4, 5, 6):
             append(log, group, *[b"old"] * 9)
@@ -120,7 +120,7 @@ def test_a_truncation_removes_the_newest_entries_of_one_group(path: Path) -> Non
         assert len(read(log, 4)) == len(read(log, 6)) == 9
 
 
-def test_many_appends_before_a_flush_are_one_batch(path: Path) -> None:
+def test_appends_before_flush_form_one_batch(path: Path) -> None:
     with running(RaftLog, path) as log:
         begun_s = time.monotonic()
         append(log, 5, *[b"x"] * 5000)
@@ -129,7 +129,7 @@ def test_many_appends_before_a_flush_are_one_batch(path: Path) -> None:
         assert log.batches <= 1 + took_s / limits.commit_batch_fill_s_max
 
 
-def test_nothing_is_written_before_a_flush(path: Path) -> None:
+def test_nothing_is_written_before_flush(path: Path) -> None:
     with running(RaftLog, path) as log:
         log.group(5).append([Entry(1, 1, data=b"x")])
         assert log.committed == 0
@@ -137,7 +137,7 @@ def test_nothing_is_written_before_a_flush(path: Path) -> None:
         assert log.committed == 1
 
 
-def test_a_flush_of_nothing_is_not_one_of_what_comes_next(path: Path) -> None:
+def test_empty_flush_does_not_release_later_items(path: Path) -> None:
     path.mkdir()
     environment = Environment(path)
     descriptor = os.eventfd(0)
@@ -153,20 +153,20 @@ def test_a_flush_of_nothing_is_not_one_of_what_comes_next(path: Path) -> None:
     os.close(descriptor)
 
 
-def test_a_batch_has_a_bound(path: Path) -> None:
+def test_batch_size_is_limited(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[bytes(1 << 20)] * 70)
         assert log.batches >= 2
         assert len(read(log, 5)) == 70
 
 
-def test_close_finishes_what_was_put_in(path: Path) -> None:
+def test_close_writes_queued_items(path: Path) -> None:
     with running(RaftLog, path) as log:
         log.group(5).append([Entry(1, index, data=b"x") for index in range(1, 101)])
     assert len(dump(path)[0]) == 100
 
 
-def test_hard_states_outlive_a_restart(path: Path) -> None:
+def test_hard_states_survive_restart(path: Path) -> None:
     promised = {1: HardState(3, 2, 1), 2**60: HardState(1, 0, 0)}
     with running(RaftLog, path) as log:
         for group, state in promised.items():
@@ -193,13 +193,13 @@ def test_compaction_removes_the_entries_of_one_group(path: Path) -> None:
         assert [entry.index for entry in read(log, 5, 13)] == list(range(13, 21))
         assert log.last_index(5) == 20
         assert len(read(log, 4)) == len(read(log, 6)) == 20
-        # The next hard state leaves the begin of the log where it is.
+        # A new hard state does not change the start of the log.
         part.set_hard_state(HardState(8, 1, 3))
         settle(log)
         assert log.states() == {5: GroupState(8, 1, 3, 12, 7)}
 
 
-def test_compaction_does_not_go_back(path: Path) -> None:
+def test_compacted_index_never_decreases(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[b"x"] * 20)
         part = log.group(5)
@@ -210,7 +210,7 @@ def test_compaction_does_not_go_back(path: Path) -> None:
         assert log.states()[5].compacted_index == 12
 
 
-def test_a_log_without_entries_ends_where_it_is_compacted(path: Path) -> None:
+def test_fully_compacted_log_ends_at_compacted_index(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[b"x"] * 20)
         log.group(5).compact(20, 7)
@@ -219,7 +219,7 @@ def test_a_log_without_entries_ends_where_it_is_compacted(path: Path) -> None:
         assert log.group(5, log.states()[5]).load() == (HardState(), 20, 7, 20)
 
 
-def test_a_reset_leaves_nothing_before_the_snapshot(path: Path) -> None:
+def test_reset_removes_all_entries_before_snapshot(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 4, b"y")
         append(log, 5, *[b"x"] * 20)
@@ -232,7 +232,7 @@ def test_a_reset_leaves_nothing_before_the_snapshot(path: Path) -> None:
         assert len(read(log, 4)) == 1
 
 
-def test_reading_what_was_compacted_names_the_missing_entry(path: Path) -> None:
+def test_reading_compacted_entry_names_missing_entry(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[b"x"] * 20)
         log.group(5).compact(12, 7)
@@ -241,7 +241,7 @@ def test_reading_what_was_compacted_names_the_missing_entry(path: Path) -> None:
             read(log, 5, 12)
 
 
-def test_a_gap_names_the_missing_entry(path: Path) -> None:
+def test_gap_error_names_missing_entry(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, b"x", b"x")
         append(log, 5, b"x", first=4)
@@ -249,17 +249,17 @@ def test_a_gap_names_the_missing_entry(path: Path) -> None:
             read(log, 5)
 
 
-def test_a_damaged_entry_is_named_and_not_returned(path: Path) -> None:
+def test_damaged_entry_is_reported_and_not_returned(path: Path) -> None:
     write(path, 5, b"first", b"MARKER-2", b"third")
     damage(path, b"MARKER-2")
     with running(RaftLog, path) as log:
         assert len(read(log, 5, 3)) == 1
         with pytest.raises(StartError, match="damaged: entry 2 of group 5") as caught:
             read(log, 5)
-        assert "from a copy" in caught.value.remedy
+        assert "from the same backup" in caught.value.remedy
 
 
-def test_what_was_applied_may_be_damaged(path: Path) -> None:
+def test_damage_in_applied_entries_is_tolerated(path: Path) -> None:
     entries = [Entry(7, index, data=b"MARKER-%d" % index) for index in range(1, 6)]
     message = Message(type=MessageType.STORAGE_APPEND, term=7, vote=1, commit=4, entries=entries)
     alone = ConfState(voters=(1,))
@@ -276,7 +276,7 @@ def test_what_was_applied_may_be_damaged(path: Path) -> None:
                 StableLog(group, alone, applied, 7 if applied else 0)
 
 
-def test_old_entries_on_a_damaged_page_stay(path: Path) -> None:
+def test_compaction_leaves_entries_on_damaged_page(path: Path) -> None:
     with running(RaftLog, path) as log:
         append(log, 5, *[bytes(1000)] * 100)
         append(log, 6, *[bytes(1000)] * 100)
@@ -296,7 +296,7 @@ def test_old_entries_on_a_damaged_page_stay(path: Path) -> None:
             read(log, 6)
 
 
-def test_a_damaged_state_is_named(path: Path) -> None:
+def test_damaged_hard_state_is_reported(path: Path) -> None:
     with running(RaftLog, path) as log:
         log.group(5).set_hard_state(HardState(1, 0xABCDEF0123456789, 0))
         settle(log)
@@ -305,10 +305,10 @@ def test_a_damaged_state_is_named(path: Path) -> None:
         log.states()
 
 
-# What a replica's log makes of it.
+# StableLog on top of the RaftLog.
 
 
-def test_a_stable_log_on_disk_is_taken_up_after_a_restart(path: Path) -> None:
+def test_stable_log_is_recovered_after_restart(path: Path) -> None:
     def message(term: int, commit: int, first: int, stop: int) -> Message:
         entries = [Entry(term, index, data=b"%d" % index) for index in range(first, stop)]
         return Message(

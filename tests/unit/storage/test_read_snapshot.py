@@ -1,4 +1,4 @@
-"""Snapshots of an environment: places among its readers, ends, slices, and pages kept for them."""
+"""Read snapshots: reader slots, closing, time slices, and the pages that snapshots retain."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -31,7 +31,7 @@ def filled(applier: Applier) -> Applier:
 
 
 def take_all(environment: Environment) -> list[ReadSnapshot]:
-    """Take every place among the readers."""
+    """Occupy every reader slot."""
     taken: list[ReadSnapshot] = []
     with suppress(ResourceExhausted):
         while True:
@@ -40,7 +40,7 @@ def take_all(environment: Environment) -> list[ReadSnapshot]:
     return taken
 
 
-def test_a_checkpoint_needs_no_place_among_the_readers(tmp_path: Path) -> None:
+def test_checkpoint_succeeds_without_free_reader_slots(tmp_path: Path) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
@@ -53,20 +53,20 @@ def test_a_checkpoint_needs_no_place_among_the_readers(tmp_path: Path) -> None:
                     wait_until(lambda: checkpointer.durable == machine.committed)
                 assert checkpointer.failure == ""
                 assert machine.environment.free_page_count() >= 0
-                with pytest.raises(ResourceExhausted, match="too much is being read at once"):
+                with pytest.raises(ResourceExhausted, match="too many concurrent reads"):
                     machine.environment.state()
                 with pytest.raises(StartError):
                     BatchReader(machine.environment)
             taken.clear()
             machine.environment.state()
-    # So it is on a node that was started again, before its first one.
+    # The same holds after a restart, before the first checkpoint.
     with running(StateMachine, path) as machine:
         taken = take_all(machine.environment)
         machine.environment.checkpoint()
         taken.clear()
 
 
-def test_a_closed_snapshot_has_expired(filled: Applier) -> None:
+def test_closed_snapshot_raises_snapshot_expired(filled: Applier) -> None:
     snapshot = ReadSnapshot(filled.machine.environment)
     table = filled.state().table_id
     scan = snapshot.scan(table, ALL)
@@ -87,7 +87,7 @@ def test_a_closed_snapshot_has_expired(filled: Applier) -> None:
             use()
 
 
-def test_a_snapshot_ends_with_its_block(filled: Applier) -> None:
+def test_snapshot_closes_at_end_of_with_block(filled: Applier) -> None:
     before = filled.machine.environment.state().reader_count
     with ReadSnapshot(filled.machine.environment) as snapshot:
         assert filled.machine.environment.state().reader_count == before + 1
@@ -96,7 +96,7 @@ def test_a_snapshot_ends_with_its_block(filled: Applier) -> None:
         snapshot.groups()
 
 
-def test_slices_come_to_the_same_as_the_whole(filled: Applier) -> None:
+def test_sliced_scans_match_unsliced_results(filled: Applier) -> None:
     table = filled.state().table_id
     snapshot = ReadSnapshot(filled.machine.environment)
     hashed = HashScan(snapshot)
@@ -111,7 +111,7 @@ def test_slices_come_to_the_same_as_the_whole(filled: Applier) -> None:
 
 
 @pytest.mark.parametrize("value", [b"value" * 20, b"another"])
-def test_a_sliced_transaction_is_the_whole_one(filled: Applier, value: bytes) -> None:
+def test_sliced_transaction_matches_unsliced_result(filled: Applier, value: bytes) -> None:
     table = filled.state().table_id
     snapshot = ReadSnapshot(filled.machine.environment)
     ranges = [
@@ -133,7 +133,7 @@ def test_a_sliced_transaction_is_the_whole_one(filled: Applier, value: bytes) ->
 
 
 @pytest.mark.long
-def test_freed_pages_are_what_older_snapshots_keep(filled: Applier) -> None:
+def test_freed_pages_counts_pages_retained_by_snapshot(filled: Applier) -> None:
     environment = filled.machine.environment
     freed = FreedPages(environment)
     before, live, page_bytes = freed.measure()
@@ -143,12 +143,12 @@ def test_freed_pages_are_what_older_snapshots_keep(filled: Applier) -> None:
     for round_number in range(10):
         filled.apply(*[put(b"%05d" % i, b"%05d" % round_number * 20) for i in range(PAIR_COUNT)])
     after, live_after, _ = freed.measure()
-    # Every page of the table was written over ten times, and the file grew by that.
+    # Every page of the table was rewritten ten times, and the file grew accordingly.
     assert live <= live_after < 2 * live
     assert 9 * live < after - before < 12 * live
     assert environment.state().page_count - file_pages > 8 * live
     snapshot.close()
-    # What was freed before the next one is nothing to it.
+    # Pages freed before begin() are not counted.
     environment.checkpoint()
     filled.apply(put(b"key"))
     freed.begin()

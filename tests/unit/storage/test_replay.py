@@ -1,4 +1,4 @@
-"""What entries did is enough to bring any part of a table up to date, copied at any moment."""
+"""Entries and their outcomes suffice to update any part of a table, copied at any time."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -16,7 +16,7 @@ from testing.selection import examples
 from tests.unit.storage.commands import END, keys, put_op, sequences, txn_of, with_source
 from tests.unit.storage.storage import GROUP, Applier, delete, put, running, settle
 
-LAST = b"z"  # a key behind all others, so that a copy of all keys goes as far
+LAST = b"z"  # sorts after all other keys, so that a full copy always ends there
 
 
 def piece(
@@ -26,9 +26,9 @@ def piece(
     after: int = 0,
     last_key: bytes = b"",
 ) -> bytes:
-    """Return a piece with *entries*, and with the pairs behind *last_key* up to *to*.
+    """Return a chunk with *entries*, and with the keys after *last_key* up to *to*.
 
-    It follows on a copy as of entry *after*, and then is the last one.
+    If *after* is set, the chunk continues a snapshot at that index, and is the last one.
     """
     state = applier.state()
     encoded = b"".join(
@@ -44,7 +44,7 @@ def piece(
 
 
 def replay(path: Path, history: list[Command], copied_at: int, split: bytes = LAST) -> None:
-    """Copy the keys up to *split* after so many entries, then the rest; compare both tables."""
+    """Copy the keys up to *split* after *copied_at* entries, then the rest; compare the tables."""
     path.mkdir()
     with (
         running(StateMachine, path / "table") as machine,
@@ -86,14 +86,14 @@ def add(target: StateMachine, content: bytes) -> None:
     split=st.just(LAST) | keys,
 )
 @pytest.mark.long
-def test_a_part_copied_at_any_moment_comes_to_what_the_table_is(
+def test_part_copied_at_any_time_converges_to_table(
     history: list[Command], copied_at: int, split: bytes
 ) -> None:
     with TemporaryDirectory() as folder:
         replay(Path(folder) / "it", history, copied_at, split)
 
 
-def test_a_batch_that_empties_the_table_moves_its_position(tmp_path: Path) -> None:
+def test_batch_that_empties_table_advances_position(tmp_path: Path) -> None:
     everything = with_source(delete(END, END), 1, 2)
     replay(tmp_path / "it", [with_source(put(b"a"), 0, 1), everything], 0)
 
@@ -115,23 +115,23 @@ two_pairs = put(b"a"), put(b"b")
                     pairs_max=1,
                 ),
             ],
-            id="a refused command",
+            id="a rejected command",
         ),
         pytest.param(
             [txn_of([Compare(key=b"c")], [put_op(b"a", b"1")], [put_op(b"b", b"1")])],
-            id="a transaction whose comparisons don't hold",
+            id="a transaction with a false comparison",
         ),
         pytest.param(
             [
                 *two_pairs,
                 Command(type=Command.DELETE, kv=KeyValue(key=b"a"), range_end=END, pairs_max=1),
             ],
-            id="a range of which a part is deleted",
+            id="a partly deleted range",
         ),
-        pytest.param([with_source(put(b"a"), 3, 1)], id="a batch that comes too late"),
+        pytest.param([with_source(put(b"a"), 3, 1)], id="a batch at the wrong position"),
     ],
 )
-def test_without_what_an_entry_did_the_part_would_be_wrong(
+def test_replay_without_outcomes_diverges(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, history: list[Command]
 ) -> None:
     replay(tmp_path / "with", history, 0)
@@ -140,7 +140,7 @@ def test_without_what_an_entry_did_the_part_would_be_wrong(
         replay(tmp_path / "without", history, 0)
 
 
-def test_what_entries_did_is_forgotten_with_them(tmp_path: Path) -> None:
+def test_outcomes_are_dropped_with_their_entries(tmp_path: Path) -> None:
     late = with_source(put(b"a"), 3, 1)
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)

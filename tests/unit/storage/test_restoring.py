@@ -1,4 +1,4 @@
-"""Parts of a restore: what they change, what they follow on, and when the table is another one."""
+"""The parts of a restore: their effects, their order, and when the table is replaced."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -46,7 +46,7 @@ def position(applier: Applier) -> int | None:
     return found and found.position
 
 
-def test_a_restore_takes_the_place_of_the_table_in_one_moment(applier: Applier) -> None:
+def test_restore_replaces_table_atomically(applier: Applier) -> None:
     before = applier.state()
     assert applier.apply(part(0, 5, b"a", b"b"), part(5, 9, b"c")) == [DONE, DONE]
     assert applier.pairs() == {b"old": b"value"}
@@ -58,19 +58,19 @@ def test_a_restore_takes_the_place_of_the_table_in_one_moment(applier: Applier) 
     assert after.group == before.group
     assert min(kv.create_revision for kv in applier.key_values()) > before.applied_index
     assert position(applier) is None
-    # The log doesn't tell what has changed with it, and a copy can be continued.
+    # The restore's key changes are unknown, but a snapshot transfer can still continue.
     history = ReadSnapshot(applier.machine.environment).history(GROUP)
     assert history == (0, after.applied_index)
 
 
-def test_writes_to_the_table_go_on_and_are_replaced(applier: Applier) -> None:
+def test_writes_continue_during_restore_and_are_replaced(applier: Applier) -> None:
     applier.apply(part(0, 5, b"a"), put(b"old", b"newer"), put(b"more"))
     assert applier.pairs() == {b"old": b"newer", b"more": b"value"}
     applier.apply(end(5), put(b"later"))
     assert applier.pairs() == {b"a": b"new", b"later": b"value"}
 
 
-def test_a_part_that_comes_twice_or_too_early_has_no_effect(applier: Applier) -> None:
+def test_duplicate_or_early_part_has_no_effect(applier: Applier) -> None:
     applier.apply(part(0, 5, b"a"))
     codes = [code for code, _, _ in applier.apply(part(0, 5, b"x"), part(7, 9, b"y"), end(7))]
     assert codes == [Code.ABORTED] * 3
@@ -79,7 +79,7 @@ def test_a_part_that_comes_twice_or_too_early_has_no_effect(applier: Applier) ->
     assert applier.pairs() == {b"a": b"new"}
 
 
-def test_another_restore_begins_anew(applier: Applier) -> None:
+def test_new_restore_cancels_previous_one(applier: Applier) -> None:
     applier.apply(part(0, 5, b"a"), part(0, 3, b"b", of=OTHER))
     assert applier.apply(part(5, 9, b"c"))[0][0] == Code.ABORTED
     applier.apply(end(3, of=OTHER))
@@ -92,7 +92,7 @@ def end_with(position: int, *sources: Command.Source) -> Command:
     return last
 
 
-def test_topics_go_on_where_a_restore_has_them(applier: Applier) -> None:
+def test_restore_sets_kafka_positions(applier: Applier) -> None:
     applier.apply(
         sequence(source=source(0, 5, complete_ms=9_000)), sequence(source=source(0, 5, partition=1))
     )
@@ -109,7 +109,7 @@ def test_topics_go_on_where_a_restore_has_them(applier: Applier) -> None:
     ]
 
 
-def test_a_restore_stays_out_while_the_table_has_more_of_a_topic(applier: Applier) -> None:
+def test_restore_cannot_finish_while_table_is_ahead_in_topic(applier: Applier) -> None:
     applier.apply(sequence(source=source(0, 5)), part(0, 5, b"a"))
     before = positions(applier)
     assert applier.apply(end_with(5, source(4, 4)))[0][0] == Code.ABORTED
@@ -118,37 +118,37 @@ def test_a_restore_stays_out_while_the_table_has_more_of_a_topic(applier: Applie
     assert applier.pairs() == {b"a": b"new", b"b": b"new"}
 
 
-def test_a_restore_without_positions_has_topics_begin_anew(applier: Applier) -> None:
+def test_restore_without_positions_rewinds_topics(applier: Applier) -> None:
     applier.apply(sequence(source=source(0, 5)), part(0, 5, b"a"), end(5))
     assert positions(applier) == []
 
 
-def test_a_restore_can_be_given_up(applier: Applier) -> None:
+def test_restore_can_be_cancelled(applier: Applier) -> None:
     applier.apply(part(0, 5, b"a"), Command(type=Command.DUMMY, restore=Command.Restore()))
     assert position(applier) is None
     assert applier.apply(end(5))[0][0] == Code.ABORTED
     assert applier.pairs() == {b"old": b"value"}
 
 
-def test_an_empty_backup_empties_the_table(applier: Applier) -> None:
+def test_empty_backup_empties_table(applier: Applier) -> None:
     assert applier.apply(end(0)) == [DONE]
     assert applier.pairs() == {}
 
 
-def test_backups_may_delete(applier: Applier) -> None:
+def test_backup_may_contain_deletes(applier: Applier) -> None:
     gone = delete(b"b", b"d")
     gone.restore.CopyFrom(Command.Restore(id=ONE, previous=5, next=9))
     applier.apply(part(0, 5, b"a", b"b", b"c", b"d"), gone, end(9))
     assert applier.pairs() == {b"a": b"new", b"d": b"new"}
 
 
-def test_what_is_malformed_changes_nothing(applier: Applier) -> None:
+def test_malformed_part_changes_nothing(applier: Applier) -> None:
     short = part(0, 5, b"a", of=b"short")
     assert applier.apply(short)[0][0] == Code.INTERNAL
     assert position(applier) is None
 
 
-def test_a_restore_outlasts_a_restart(tmp_path: Path) -> None:
+def test_restore_survives_restart(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "data") as machine:
         Applier(machine).apply(part(0, 5, b"a"))
     with running(StateMachine, tmp_path / "data") as machine:
@@ -157,11 +157,11 @@ def test_a_restore_outlasts_a_restart(tmp_path: Path) -> None:
         assert applier.pairs() == {b"a": b"new", b"b": b"new"}
 
 
-# The records of a backup, whose pieces are of different moments.
+# Backup records, whose chunks are read at different times.
 
 
 def carried_out(records: bytes) -> dict[bytes, bytes]:
-    """Return the table that records make."""
+    """Return the table that results from applying the records."""
     found: dict[bytes, bytes] = {}
     at = 0
     while at < len(records):
@@ -186,7 +186,7 @@ def carried_out(records: bytes) -> dict[bytes, bytes]:
     copied_at=st.integers(0, 8),
     last=st.sampled_from([b"a", b"b", b"bc", b"d"]),
 )
-def test_a_backup_is_the_table_as_of_its_end(
+def test_backup_equals_table_at_end_of_backup(
     tmp_path_factory: pytest.TempPathFactory, history: list[Command], copied_at: int, last: bytes
 ) -> None:
     path = tmp_path_factory.mktemp("backup")
@@ -212,7 +212,7 @@ def test_a_backup_is_the_table_as_of_its_end(
 
 
 def piece_with(entries: bytes, pairs: list[KeyValue]) -> bytes:
-    """Return a piece that brings these."""
+    """Return a chunk with these entries and keys."""
     encoded = b""
     for pair in pairs:
         message = pair.SerializeToString()
@@ -224,7 +224,7 @@ def varint(value: int) -> bytes:
     return bytes([value]) if value < 0x80 else bytes([value & 0x7F | 0x80, value >> 7])
 
 
-def test_records_that_are_written_twice_count_once() -> None:
+def test_duplicate_records_are_applied_once() -> None:
     pairs = [KeyValue(key=b"%d" % number, value=b"value") for number in range(3)]
     records, _ = records_of(b"table", piece_with(b"", pairs), b"")
     size = len(records) // 3
@@ -234,7 +234,7 @@ def test_records_that_are_written_twice_count_once() -> None:
     assert Command.FromString(fields).batch == pairs
 
 
-def test_records_are_taken_once_they_are_whole() -> None:
+def test_incomplete_record_is_not_consumed() -> None:
     records, _ = records_of(b"table", piece_with(b"", [KeyValue(key=b"key", value=b"value")]), b"")
     for size in range(len(records)):
         assert take_records(records[:size], 0, 1000) == (Command.DUMMY, b"", 0)
@@ -243,12 +243,12 @@ def test_records_are_taken_once_they_are_whole() -> None:
 @pytest.mark.parametrize(
     "record",
     [
-        b"\xff" * 8,  # a size that no record has
+        b"\xff" * 8,  # an impossible size
         b"\x02" + bytes(7) + b"\xff\xff",
         b"\x02" + bytes(7) + b"\x10\x05",  # a transaction
         b"\x02" + bytes(7) + b"\x1a\x00",  # without a key
     ],
 )
-def test_what_is_no_record_is_refused(record: bytes) -> None:
+def test_malformed_record_is_rejected(record: bytes) -> None:
     with pytest.raises(ValueError, match="a record is malformed"):
         take_records(record, 0, 1000)

@@ -1,4 +1,4 @@
-"""Damage in the pages of a running environment is found, and nothing else is taken for damage."""
+"""The scrub finds damaged pages in a live environment, and reports no false positives."""
 
 import random
 import re
@@ -48,14 +48,14 @@ class Filler:
         settle(machine)
 
     def write(self, count: int) -> None:
-        """Apply so many commands."""
+        """Apply *count* random commands."""
         for _ in range(count):
             self.apply(self._chance.randrange(TABLES), self._command())
         settle(self.machine)
         self.machine.take_results()
 
     def fill(self, count: int) -> None:
-        """Put so many pairs into each table."""
+        """Put *count* keys into each table."""
         for table in range(TABLES):
             for number in range(count):
                 self.apply(table, put(b"%06d" % number, bytes(200)))
@@ -82,7 +82,7 @@ class Filler:
 
 
 def findings_of_round(scrub: Scrub) -> list[ScrubFinding]:
-    """Go on to the end of a round."""
+    """Run the scrub to the end of its round, and return the findings."""
     found, is_last = [], False
     while not is_last:
         _, finding, is_last = scrub.run_slice(SLICE)
@@ -96,7 +96,7 @@ def machine(tmp_path: Path) -> Iterator[StateMachine]:
         yield made
 
 
-def test_sound_data_has_no_findings(machine: StateMachine) -> None:
+def test_intact_data_has_no_findings(machine: StateMachine) -> None:
     Filler(machine).write(10_000)
     scrub = Scrub(machine.environment)
     pages, is_last = 0, False
@@ -108,12 +108,12 @@ def test_sound_data_has_no_findings(machine: StateMachine) -> None:
     assert state.page_count - state.free_page_count < pages < 2 * state.page_count
 
 
-def test_an_empty_environment_has_no_findings(machine: StateMachine) -> None:
+def test_empty_environment_has_no_findings(machine: StateMachine) -> None:
     assert findings_of_round(Scrub(machine.environment)) == []
 
 
 @pytest.mark.long
-def test_pages_that_are_written_meanwhile_are_no_damage(machine: StateMachine) -> None:
+def test_concurrent_writes_are_not_reported_as_damage(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.write(5_000)
     scrub = Scrub(machine.environment)
@@ -127,7 +127,7 @@ def test_pages_that_are_written_meanwhile_are_no_damage(machine: StateMachine) -
     assert rounds
 
 
-def test_tables_that_are_deleted_meanwhile_are_no_damage(machine: StateMachine) -> None:
+def test_concurrent_table_deletion_is_not_reported_as_damage(machine: StateMachine) -> None:
     Filler(machine).fill(2000)
     scrub = Scrub(machine.environment)
     found: list[ScrubFinding | None] = []
@@ -146,7 +146,7 @@ def test_tables_that_are_deleted_meanwhile_are_no_damage(machine: StateMachine) 
     assert not any(found)
 
 
-def test_without_the_roots_a_round_ends(machine: StateMachine) -> None:
+def test_damaged_root_page_ends_round(machine: StateMachine) -> None:
     Filler(machine).fill(10)
     file = Path(machine.environment.path) / "data.mdb"
     (main,) = Trees(file).leaves[b"main"]
@@ -156,7 +156,7 @@ def test_without_the_roots_a_round_ends(machine: StateMachine) -> None:
 
 
 @pytest.mark.long
-def test_every_flipped_bit_of_a_page_is_found_while_the_data_is_open(machine: StateMachine) -> None:
+def test_every_flipped_bit_is_found_in_open_environment(machine: StateMachine) -> None:
     Filler(machine).write(5_000)
     file = Path(machine.environment.path) / "data.mdb"
     trees = Trees(file)
@@ -182,7 +182,7 @@ def test_every_flipped_bit_of_a_page_is_found_while_the_data_is_open(machine: St
             assert findings_of_round(scrub) == []
 
 
-def test_a_flipped_bit_of_a_large_value_is_found(machine: StateMachine) -> None:
+def test_flipped_bit_in_large_value_is_found(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.apply(2, put(b"large", b"LARGE" * 2000))
     settle(machine)
@@ -190,7 +190,7 @@ def test_a_flipped_bit_of_a_large_value_is_found(machine: StateMachine) -> None:
     at = file.read_bytes().index(b"LARGE" * 100) + 5000
     put_bytes(file, at, b"?")
     (finding,) = findings_of_round(Scrub(machine.environment))
-    assert finding.what == "holds a pair that is not what was stored"
+    assert finding.what == "has a record with a checksum mismatch"
     assert finding.tables == (3, 3)
 
 
@@ -209,13 +209,11 @@ with lmdb.open(sys.argv[1], max_dbs=2, map_size=1 << 40) as environment:
 
 
 @pytest.mark.parametrize("extent", [(), ("all",)])
-def test_pairs_that_are_missing_are_found_by_their_number(
-    tmp_path: Path, extent: tuple[str, ...]
-) -> None:
+def test_missing_keys_are_found_by_table_counters(tmp_path: Path, extent: tuple[str, ...]) -> None:
     path = tmp_path / "data"
     with running(StateMachine, path) as machine:
         Filler(machine).fill(500)
-    # By another build of LMDB, which leaves checksums as they are; the state is the newest.
+    # Stock LMDB does not update page checksums, so clear them; also skip the checkpoint rollback.
     (path / "checkpoint").unlink()
     file = path / "data.mdb"
     trees = Trees(file)
@@ -228,11 +226,11 @@ def test_pairs_that_are_missing_are_found_by_their_number(
         (finding,) = findings_of_round(Scrub(environment))
     finally:
         environment.close()
-    assert finding.what == "is the root of a tree that has lost or gained pairs of a table"
+    assert finding.what == "is the root of a tree with missing or extra keys in a table"
     assert finding.tables == (3, 3)
 
 
-def test_tables_with_damage_are_refused_and_others_are_not(machine: StateMachine) -> None:
+def test_only_damaged_tables_are_blocked(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.fill(100)
     environment = machine.environment
@@ -256,10 +254,10 @@ def test_tables_with_damage_are_refused_and_others_are_not(machine: StateMachine
     with pytest.raises(DataLoss, match="pages of this table are damaged"):
         HashScan(snapshot).work(1 << 40)
     assert snapshot.find(b"t1") is not None
-    # Told once, however often it is seen.
+    # The damage is reported once, however often it is seen.
     scrubber.run_round(Scrub(environment))
     assert (heard, scrubber.figures.findings, scrubber.figures.rounds) == ([1], 1, 2)
-    # Its pairs stay where they are, and it has none of them any more.
+    # After emptying, the old records stay in place but no longer belong to the table.
     filler.apply(2, delete(b"\0", b"\0"))
     filler.apply(2, put(b"new", b"pair"))
     settle(machine)
@@ -269,7 +267,7 @@ def test_tables_with_damage_are_refused_and_others_are_not(machine: StateMachine
     assert not machine.failure
 
 
-def test_damage_in_the_last_page_is_none_of_tables_that_come_after(machine: StateMachine) -> None:
+def test_damage_in_last_page_does_not_affect_later_table_ids(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.fill(100)
     environment = machine.environment
@@ -279,7 +277,7 @@ def test_damage_in_the_last_page_is_none_of_tables_that_come_after(machine: Stat
     Scrubber(environment, limits.scrub_bytes_per_second).run_round(Scrub(environment))
     with pytest.raises(DataLoss):
         ReadSnapshot(environment).find(b"t%d" % (TABLES - 1))
-    # One that is damaged and one that is not: both have other ids now.
+    # Empty a damaged table and an intact one: both get new ids.
     for table in (TABLES - 1, 0):
         filler.apply(table, delete(b"\0", b"\0"))
         filler.apply(table, put(b"new", b"pair"))
@@ -289,7 +287,7 @@ def test_damage_in_the_last_page_is_none_of_tables_that_come_after(machine: Stat
         assert found.key_count == 1
 
 
-def test_a_write_to_a_damaged_page_is_refused_and_others_go_on(machine: StateMachine) -> None:
+def test_write_to_damaged_page_is_rejected_and_other_writes_continue(machine: StateMachine) -> None:
     filler = Filler(machine)
     filler.fill(100)
     machine.take_results()
@@ -297,7 +295,7 @@ def test_a_write_to_a_damaged_page_is_refused_and_others_go_on(machine: StateMac
     file = Path(environment.path) / "data.mdb"
     trees = Trees(file)
     inner = [page for page in trees.leaves[b"data"] if trees.tables(page) == [3, 3]][1]
-    # Its nodes are outside of it.
+    # Point its node offsets out of bounds.
     count = len(list(trees.nodes(inner)))
     put_bytes(file, inner * PAGE + 16, b"\xf0\xff" * count)
     for table in range(TABLES):
@@ -314,7 +312,7 @@ def test_a_write_to_a_damaged_page_is_refused_and_others_go_on(machine: StateMac
     assert covered == [3]
 
 
-def test_a_page_that_is_damaged_again_under_another_table_is_told_again(
+def test_same_page_damaged_under_another_table_is_reported_again(
     machine: StateMachine,
 ) -> None:
     environment = machine.environment
@@ -326,7 +324,7 @@ def test_a_page_that_is_damaged_again_under_another_table_is_told_again(
     assert environment.damage.covers(9)
 
 
-def test_a_damaged_name_leads_to_no_other_table(machine: StateMachine) -> None:
+def test_damaged_name_record_never_resolves_to_another_table(machine: StateMachine) -> None:
     Filler(machine).fill(1)
     environment = machine.environment
     file = Path(environment.path) / "data.mdb"
@@ -337,7 +335,7 @@ def test_a_damaged_name_leads_to_no_other_table(machine: StateMachine) -> None:
         ReadSnapshot(environment).find(b"t1")
 
 
-def test_no_table_is_said_to_be_missing_while_the_catalogue_is_damaged(
+def test_missing_table_raises_data_loss_while_catalogue_is_damaged(
     machine: StateMachine,
 ) -> None:
     Filler(machine).fill(1)
@@ -347,7 +345,7 @@ def test_no_table_is_said_to_be_missing_while_the_catalogue_is_damaged(
         ReadSnapshot(machine.environment).find(b"none")
 
 
-def test_ranges_of_damage_are_joined_when_there_are_too_many() -> None:
+def test_excess_damage_ranges_are_merged() -> None:
     damage = Damage()
     for table in range(100):
         damage.add(10 * table, 10 * table)
@@ -357,5 +355,5 @@ def test_ranges_of_damage_are_joined_when_there_are_too_many() -> None:
     assert all(damage.covers(10 * table) for table in range(100))
     with pytest.raises(TypeError):
         Damage(memoryview(bytearray(8 * SHARED_WORDS)).cast("Q")).add(1, 1)
-    with pytest.raises(ValueError, match="words for damage"):
+    with pytest.raises(ValueError, match="damage memory has 8 words"):
         Damage(memoryview(bytearray(64)).cast("Q"))

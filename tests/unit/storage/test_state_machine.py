@@ -1,4 +1,4 @@
-"""The state machine: entries in, results out, and what is on disk afterwards."""
+"""The state machine: its results for log entries, and what it stores."""
 
 import random
 import signal
@@ -76,7 +76,7 @@ def sequence(*commands: Command) -> Command:
 
 
 def assert_counts_are_true(applier: Applier) -> None:
-    """The counters of the table are what a scan of it adds up to."""
+    """Assert that the table's counters match a scan of it."""
     state = applier.state()
     found = applier.key_values()
     assert state.key_count == len(found)
@@ -88,10 +88,10 @@ def assert_counts_are_true(applier: Applier) -> None:
     assert state.byte_count == stored_bytes
 
 
-# What is stored.
+# Stored data.
 
 
-def test_a_pair_is_stored_as_documented(path: Path) -> None:
+def test_record_is_stored_as_documented(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(put(b"key", b"old"), put(b"other"), put(b"key", b"new"))
@@ -103,26 +103,26 @@ def test_a_pair_is_stored_as_documented(path: Path) -> None:
     assert len(data) == 2
 
 
-def test_an_empty_value_is_a_value(applier: Applier) -> None:
+def test_empty_value_is_stored(applier: Applier) -> None:
     applier.apply(put(b"key", b""))
     assert applier.pairs() == {b"key": b""}
     assert_counts_are_true(applier)
 
 
-def test_the_largest_pair_fits(applier: Applier) -> None:
+def test_largest_key_and_value_fit(applier: Applier) -> None:
     key, value = b"k" * 1024, b"v" * (2 << 20)
     applier.apply(put(key, value))
     assert applier.pairs() == {key: value}
 
 
-def test_an_empty_entry_moves_the_applied_index_and_nothing_else(applier: Applier) -> None:
+def test_empty_entry_only_advances_applied_index(applier: Applier) -> None:
     before, empty, after = applier.apply(put(b"a"), b"", put(b"b"))
     assert (before, empty, after) == ((0, False, b""),) * 3
     assert applier.pairs() == {b"a": b"value", b"b": b"value"}
     assert applier.state().applied_index == 3
 
 
-def test_the_membership_moves_with_the_data(path: Path) -> None:
+def test_membership_is_stored_with_data(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(put(b"a"))
@@ -140,7 +140,7 @@ def test_the_membership_moves_with_the_data(path: Path) -> None:
         assert Applier(machine).pairs() == {b"a": b"value"}
 
 
-def test_a_group_is_given_its_first_membership_once(path: Path) -> None:
+def test_initial_membership_is_set_only_once(path: Path) -> None:
     with running(StateMachine, path) as machine:
         machine.set_membership(META_GROUP, b"first")
         machine.set_membership(META_GROUP, b"second")
@@ -150,7 +150,7 @@ def test_a_group_is_given_its_first_membership_once(path: Path) -> None:
         assert (catalogue.membership, catalogue.applied_index) == (b"first", 0)
 
 
-def test_a_table_begins_with_the_members_of_the_catalogue(path: Path) -> None:
+def test_new_table_gets_catalogue_membership(path: Path) -> None:
     with running(StateMachine, path) as machine:
         machine.set_membership(META_GROUP, b"members")
         machine.apply(META_GROUP, [Entry(1, 1, data=create(b"table"))])
@@ -160,7 +160,7 @@ def test_a_table_begins_with_the_members_of_the_catalogue(path: Path) -> None:
         assert found.membership == b"members"
 
 
-def test_the_longest_membership_fits(path: Path) -> None:
+def test_longest_membership_fits(path: Path) -> None:
     name, members = b"n" * 255, b"m" * 512
     with running(StateMachine, path) as machine:
         machine.set_membership(META_GROUP, members)
@@ -170,11 +170,11 @@ def test_the_longest_membership_fits(path: Path) -> None:
         assert found is not None
         assert (found.name, found.membership) == (name, members)
         for size in (0, 513):
-            with pytest.raises(ValueError, match=f"a membership of {size} bytes"):
+            with pytest.raises(ValueError, match=f"invalid membership size: {size} bytes"):
                 machine.set_membership(META_GROUP, bytes(size))
 
 
-def test_the_applied_index_moves_with_the_data(path: Path) -> None:
+def test_applied_index_is_stored_with_data(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(put(b"a"), put(b"b"))
@@ -188,7 +188,7 @@ def test_the_applied_index_moves_with_the_data(path: Path) -> None:
 # Results.
 
 
-def test_results_come_in_the_order_of_the_entries(applier: Applier) -> None:
+def test_results_are_in_entry_order(applier: Applier) -> None:
     commands = [delete(b"%03d" % i, count=True) for i in range(300)]
     applier.apply(*[put(b"%03d" % i) for i in range(0, 300, 3)])
     results = [CommandResult.FromString(result) for _, _, result in applier.apply(*commands)]
@@ -196,7 +196,7 @@ def test_results_come_in_the_order_of_the_entries(applier: Applier) -> None:
     assert deleted == [int(i % 3 == 0) for i in range(300)]
 
 
-def test_a_put_returns_the_previous_pair_if_asked(applier: Applier) -> None:
+def test_put_returns_previous_value_on_request(applier: Applier) -> None:
     (_, _, first), (_, _, second), (_, _, silent) = applier.apply(
         put(b"key", b"one", prev_kvs=True), put(b"key", b"two", prev_kvs=True), put(b"key")
     )
@@ -206,7 +206,7 @@ def test_a_put_returns_the_previous_pair_if_asked(applier: Applier) -> None:
     assert silent == b""
 
 
-def test_a_delete_returns_the_previous_pairs_if_asked(applier: Applier) -> None:
+def test_delete_returns_previous_values_on_request(applier: Applier) -> None:
     applier.apply(put(b"a", b"1"), put(b"b", b"2"), put(b"c", b"3"))
     ((_, _, result),) = applier.apply(delete(b"a", b"c", prev_kvs=True))
     answer = CommandResult.FromString(result).responses[0].response_delete_range
@@ -215,12 +215,12 @@ def test_a_delete_returns_the_previous_pairs_if_asked(applier: Applier) -> None:
     assert applier.pairs() == {b"c": b"3"}
 
 
-def test_previous_pairs_that_fit_no_answer_are_refused_and_kept(applier: Applier) -> None:
+def test_delete_is_rejected_if_previous_values_exceed_response_limit(applier: Applier) -> None:
     applier.apply(*[put(b"%d" % i, bytes(1 << 20)) for i in range(5)])
     ((code, _, text),) = applier.apply(delete(*WHOLE, prev_kvs=True))
     assert (code, text) == (
         Code.RESOURCE_EXHAUSTED,
-        b"the previous pairs exceed 4 MiB; nothing was changed",
+        b"the previous values exceed 4 MiB; nothing was changed",
     )
     assert applier.state().key_count == 5
     assert_counts_are_true(applier)
@@ -229,7 +229,7 @@ def test_previous_pairs_that_fit_no_answer_are_refused_and_kept(applier: Applier
 # Replay.
 
 
-def test_entries_that_are_applied_already_change_nothing(path: Path) -> None:
+def test_replaying_applied_entries_changes_nothing(path: Path) -> None:
     with running(StateMachine, path) as machine:
         Applier(machine).apply(put(b"key", b"one"), delete(b"key"), put(b"key", b"three"))
     with running(StateMachine, path) as machine:
@@ -241,7 +241,7 @@ def test_entries_that_are_applied_already_change_nothing(path: Path) -> None:
         assert applier.state().applied_index == 3
 
 
-def test_a_gap_is_never_applied_over(applier: Applier) -> None:
+def test_entry_after_gap_is_never_applied(applier: Applier) -> None:
     applier.apply(put(b"key"))
     applier.next_index = 3
     applier.queue(put(b"key", b"after the gap"))
@@ -251,7 +251,7 @@ def test_a_gap_is_never_applied_over(applier: Applier) -> None:
     assert applier.machine.take_results() == []
 
 
-# Commands that are not as they should be.
+# Malformed commands.
 
 HALF = txn(op_put(b"half"), op_put(b"done"), compare=[]).txn.SerializeToString()
 MALFORMED = {
@@ -259,12 +259,12 @@ MALFORMED = {
     "no key": put(b"").SerializeToString(),
     "key too long": put(b"k" * 1025).SerializeToString(),
     "delete without a key": delete(b"").SerializeToString(),
-    "a transaction that breaks off": b"\x10\x05\x3a" + bytes([len(HALF) + 1]) + HALF + b"\x12",
+    "a truncated transaction": b"\x10\x05\x3a" + bytes([len(HALF) + 1]) + HALF + b"\x12",
     "a transaction with a malformed operation": b"\x10\x05\x3a"
     + bytes([len(HALF) + 3])
     + HALF
     + b"\x12\x01\x07",
-    "a malformed pair in a batch": b"\x10\x03\x32\x01\x07",
+    "a malformed KeyValue in a batch": b"\x10\x03\x32\x01\x07",
     "an overlong key in a batch": batch(Command.PUT_BATCH, (b"k" * 1025, b"")).SerializeToString(),
     "sequences too deep": sequence(
         sequence(sequence(sequence(sequence(put(b"deep")))))
@@ -273,7 +273,7 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("payload", MALFORMED.values(), ids=MALFORMED)
-def test_a_malformed_command_is_refused_and_the_rest_goes_on(
+def test_malformed_command_is_rejected_and_others_are_applied(
     applier: Applier, payload: bytes
 ) -> None:
     before, bad, after = applier.apply(put(b"before"), payload, put(b"after"))
@@ -285,7 +285,7 @@ def test_a_malformed_command_is_refused_and_the_rest_goes_on(
     assert_counts_are_true(applier)
 
 
-def test_a_group_that_does_not_exist_is_told(applier: Applier) -> None:
+def test_entry_for_unknown_group_returns_error(applier: Applier) -> None:
     applier.machine.apply(77777, [Entry(1, 1, data=put(b"key").SerializeToString())])
     settle(applier.machine)
     ((code, _, text),) = applier.machine.take_results()
@@ -296,7 +296,7 @@ def test_a_group_that_does_not_exist_is_told(applier: Applier) -> None:
 # Transactions, batches, sequences.
 
 
-def test_a_transaction_answers_each_operation(applier: Applier) -> None:
+def test_transaction_returns_response_for_each_operation(applier: Applier) -> None:
     applier.apply(put(b"a", b"1"), put(b"b", b"2"))
     ((code, failed, result),) = applier.apply(
         txn(
@@ -316,7 +316,7 @@ def test_a_transaction_answers_each_operation(applier: Applier) -> None:
     assert_counts_are_true(applier)
 
 
-def test_the_failure_branch_is_told(applier: Applier) -> None:
+def test_failure_branch_is_reported(applier: Applier) -> None:
     compare = [Compare(key=b"missing")]
     results = applier.apply(txn(op_put(b"a"), failure=(op_put(b"b"),), compare=compare))
     assert [failed for _, failed, _ in results] == [True]
@@ -335,7 +335,7 @@ def test_comparisons_order_values_as_bytes(applier: Applier, result: str, holds:
         assert failed == (value not in holds)
 
 
-def test_an_answer_that_is_too_large_undoes_the_transaction(applier: Applier) -> None:
+def test_oversized_response_rolls_back_transaction(applier: Applier) -> None:
     applier.apply(*[put(b"big%d" % i, bytes(1 << 20)) for i in range(3)])
     ranges = [op_range(b"big", b"bih")] * 6
     ((code, _, text),) = applier.apply(
@@ -347,7 +347,7 @@ def test_an_answer_that_is_too_large_undoes_the_transaction(applier: Applier) ->
     assert_counts_are_true(applier)
 
 
-def test_a_refused_command_in_a_sequence_leaves_the_others(applier: Applier) -> None:
+def test_rejected_command_in_sequence_does_not_affect_others(applier: Applier) -> None:
     ((code, _, _),) = applier.apply(
         sequence(put(b""), txn(op_put(b"a"), op_put(b"b"), compare=[]), put(b"c"))
     )
@@ -356,7 +356,7 @@ def test_a_refused_command_in_a_sequence_leaves_the_others(applier: Applier) -> 
     assert_counts_are_true(applier)
 
 
-def test_a_dummy_does_nothing(applier: Applier) -> None:
+def test_dummy_command_does_nothing(applier: Applier) -> None:
     assert applier.apply(Command(type=Command.DUMMY)) == [(0, False, b"")]
     assert applier.state().applied_index == 1
 
@@ -394,7 +394,7 @@ def in_range(key: bytes, start: bytes, end: bytes) -> bool:
 
 
 def model_apply(model: dict[bytes, bytes], command: Command) -> None:
-    """Do to a dict what *command* does to a table."""
+    """Apply *command* to the dict that models a table."""
 
     def remove(start: bytes, end: bytes) -> None:
         for key in [key for key in model if in_range(key, start, end)]:
@@ -424,7 +424,7 @@ def model_apply(model: dict[bytes, bytes], command: Command) -> None:
 
 @settings(max_examples=examples(60))
 @given(st.lists(st.lists(commands, min_size=1, max_size=6), min_size=1, max_size=4))
-def test_the_table_and_its_counts_are_those_of_a_model(turns: list[list[Command]]) -> None:
+def test_table_and_counters_match_model(turns: list[list[Command]]) -> None:
     model: dict[bytes, bytes] = {}
     with TemporaryDirectory() as folder, running(StateMachine, Path(folder)) as machine:
         applier = Applier(machine)
@@ -440,10 +440,10 @@ def test_the_table_and_its_counts_are_those_of_a_model(turns: list[list[Command]
     ("seed", "rounds"),
     [(0, 4), *(pytest.param(seed, 12, marks=pytest.mark.long) for seed in range(3))],
 )
-def test_batches_of_every_order_and_size_are_those_of_a_model(
+def test_batches_of_any_order_and_size_match_model(
     applier: Applier, seed: int, rounds: int
 ) -> None:
-    # Pages split and overflow under the cursor that a batch goes through the table with.
+    # Pages split and overflow while the batch's cursor moves through the table.
     chance = random.Random(seed)
     model: dict[bytes, bytes] = {}
     for _ in range(rounds):
@@ -470,7 +470,7 @@ def create(name: bytes) -> bytes:
     return Command(kv=KeyValue(key=name)).SerializeToString()
 
 
-def test_a_table_is_created_once(applier: Applier) -> None:
+def test_table_is_created_only_once(applier: Applier) -> None:
     applier.apply(put(b"key"))
     before = applier.state()
     names = (b"table", b"other", b"other")
@@ -486,14 +486,14 @@ def test_a_table_is_created_once(applier: Applier) -> None:
 
 
 @pytest.mark.parametrize("name", [b"", b"n" * 256])
-def test_a_malformed_table_name_is_refused(applier: Applier, name: bytes) -> None:
+def test_malformed_table_name_is_rejected(applier: Applier, name: bytes) -> None:
     applier.machine.apply(META_GROUP, [Entry(1, 2, data=create(name))])
     settle(applier.machine)
     assert [code for code, _, _ in applier.machine.take_results()] == [Code.INTERNAL]
     assert len(applier.groups()) == 2
 
 
-def test_many_tables_keep_their_pairs_apart(path: Path) -> None:
+def test_many_tables_keep_their_keys_separate(path: Path) -> None:
     with running(StateMachine, path) as machine:
         for i in range(100):
             machine.apply(META_GROUP, [Entry(1, i + 1, data=create(b"table-%d" % i))])
@@ -508,7 +508,7 @@ def test_many_tables_keep_their_pairs_apart(path: Path) -> None:
             assert Applier(machine, b"table-%d" % i).pairs() == {b"key": b"%d" % i}
 
 
-def test_emptying_a_table_takes_a_new_id_and_removes_the_old_pairs(path: Path) -> None:
+def test_emptying_table_assigns_new_id_and_removes_old_records(path: Path) -> None:
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         applier.apply(*[put(b"%d" % i) for i in range(1000)])
@@ -525,7 +525,7 @@ def test_emptying_a_table_takes_a_new_id_and_removes_the_old_pairs(path: Path) -
     assert not [key for key in meta if key[:1] == b"x"]
 
 
-PAIR_COUNT = 150_000  # more than a few turns of discarding take
+PAIR_COUNT = 150_000  # enough that deleting them takes many batches
 
 EMPTY_AND_DIE = f"""
 import os, signal, sys
@@ -544,7 +544,7 @@ with running(StateMachine, Path(sys.argv[1])) as machine:
 
 
 @pytest.mark.long
-def test_discarding_goes_on_after_a_kill_in_the_middle(path: Path) -> None:
+def test_garbage_deletion_resumes_after_kill(path: Path) -> None:
     child = subprocess.run([sys.executable, "-c", EMPTY_AND_DIE, path], check=False)
     assert child.returncode == -signal.SIGKILL
     data, meta = dump(path)
@@ -560,7 +560,7 @@ def test_discarding_goes_on_after_a_kill_in_the_middle(path: Path) -> None:
     assert not [key for key in meta if key[:1] == b"x"]
 
 
-def test_what_many_replaced_tables_held_is_discarded_together(applier: Applier) -> None:
+def test_garbage_of_many_tables_is_deleted_in_shared_batches(applier: Applier) -> None:
     turns = applier.machine.batches
     applier.apply(*[put(b"key"), delete(*WHOLE)] * 300)
     wait_until(lambda: applier.machine.environment.entry_count == 0)
@@ -568,8 +568,8 @@ def test_what_many_replaced_tables_held_is_discarded_together(applier: Applier) 
 
 
 @pytest.mark.long
-def test_large_values_go_where_pages_in_a_row_are_free(path: Path) -> None:
-    """Among very many that are not."""
+def test_large_values_reuse_contiguous_free_pages(path: Path) -> None:
+    """The contiguous pages are found among very many scattered free pages."""
     with running(StateMachine, path) as machine:
         applier = Applier(machine)
         for begin in range(0, 20_000, 1000):
@@ -582,7 +582,7 @@ def test_large_values_go_where_pages_in_a_row_are_free(path: Path) -> None:
         sizes = []
         for number in range(8):
             machine.environment.checkpoint()
-            # One transaction each: how many a slow machine makes of them together is chance.
+            # One transaction each, so that batching does not depend on the machine's speed.
             for n in range(3):
                 applier.apply(put(b"large%d" % n, bytes([number]) * 1_000_000))
             applier.apply(put(b"small"))
@@ -592,7 +592,7 @@ def test_large_values_go_where_pages_in_a_row_are_free(path: Path) -> None:
     check_pages(path)
 
 
-def test_an_idle_machine_sleeps(applier: Applier) -> None:
+def test_idle_state_machine_sleeps(applier: Applier) -> None:
     applier.apply(put(b"a"), delete(*WHOLE), put(b"b"))
     wait_until(lambda: applier.machine.environment.entry_count == 1)
     others = [

@@ -186,7 +186,7 @@ def test_format6_promotes_a_held_table_in_steps(machine: StateMachine) -> None:
 
 
 @pytest.mark.parametrize("command", [promotion(), raising(5), Command(type=Command.SET_OPTIONS)])
-def test_command_without_a_format6_form_is_refused(command: Command) -> None:
+def test_command_without_format6_form_is_rejected(command: Command) -> None:
     with pytest.raises(FailedPrecondition, match="upgrade all nodes"):
         format6.downgrade(command)
 
@@ -274,7 +274,7 @@ def test_migration_keeps_the_state_of_every_table(tmp_path: Path) -> None:
     }
     assert {table.incarnation for table in tables.values()} == {INCARNATION, bytes(16)}
     assert (copy.id, copy.position) == (INCARNATION, COPIED * 1024 + 1)
-    assert history.changes_after == BLOCK + 1  # the end of its copy, and not the migration
+    assert history.changes_after == BLOCK + 1  # the end of its initial copy, not the migration
 
 
 def test_migration_stops_a_table_whose_upstream_position_is_damaged(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""What a transaction may look at, and that one which nobody waits for ends."""
+"""The work limits of transactions, and their cancellation."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,29 +13,28 @@ from regatta.storage import ReadSnapshot, StateMachine
 from tests.unit.storage.storage import Applier, put, running, settle
 
 PAIR_COUNT = 1000
-LOOKS = limits.txn_pairs_max // PAIR_COUNT  # at the whole table
+LOOKS = limits.txn_pairs_max // PAIR_COUNT  # full scans of the table that fit into the limit
 COMPARE_LOOKS = limits.txn_compare_pairs_max // PAIR_COUNT
 WRITE_PAIRS = limits.txn_write_pairs_max
-# Each operation counts as some pairs beside what it looks at.
+# Each operation counts as a few keys, in addition to those that it visits.
 WRITE_LOOKS = (WRITE_PAIRS - limits.txn_operation_pairs) // (
     PAIR_COUNT + limits.txn_operation_pairs
 )
 TOO_MUCH = (
     Code.RESOURCE_EXHAUSTED,
     False,
-    b"the transaction looks at more than 100,000 pairs, each operation counting as 5, reads more "
+    b"the transaction visits more than 100,000 keys (each operation counts as 5), reads more "
     b"than 64 MiB, or deletes or replaces more than 1 GiB; nothing was changed",
 )
 COMPARES_TOO_MUCH = (
     Code.RESOURCE_EXHAUSTED,
     False,
-    b"the comparisons of the transaction look at more than 10,000 pairs or 64 MiB; "
-    b"nothing was changed",
+    b"the transaction's comparisons read more than 10,000 keys or 64 MiB; nothing was changed",
 )
 READS_TOO_MUCH = (
     Code.RESOURCE_EXHAUSTED,
     False,
-    b"the transaction looks at more than 1,000,000 pairs or 256 MiB; nothing was changed",
+    b"the transaction reads more than 1,000,000 keys or 256 MiB; nothing was changed",
 )
 
 ALL: dict[str, Any] = {"key": b"\0", "range_end": b"\0"}
@@ -48,7 +47,7 @@ COMPARE = Compare(**ALL, value=b"v")
 
 @pytest.fixture
 def applier(tmp_path: Path) -> Iterator[Applier]:
-    """A table of 1,000 pairs."""
+    """A table of 1,000 keys."""
     with running(StateMachine, tmp_path / "data") as machine:
         made = Applier(machine)
         pairs = [KeyValue(key=b"%d" % number, value=b"v") for number in range(PAIR_COUNT)]
@@ -62,14 +61,14 @@ def run(applier: Applier, txn: Txn) -> tuple[int, bool, bytes]:
     return answer
 
 
-def test_the_texts_say_what_the_limits_are() -> None:
+def test_limits_match_numbers_in_error_messages() -> None:
     assert (limits.txn_pairs_max, limits.txn_read_bytes_max) == (1_000_000, 256 << 20)
     assert (limits.txn_write_pairs_max, limits.txn_operation_pairs) == (100_000, 5)
     assert (limits.txn_write_read_bytes_max, limits.write_freed_bytes_max) == (64 << 20, 1 << 30)
     assert limits.txn_compare_pairs_max == 10_000
 
 
-def test_a_transaction_may_look_at_so_many_pairs_and_not_at_one_more(applier: Applier) -> None:
+def test_key_limit_of_transaction_is_exact(applier: Applier) -> None:
     used = WRITE_LOOKS * (PAIR_COUNT + limits.txn_operation_pairs)
     puts = (WRITE_PAIRS - used) // limits.txn_operation_pairs
     assert run(applier, Txn(success=[PUT] * puts + [COUNT] * WRITE_LOOKS))[0] == 0
@@ -78,11 +77,11 @@ def test_a_transaction_may_look_at_so_many_pairs_and_not_at_one_more(applier: Ap
     assert applier.key_values() == before
 
 
-def test_as_many_operations_as_a_transaction_may_have_fit(applier: Applier) -> None:
+def test_maximum_number_of_operations_fits_limit(applier: Applier) -> None:
     assert run(applier, Txn(success=[PUT] * 10_000))[0] == 0
 
 
-def test_a_refused_transaction_takes_nothing_of_the_others_back(applier: Applier) -> None:
+def test_rejected_transaction_does_not_undo_other_entries(applier: Applier) -> None:
     refused = Command(
         type=Command.TXN, txn=Txn(success=[PUT, *[COUNT] * (WRITE_LOOKS + 1)])
     ).SerializeToString()
@@ -97,17 +96,15 @@ def test_a_refused_transaction_takes_nothing_of_the_others_back(applier: Applier
 
 
 @pytest.mark.parametrize("last", [COUNT, KEYS, DELETE], ids=["count", "keys", "delete"])
-def test_a_transaction_that_looks_at_too_much_changes_nothing(
-    applier: Applier, last: RequestOp
-) -> None:
+def test_transaction_over_limit_changes_nothing(applier: Applier, last: RequestOp) -> None:
     before = applier.key_values(), applier.state()._replace(applied_index=0)
     assert run(applier, Txn(success=[PUT, *[COUNT] * WRITE_LOOKS, last])) == TOO_MUCH
     assert (applier.key_values(), applier.state()._replace(applied_index=0)) == before
-    # Its entry is applied all the same, and what comes next is not held up.
+    # Its entry still counts as applied, and later entries are not blocked.
     assert run(applier, Txn(success=[PUT])) == (0, False, b"\x0a\x02\x12\x00")
 
 
-def test_deletes_without_previous_pairs_are_looks_too(applier: Applier) -> None:
+def test_deletes_without_previous_values_count_towards_limit(applier: Applier) -> None:
     refill = [RequestOp(request_put=RequestOp.Put(key=b"%d" % n)) for n in range(PAIR_COUNT)]
     assert run(applier, Txn(success=[DELETE, *refill] * 3))[0] == 0
     applier.apply(put(b"one more"))
@@ -122,15 +119,15 @@ def test_deletes_without_previous_pairs_are_looks_too(applier: Applier) -> None:
     assert applier.key_values() == before
 
 
-def test_comparisons_are_looks_too(applier: Applier) -> None:
+def test_comparisons_have_their_own_limit(applier: Applier) -> None:
     assert run(applier, Txn(compare=[COMPARE] * COMPARE_LOOKS))[:2] == (0, False)
-    # They leave the operations what these may look at.
+    # Comparisons do not reduce the limit of the operations.
     counts = [COUNT] * WRITE_LOOKS
     assert run(applier, Txn(compare=[COMPARE] * COMPARE_LOOKS, success=counts))[:2] == (0, False)
     assert run(applier, Txn(compare=[COMPARE] * (COMPARE_LOOKS + 1))) == COMPARES_TOO_MUCH
 
 
-def test_what_is_read_to_show_or_compare_keys_alone_is_bounded_in_bytes(applier: Applier) -> None:
+def test_keys_only_reads_and_comparisons_have_byte_limit(applier: Applier) -> None:
     applier.apply(put(b"large", bytes(limits.value_bytes_max)))
     one = RequestOp(request_range=RequestOp.Range(key=b"large", keys_only=True))
     fitting = limits.txn_write_read_bytes_max // limits.value_bytes_max - 1
@@ -144,7 +141,7 @@ def test_what_is_read_to_show_or_compare_keys_alone_is_bounded_in_bytes(applier:
     assert run(applier, Txn(success=[counted] * 1000))[0] == 0
 
 
-def test_reading_alone_is_bounded_alike(applier: Applier) -> None:
+def test_read_only_transaction_has_limit(applier: Applier) -> None:
     snapshot = ReadSnapshot(applier.machine.environment)
     table = applier.state().table_id
     code, _, result = snapshot.transact(table, Txn(success=[COUNT] * LOOKS).SerializeToString())
@@ -155,7 +152,7 @@ def test_reading_alone_is_bounded_alike(applier: Applier) -> None:
     assert snapshot.transact(table, txn) == READS_TOO_MUCH
 
 
-def test_a_cancelled_transaction_ends(applier: Applier) -> None:
+def test_cancelled_transaction_stops(applier: Applier) -> None:
     snapshot = ReadSnapshot(applier.machine.environment)
     snapshot.cancel()
     txn = Txn(success=[COUNT] * LOOKS).SerializeToString()

@@ -1,4 +1,4 @@
-"""A batch that can't be carried out gets smaller; lanes take turns, and each keeps its order."""
+"""A failing batch is halved and retried; lanes take turns, and each keeps its order."""
 
 import errno
 import struct
@@ -40,7 +40,7 @@ def of_group(order: list[tuple[int, int, bool]], wanted: int) -> list[tuple[int,
     return [(index, refused) for group, index, refused in order if group == wanted]
 
 
-def test_a_batch_that_is_too_large_is_done_in_parts(writer: Any) -> None:
+def test_oversized_batch_is_split(writer: Any) -> None:
     for index in range(1, 1001):
         writer.add(1, index, TXN_FULL if index % 100 == 0 else 0, room=60)
     assert of_group(finish(writer), 1) == [(index, False) for index in range(1, 1001)]
@@ -48,7 +48,7 @@ def test_a_batch_that_is_too_large_is_done_in_parts(writer: Any) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("code", [TXN_FULL, CURSOR_FULL, BAD_VALSIZE])
-def test_an_item_that_never_fits_is_refused_and_the_rest_goes_on(
+def test_item_that_never_fits_is_rejected_and_others_are_written(
     writer: Any, code: int, tmp_path: Path
 ) -> None:
     bad = {(1, 37), (1, 38), (2, 1), (2, 500)}
@@ -63,16 +63,14 @@ def test_an_item_that_never_fits_is_refused_and_the_rest_goes_on(
     assert (refused, len(data)) == (bad, 1000)
 
 
-def test_an_item_that_takes_its_changes_back_takes_nothing_else_back(
-    writer: Any, module: ModuleType
-) -> None:
+def test_undone_item_does_not_undo_other_items(writer: Any, module: ModuleType) -> None:
     for index in range(1, 301):
         writer.add(1, index, module.UNDONE if index % 50 == 0 else 0)
     assert of_group(finish(writer), 1) == [(i, i % 50 == 0) for i in range(1, 301)]
     assert writer.tries <= 2 * 300  # nothing is tried more than twice
 
 
-def test_what_has_to_do_with_memory_is_never_skipped(writer: Any) -> None:
+def test_item_is_never_skipped_when_out_of_memory(writer: Any) -> None:
     for index in range(1, 101):
         writer.add(1, index, errno.ENOMEM if index == 60 else 0)
     writer.flush()
@@ -83,9 +81,7 @@ def test_what_has_to_do_with_memory_is_never_skipped(writer: Any) -> None:
 
 
 @pytest.mark.parametrize("code", [errno.EROFS, errno.EINVAL, CORRUPTED])
-def test_what_has_to_do_with_the_environment_is_final(
-    module: ModuleType, tmp_path: Path, code: int
-) -> None:
+def test_environment_errors_are_fatal(module: ModuleType, tmp_path: Path, code: int) -> None:
     with running(module.Scripted, tmp_path / "data") as writer:
         writer.add(1, 1)
         writer.add(1, 2, code)
@@ -95,18 +91,18 @@ def test_what_has_to_do_with_the_environment_is_final(
         assert writer.order() in ([], [(1, 1, False)])  # a batch may have ended after the first
 
 
-def test_a_lane_with_much_to_do_does_not_hold_up_another(writer: Any) -> None:
+def test_busy_lane_does_not_delay_other_lanes(writer: Any) -> None:
     for index in range(1, 51):
         writer.add(1, index, busy_us=2000)
     for group in range(2, 12):
         writer.add(group, 1)
     order = finish(writer)
-    # The first one of the busy lane, which was there first; then everybody else.
+    # First one item of the busy lane, which was queued first; then all other lanes.
     assert order[:11] == [(1, 1, False), *[(group, 1, False) for group in range(2, 12)]]
     assert of_group(order, 1) == [(index, False) for index in range(1, 51)]
 
 
-def test_a_batch_is_over_after_a_moment(writer: Any) -> None:
+def test_batch_duration_is_limited(writer: Any) -> None:
     for index in range(1, 41):
         writer.add(1, index, busy_us=5000)
     finish(writer)

@@ -1,4 +1,4 @@
-"""The largest command of each kind is applied; bench/latency/test_cpu_writer.py bounds its time."""
+"""Applies the largest command of each kind; bench/latency/test_cpu_writer.py limits their time."""
 
 import pytest
 
@@ -10,36 +10,36 @@ pytestmark = pytest.mark.long
 applier = largest.applier
 
 
-def test_the_largest_put(applier: Timed) -> None:
+def test_largest_put_is_applied(applier: Timed) -> None:
     largest.largest_put(applier)
     largest.largest_put(applier)  # returns the first value
 
 
-def test_a_transaction_of_the_most_operations(applier: Timed) -> None:
+def test_transaction_with_most_operations_is_applied(applier: Timed) -> None:
     largest.most_operations(applier)
 
 
-def test_a_transaction_that_compares_the_most(applier: Timed) -> None:
+def test_transaction_with_largest_comparison_is_applied(applier: Timed) -> None:
     largest.most_compared(applier)
 
 
-def test_a_transaction_that_counts_the_most(applier: Timed) -> None:
+def test_transaction_with_largest_count_is_applied(applier: Timed) -> None:
     largest.most_counted(applier)
 
 
-def test_a_transaction_that_deletes_the_most(applier: Timed) -> None:
+def test_transaction_with_largest_delete_is_applied(applier: Timed) -> None:
     largest.most_deleted(applier)
 
 
-def test_a_delete_that_shows_what_it_deletes(applier: Timed) -> None:
+def test_large_delete_with_previous_values_is_applied(applier: Timed) -> None:
     largest.delete_with_previous_pairs(applier)
 
 
-def test_a_step_of_a_long_delete(applier: Timed) -> None:
+def test_full_step_of_range_delete_is_applied(applier: Timed) -> None:
     largest.delete_step(applier)
     largest.delete_step(applier, prev_kvs=True)
 
 
-def test_what_is_refused(applier: Timed) -> None:
+def test_oversized_transactions_are_rejected(applier: Timed) -> None:
     largest.refused_comparison(applier)
     largest.refused_ranges(applier)

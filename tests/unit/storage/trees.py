@@ -9,7 +9,7 @@ LAST = 2**64 - 1
 
 
 class Trees:
-    """The pages of an environment that are in use, as its file has them."""
+    """The used pages of an environment, parsed from its file."""
 
     def __init__(self, file: Path) -> None:
         self.content = file.read_bytes()
@@ -45,13 +45,13 @@ class Trees:
             yield self.content[at : at + 8], self.content[at + 8 : end], self.content[end:][:size]
 
     def used(self, page: int) -> list[int]:
-        """Return which bytes of a page mean something."""
+        """Return the offsets of the bytes in use in a page."""
         lower, upper = struct.unpack_from("<HH", self.content, page * PAGE + 12)
-        # Without the checksum itself: one of its bits may make it "none".
+        # Exclude the checksum itself: flipping one bit may turn it into 0, which means "none".
         return [at for at in (*range(lower), *range(upper, PAGE)) if at not in (8, 9)]
 
     def tables(self, page: int) -> list[int]:
-        """Return the ids of the tables that a leaf has pairs of."""
+        """Return the ids of the first and last table with keys on a leaf."""
         ids = [struct.unpack(">Q", key[:8])[0] for _, key, _ in self.nodes(page)]
         return [ids[0], ids[-1]]
 

@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Shows Python what the C-level codecs make of bytes."""
+"""Exposes the C-level codecs to Python."""
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
@@ -59,7 +59,7 @@ def fields(bytes data):
 
 
 def messages(bytes data, uint32_t number):
-    """Return the messages in field *number* up to the end or to what is malformed."""
+    """Return the messages in field *number*, up to the end or the first malformed field."""
     cdef Slice rest = slice_of(data), one
     found = []
     while next_message(&rest, number, &one) > 0:
@@ -76,7 +76,7 @@ def command(bytes data):
 
 
 def source(bytes data):
-    """Return what a command says of its source, None if it has none; False if it is malformed."""
+    """Return a command's source, None if it has none, or False if the command is malformed."""
     cdef Command made
     if command_decode(slice_of(data), &made) < 0:
         return False
@@ -109,7 +109,7 @@ cdef int write_tree(Buffer *buffer, tree) except -1:
             write_varint(buffer, number, content)
         elif isinstance(content, bytes):
             if not content:
-                continue        # as proto3 leaves out what has its default
+                continue        # proto3 omits default values
             message_begin(buffer, number, &mark)
             buffer_append(buffer, <char *>content, len(content))
             message_end(buffer, mark)

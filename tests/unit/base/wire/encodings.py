@@ -1,4 +1,4 @@
-"""Encodings of protobuf messages: proper ones, odd ones and damaged ones."""
+"""Generators of protobuf encodings: canonical, unusual and damaged ones."""
 
 from typing import TypeVar
 
@@ -10,7 +10,7 @@ numbers = st.one_of(st.integers(0, 300), st.integers(0, 2**64 - 1))
 flags = st.booleans()
 cuts = st.integers(0, 12)
 
-# Whatever bytes: unknown fields, groups, and what is no message at all.
+# Arbitrary extra bytes: unknown fields, groups, and invalid encodings.
 unknown = st.sampled_from(
     [
         b"",
@@ -20,9 +20,9 @@ unknown = st.sampled_from(
         b"\xfd\x07" + bytes(4),
         b"\xfb\x07\xfc\x07",
         b"\xfb\x07\x0b\x08\x01\x0c\x12\x01x\xfc\x07",
-        b"\xfb\x07\x00\x01\xfc\x07",  # in a group, protobuf takes no notice of the number 0
+        b"\xfb\x07\x00\x01\xfc\x07",  # inside a group, protobuf accepts field number 0
         b"\xfb\x07\xfb\x07\xfc\x07",  # a group that is not closed
-        b"\xfb\x07\x0c",  # closed as another one
+        b"\xfb\x07\x0c",  # closed with a different field number
         b"\xfc\x07",
         b"\x07",
         b"\x06\x00",
@@ -46,12 +46,12 @@ def damaged(message: Message, before: bytes, after: bytes, cut: int) -> bytes:
     return data[: max(0, len(data) - cut)] if cut < 4 else data
 
 
-# Encodings that no encoder writes and every decoder must read: fields in any order and number,
-# varints with bytes to spare, values wider than their type, known fields of another wire type.
+# Encodings that no encoder writes but every decoder must accept: reordered and repeated fields,
+# padded varints, values wider than their type, and known fields with a different wire type.
 
 
 def varint(value: int, spare: int = 0) -> bytes:
-    """Return *value* in up to *spare* bytes more than it needs, ten in all."""
+    """Encode *value* with up to *spare* padding bytes, and at most ten bytes in total."""
     encoded = bytearray()
     while value >= 0x80:
         encoded.append(value & 0x7F | 0x80)
@@ -77,7 +77,7 @@ def fixed_field(number: int, wide: bool) -> bytes:
 def odd_messages(
     *numbers_taken: int, nested: dict[int, st.SearchStrategy[bytes]] | None = None
 ) -> st.SearchStrategy[bytes]:
-    """Generate messages out of fields of these numbers; *nested* ones hold such messages."""
+    """Generate messages with these field numbers; *nested* gives strategies for message fields."""
     of_messages = nested or {}
     taken = st.sampled_from([*numbers_taken, 17, 1000])
     some = [

@@ -1,4 +1,4 @@
-"""The C-level codecs are held to the protobuf package."""
+"""Compares the C-level codecs with the protobuf package."""
 
 from types import ModuleType
 
@@ -29,14 +29,14 @@ from tests.unit.base.wire.encodings import (
 
 
 @given(numbers)
-def test_varints_come_back(codec: ModuleType, number: int) -> None:
+def test_varint_round_trip(codec: ModuleType, number: int) -> None:
     written = codec.write_one_varint(number)
     assert codec.read_varint(written + b"rest") == (number, len(written))
     for size in range(len(written)):
         assert codec.read_varint(written[:size]) is None
 
 
-def test_a_varint_has_ten_bytes_at_most(codec: ModuleType) -> None:
+def test_varint_has_at_most_ten_bytes(codec: ModuleType) -> None:
     assert codec.read_varint(b"\x80" * 9 + b"\x01") == (1 << 63, 10)
     assert codec.read_varint(b"\x80" * 10 + b"\x01") is None
 
@@ -57,13 +57,13 @@ commands = st.builds(
 
 @settings(max_examples=examples(400))
 @given(commands, unknown, unknown, cuts)
-def test_commands(
+def test_command_decoding_matches_protobuf(
     codec: ModuleType, command: Command, before: bytes, after: bytes, cut: int
 ) -> None:
     data = damaged(command, before, after, cut)
     expected, found = parse(Command, data), codec.command(data)
     if expected is None:
-        # Batches and sequences are walked by themselves: what is wrong inside shows there.
+        # Batches and sequences are decoded separately, so errors inside them only show up then.
         assert found is None or cut < 4
         return
     assert found == (
@@ -80,7 +80,7 @@ def test_commands(
 
 
 def source_of(command: Command) -> tuple[bytes, int, int, int, int, bytes] | None:
-    """Return what the codec should make of a command's source."""
+    """Return the expected decoding of a command's source."""
     if not command.HasField("source"):
         return None
     one = command.source
@@ -102,7 +102,7 @@ sources = st.builds(
 
 @settings(max_examples=examples(400))
 @given(st.one_of(st.none(), sources), unknown, unknown, cuts)
-def test_sources(
+def test_source_decoding_matches_protobuf(
     codec: ModuleType, source: Command.Source | None, before: bytes, after: bytes, cut: int
 ) -> None:
     data = damaged(Command(table=b"t", source=source), before, after, cut)
@@ -138,7 +138,7 @@ operations = st.one_of(
 
 @settings(max_examples=examples(400))
 @given(st.lists(operations, min_size=1, max_size=3), unknown, cuts)
-def test_operations_of_which_the_last_counts(
+def test_last_operation_of_oneof_wins(
     codec: ModuleType, several: list[RequestOp], after: bytes, cut: int
 ) -> None:
     before = b"".join(one.SerializeToString() for one in several[:-1])
@@ -172,7 +172,7 @@ def test_operations_of_which_the_last_counts(
     unknown,
     cuts,
 )
-def test_comparisons(
+def test_comparison_decoding_matches_protobuf(
     codec: ModuleType, compare: Compare, value: bytes | None, after: bytes, cut: int
 ) -> None:
     if value is not None:
@@ -193,20 +193,22 @@ def test_comparisons(
 
 @settings(max_examples=examples(500))
 @given(st.binary(max_size=40))
-def test_any_bytes_are_a_message_or_not_as_protobuf_says(codec: ModuleType, data: bytes) -> None:
-    # Txn's fields are messages: to see the outer level alone, a type without any is asked.
+def test_arbitrary_bytes_are_valid_only_if_protobuf_accepts_them(
+    codec: ModuleType, data: bytes
+) -> None:
+    # Use a type without message fields, so that protobuf only validates the outer level.
     assert (parse(RequestOp.Put, data) is None) == (codec.fields(data) is None)
 
 
 @pytest.mark.parametrize("spare", range(8))
-def test_a_tag_has_five_bytes_at_most(codec: ModuleType, spare: int) -> None:
+def test_tag_has_at_most_five_bytes(codec: ModuleType, spare: int) -> None:
     data = varint(1 << 3, spare) + b"\1"
     assert (parse(RequestOp.Put, data) is None) == (codec.fields(data) is None) == (spare > 4)
 
 
 @settings(max_examples=examples(150))
 @given(odd_messages(1, 2, 5, 8, 9, 11, nested={3: odd_messages(1, 2, 3, 4)}))
-def test_odd_commands_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
+def test_unusual_command_encodings_match_protobuf(codec: ModuleType, data: bytes) -> None:
     expected = Command.FromString(data)
     assert codec.command(data) == (
         expected.type,
@@ -219,20 +221,20 @@ def test_odd_commands_are_read_as_protobuf_reads_them(codec: ModuleType, data: b
     )
 
 
-# A topic that is no text makes protobuf refuse the whole command; who uses the codec looks at it.
+# protobuf rejects a command whose topic is not UTF-8; the codec leaves that check to its caller.
 topics = st.text(max_size=3).map(str.encode)
 odd_sources = odd_messages(2, 3, 4, 5, 6, nested={1: topics})
 
 
 @settings(max_examples=examples(150))
 @given(odd_messages(2, nested={100: odd_sources}))
-def test_odd_sources_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
+def test_unusual_source_encodings_match_protobuf(codec: ModuleType, data: bytes) -> None:
     assert codec.source(data) == source_of(Command.FromString(data))
 
 
 @settings(max_examples=examples(150))
 @given(odd_messages(4, nested=dict.fromkeys([1, 2, 3], odd_messages(1, 2, 3, 4, 5))))
-def test_odd_operations_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
+def test_unusual_operation_encodings_match_protobuf(codec: ModuleType, data: bytes) -> None:
     expected = RequestOp.FromString(data)
     kind = expected.WhichOneof("request")
     body = getattr(expected, kind) if kind else None
@@ -246,7 +248,7 @@ def test_odd_operations_are_read_as_protobuf_reads_them(codec: ModuleType, data:
 
 @settings(max_examples=examples(150))
 @given(odd_messages(1, 2, 3, 4, 64))
-def test_odd_comparisons_are_read_as_protobuf_reads_them(codec: ModuleType, data: bytes) -> None:
+def test_unusual_comparison_encodings_match_protobuf(codec: ModuleType, data: bytes) -> None:
     expected = Compare.FromString(data)
     assert codec.comparison(data) == (
         expected.result,
@@ -257,7 +259,7 @@ def test_odd_comparisons_are_read_as_protobuf_reads_them(codec: ModuleType, data
     )
 
 
-def test_groups_nest_a_hundred_deep_and_no_deeper(codec: ModuleType) -> None:
+def test_groups_nest_at_most_100_deep(codec: ModuleType) -> None:
     assert codec.fields(b"\x0b" * 100 + b"\x0c" * 100) == [(1, 3, None)]
     assert codec.fields(b"\x0b" * 101 + b"\x0c" * 101) is None
 
@@ -266,7 +268,7 @@ sizes = st.sampled_from([0, 1, 100, 127, 128, 5000, 16_384])
 
 
 @given(st.lists(st.tuples(sizes, sizes), max_size=4), st.integers(0, 2**63 - 1))
-def test_nested_messages_are_written_as_protobuf_writes_them(
+def test_nested_message_encoding_matches_protobuf(
     codec: ModuleType, pairs: list[tuple[int, int]], count: int
 ) -> None:
     key_values = [KeyValue(key=b"k" * key, value=b"v" * value) for key, value in pairs]
@@ -277,7 +279,7 @@ def test_nested_messages_are_written_as_protobuf_writes_them(
     assert codec.write(tree) == expected.SerializeToString()
 
 
-def test_the_parts_of_a_transaction_are_found(codec: ModuleType) -> None:
+def test_transaction_fields_are_found(codec: ModuleType) -> None:
     txn = Txn(
         compare=[Compare(key=b"a"), Compare(key=b"b")],
         success=[RequestOp(request_put=RequestOp.Put(key=b"c"))],

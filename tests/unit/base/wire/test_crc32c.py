@@ -1,4 +1,4 @@
-"""CRC-32C: published vectors, and a second implementation that is written as the definition is."""
+"""Tests CRC-32C against published vectors and a bitwise reference implementation."""
 
 import pytest
 from hypothesis import given, strategies as st
@@ -16,7 +16,7 @@ def bitwise(data: bytes, crc: int = 0) -> int:
     return crc ^ 0xFFFFFFFF
 
 
-# The check value of the catalogues, and those of RFC 3720, B.4.
+# The standard check value, and the vectors of RFC 3720, B.4.
 VECTORS = {
     b"": 0x00000000,
     b"123456789": 0xE3069283,
@@ -35,20 +35,20 @@ def test_published_vectors(data: bytes, hardware: bool) -> None:
 
 
 @given(st.binary(max_size=200), st.integers(0, 7), st.integers(0, 2**32 - 1))
-def test_both_ways_agree_with_the_definition(data: bytes, offset: int, start: int) -> None:
+def test_hardware_and_software_match_reference(data: bytes, offset: int, start: int) -> None:
     part = memoryview(data)[offset:]  # at every alignment
     assert checksum(part, start) == bitwise(bytes(part), start)
     assert checksum(part, start, hardware=False) == bitwise(bytes(part), start)
 
 
 @given(st.binary(max_size=100), st.binary(max_size=100), st.booleans())
-def test_a_checksum_goes_on_over_further_bytes(first: bytes, rest: bytes, hardware: bool) -> None:
+def test_checksum_can_be_computed_incrementally(first: bytes, rest: bytes, hardware: bool) -> None:
     begun = checksum(first, hardware=hardware)
     assert checksum(rest, begun, hardware=hardware) == checksum(first + rest)
 
 
 @given(st.binary(min_size=1, max_size=100), st.data())
-def test_every_single_flipped_bit_shows(content: bytes, data: st.DataObject) -> None:
+def test_every_single_bit_flip_changes_checksum(content: bytes, data: st.DataObject) -> None:
     bit = data.draw(st.integers(0, 8 * len(content) - 1))
     flipped = bytearray(content)
     flipped[bit // 8] ^= 1 << bit % 8
