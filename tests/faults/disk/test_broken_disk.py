@@ -49,7 +49,7 @@ def test_failed_sync_stops_node(daemon: DiskDaemon, strace: Strace, report: Repo
     told = put_until_error(client)
     assert is_told(told)
     assert daemon.end() == 1
-    said = daemon.logged("storage has failed for good")
+    said = daemon.logged("storage has failed permanently")
     assert "Input/output error" in said
     checked = start_again(daemon)
     report(
@@ -72,14 +72,14 @@ def test_failed_page_write_is_retried(daemon: DiskDaemon, strace: Strace, report
         began_s = time.monotonic()
         assert client.put(b"%03d" % number, bytes(20_000)) == OK
         slowest_s = max(slowest_s, time.monotonic() - began_s)
-    said = daemon.logged("writes are waiting")
-    assert daemon.has_logged("writes go on")
+    said = daemon.logged("writes are stalled")
+    assert daemon.has_logged("writes have resumed")
     assert slowest_s >= 0.2  # the delay between retries
     report(
         Outcome(
             "EIO from writev (pages), five times for each environment",
             f"40 puts OK, the slowest after {slowest_s:.1f} s",
-            f"{said}; then: writes go on",
+            f"{said}; then: writes have resumed",
             client.survey(),
         )
     )
@@ -101,7 +101,7 @@ def test_failed_meta_page_write_stops_node(
     told = put_until_error(client)
     assert is_told(told)
     assert daemon.end() == 1
-    said = daemon.logged("storage has failed for good")
+    said = daemon.logged("storage has failed permanently")
     checked = start_again(daemon)
     report(
         Outcome(
@@ -164,7 +164,7 @@ def test_read_only_remount_stops_node(
     told = put_until_error(client)
     assert told.startswith(("INTERNAL: ", "UNAVAILABLE: "))  # a checkpoint may find it first
     assert daemon.end() == 1
-    said = daemon.logged("storage has failed for good")
+    said = daemon.logged("storage has failed permanently")
     refusal = daemon.refusal()
     assert "Read-only file system" in refusal
     run("umount", daemon.disk)
@@ -204,7 +204,7 @@ def test_removed_directory_stops_node(
     told = client.put(b"key", b"into nothing")
     assert is_told(told)
     assert daemon.end() == 1
-    said = daemon.logged("storage has failed for good")
+    said = daemon.logged("storage has failed permanently")
     assert "was deleted or replaced while it was in use" in said
     refusal = daemon.refusal()
     assert " is new, but " in refusal

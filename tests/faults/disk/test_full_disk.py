@@ -93,9 +93,9 @@ def test_full_disk_rejects_puts_accepts_deletes_and_recovers(
     for key in large:
         assert client.delete(key) == OK
     put_until_taken(client, b"again", bytes(150_000))
-    said = daemon.logged("too little room for")
-    assert daemon.has_logged("there is room on the disk: writes that add data are taken again")
-    assert not daemon.has_logged("writes are waiting")
+    said = daemon.logged("low disk space for")
+    assert daemon.has_logged("disk space is available: accepting all writes again")
+    assert not daemon.has_logged("writes are stalled")
     daemon.kill_9()
     daemon.start()
     there = client.survey()
@@ -139,7 +139,7 @@ def test_deletes_leave_enough_space_for_log(daemon: DiskDaemon, mount: Mount) ->
     asyncio.run(write_until_refused(client, 8))
     refusals = asyncio.run(delete_until_refused(client, 8))
     assert all(told.startswith("RESOURCE_EXHAUSTED: the disk is full, even") for told in refusals)
-    assert not daemon.has_logged("writes are waiting")
+    assert not daemon.has_logged("writes are stalled")
     wait_until(lambda: client.delete(b"0/0") == OK, "the recovery")
 
 
@@ -169,7 +169,7 @@ def test_log_compacts_itself_to_free_space(
     while written < 40 * MIB:
         refusals += put_until_taken(client, b"the same", bytes([written % 251]) * 200_000)
         written += 200_000
-    said = daemon.logged("too little room for") if refusals else "nothing"
+    said = daemon.logged("low disk space for") if refusals else "nothing"
     there = client.survey()
     report(
         Outcome(
@@ -200,7 +200,7 @@ def test_disk_filled_by_other_files_rejects_writes_until_freed(
     assert client.get(b"key") == b"value"
     again = client.put(b"key", b"other")
     assert again == told
-    said = daemon.logged("too little room for")
+    said = daemon.logged("low disk space for")
     filler.unlink()
     put_until_taken(client, b"key", b"other")
     report(

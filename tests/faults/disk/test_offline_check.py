@@ -94,7 +94,7 @@ def test_check_after_kill_finds_no_damage_and_changes_nothing(directories: Direc
     for table in ("orders", "users"):
         line = line_of(told, f"table {table}")
         found = re.search(
-            r"sound +(\d+) pairs as of entry (\d+)(?:, and (\d+) more entries in)?", line
+            r"sound +(\d+) keys as of entry (\d+)(?:, and (\d+) more entries in)?", line
         )
         assert found is not None, line
         # Each of the two startups added an entry.
@@ -250,6 +250,6 @@ def test_check_as_other_user_reports_permission_denied(directories: Directories)
 def test_wrong_directory_is_usage_error(directories: Directories) -> None:
     code, told = check(directories[0].parent)
     assert code == 2
-    assert f"Do you mean {directories[0]} {directories[1]}?" in told
+    assert f"Did you mean {directories[0]} {directories[1]}?" in told
     assert check(directories[0] / "nowhere")[0] == 2
     assert check(directories[0], "--raft.node-id=1")[0] == 2

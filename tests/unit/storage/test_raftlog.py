@@ -329,5 +329,5 @@ def test_stable_log_is_recovered_after_restart(path: Path) -> None:
         assert stable.initial_state() == (HardState(2, 1, 8), alone)
         assert (stable.first_index(), stable.last_index()) == (5, 11)
         assert [entry.term for entry in stable.entries(5, 12, 1 << 20)] == [1, 1, *[2] * 5]
-        with pytest.raises(DamagedLog, match="entry 6 of term 1, but one of term 2 was applied"):
+        with pytest.raises(DamagedLog, match="entry 6 of term 1, but the applied entry has term 2"):
             StableLog(log.group(5, log.states()[5]), alone, 6, 2)
