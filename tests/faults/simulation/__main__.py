@@ -1,6 +1,6 @@
 """Run many seeds, or one: `python -m tests.faults.simulation --seeds 300` or `--seed 4711`.
 
-Prints the totals, and of each failing seed the last events; exits with 1 if one has failed.
+Prints the totals and the last events of failing seeds. Exits with status 1 if any seed fails.
 """
 
 import argparse
@@ -17,7 +17,7 @@ failures_shown_max = 3
 
 
 def outcome(seed: int, step_count: int) -> Totals | str:
-    """Run one seed; return what it came to, or the text of its failure."""
+    """Run one seed. Return its totals, or its failure message."""
     try:
         return Simulation(seed).run(step_count)
     except Failure as failure:
@@ -35,10 +35,10 @@ def outcomes(seeds: range, step_count: int, process_count: int) -> Iterator[Tota
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.faults.simulation", description=__doc__)
-    parser.add_argument("--seed", type=int, help="run this one and show how it ends")
-    parser.add_argument("--first", type=int, default=0, help="the first of the seeds")
-    parser.add_argument("--seeds", type=int, default=300, help="how many")
-    parser.add_argument("--steps", type=int, default=5_000, help="events delivered in each")
+    parser.add_argument("--seed", type=int, help="run only this seed")
+    parser.add_argument("--first", type=int, default=0, help="first seed")
+    parser.add_argument("--seeds", type=int, default=300, help="number of seeds")
+    parser.add_argument("--steps", type=int, default=5_000, help="events delivered per seed")
     parser.add_argument("--processes", type=int, default=os.cpu_count() or 1)
     options = parser.parse_args()
     seeds = range(options.first, options.first + options.seeds)

@@ -1,4 +1,4 @@
-"""Clients: they write and read all the time, at any node."""
+"""Simulated clients that continuously write and read at random nodes."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ deadline_timeouts = 5  # election timeouts that a client waits for a write
 
 
 class Write(PendingWrite):
-    """A write that was handed to a node, until its deadline."""
+    """A client write with a deadline."""
 
     def __init__(self, clients: Clients, command: bytes, deadline: int) -> None:
         super().__init__(command, 1)
@@ -43,7 +43,7 @@ class Write(PendingWrite):
 
 
 class Read(PendingRead):
-    """A linearizable read that waits, and the index that it must see at least."""
+    """A pending linearizable read. *floor* is the lowest index that it may observe."""
 
     is_wanted = True
 
@@ -56,29 +56,29 @@ class Read(PendingRead):
         self._clients.begun(self._node, self)
 
     def fail(self, error: RegattaError) -> None:
-        """Do nothing: what broke the replica ends the run."""
+        """Do nothing: the error that stopped the replica ends the run."""
 
 
 class Clients:
-    """Proposes writes, asks for reads, and sees what is answered."""
+    """Issues writes and reads, and checks the responses."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
         self._random = simulation.random
         self._count = 0
-        self._forwarded: dict[bytes, int] = {}  # number to the node that was asked, no leader
-        self._refused: set[bytes] = set()  # numbers of writes that were never to take effect
-        self._proposed: dict[bytes, int] = {}  # numbers of others, with the index once applied
+        self._forwarded: dict[bytes, int] = {}  # write number to the follower that received it
+        self._refused: set[bytes] = set()  # numbers of writes reported as not written
+        self._proposed: dict[bytes, int] = {}  # other write numbers, with their index once applied
         self._is_stopped = False
         self._seen = 0  # the newest entry that any client knows to be applied
 
     def start(self) -> None:
-        """Begin to write and to read."""
+        """Start writing and reading."""
         self._simulation.after(1, self._write)
         self._simulation.after(1, self._read)
 
     def stop(self) -> None:
-        """Write no more."""
+        """Stop writing."""
         self._is_stopped = True
 
     def _next_number(self) -> bytes:
@@ -86,12 +86,12 @@ class Clients:
         return self._count.to_bytes(_number_bytes, "big")
 
     def _some_node(self) -> Node | None:
-        """Return a node to turn to, mostly one that takes itself for the leader."""
+        """Pick a node for a request, usually one that believes it is the leader."""
         simulation = self._simulation
         leaders = simulation.leaders()
         if leaders and self._random.random() < 0.8:
             return self._random.choice(leaders)
-        node = simulation.nodes.get(1 + int(self._random.random() * simulation.weather.node_count))
+        node = simulation.nodes.get(1 + int(self._random.random() * simulation.scenario.node_count))
         return None if node is None or node.is_paused else node
 
     def _again(self, units: int, action: object) -> None:
@@ -100,18 +100,18 @@ class Clients:
     # Writes.
 
     def _write(self, _: object = None) -> bool:
-        weather = self._simulation.weather
-        self._again(weather.write_units, self._write)
+        scenario = self._simulation.scenario
+        self._again(scenario.write_units, self._write)
         node = self._some_node()
         if node is None or self._is_stopped:
             return False
-        numbers = [self._next_number() for _ in range(self._random.randint(1, weather.batch_max))]
-        padding = bytes(int(self._random.random() * (weather.payload_bytes_max + 1)))
+        numbers = [self._next_number() for _ in range(self._random.randint(1, scenario.batch_max))]
+        padding = bytes(int(self._random.random() * (scenario.payload_bytes_max + 1)))
         commands = [number + padding for number in numbers]
         node.note("is asked to write", len(numbers))
-        if node.is_leader or weather.passes_writes:
+        if node.is_leader or scenario.passes_writes:
             self._proposed.update(dict.fromkeys(numbers, 0))
-            deadline = self._simulation.now + deadline_timeouts * weather.longest_election_units
+            deadline = self._simulation.now + deadline_timeouts * scenario.longest_election_units
             for command in commands:
                 node.propose(Write(self, command, deadline))
         else:
@@ -120,7 +120,7 @@ class Clients:
         return True
 
     def _forward(self, node: Node, commands: list[bytes]) -> None:
-        """Have the core of a follower pass writes on."""
+        """Propose at a follower, whose core forwards the writes."""
         try:
             node.core.propose_batch(commands)
         except ProposalDropped:
@@ -129,26 +129,26 @@ class Clients:
             self._forwarded.update((command[:_number_bytes], node.id) for command in commands)
 
     def acknowledged(self, write: Write) -> None:
-        """A client hears that its write has taken effect."""
+        """Check and count an acknowledged write."""
         self._simulation.invariants.acknowledged(write.index, write.term, write.command)
         self._seen = max(self._seen, write.index)
         self._simulation.totals.writes_acknowledged += 1
 
     def refused(self, write: Write, reason: str) -> None:
-        """A client hears that its write has not taken effect, or that nobody knows."""
+        """Record a failed write, whose outcome is either "not written" or unknown."""
         if "nothing was written" in reason:
             self._refused.add(write.command[:_number_bytes])
             self._simulation.totals.writes_dropped += 1
 
     def applied(self, node: int, entry: Entry) -> None:
-        """An entry was applied on a node."""
+        """Check an entry that a node has applied."""
         number = entry.data[:_number_bytes]
         if number in self._refused:
-            raise Violation("honest answers", f"{entry} is applied, and was to do nothing")
+            raise Violation("truthful responses", f"{entry} was applied after it was rejected")
         if number in self._proposed:
             before = self._proposed[number] or entry.index
             if before != entry.index:
-                raise Violation("once", f"{entry} was applied as {before} before")
+                raise Violation("at most once", f"{entry} was already applied at index {before}")
             self._proposed[number] = before
         if self._forwarded.get(number) == node:
             del self._forwarded[number]
@@ -157,12 +157,12 @@ class Clients:
     # Reads.
 
     def _read(self, _: object = None) -> bool:
-        self._again(self._simulation.weather.read_units, self._read)
+        self._again(self._simulation.scenario.read_units, self._read)
         node = self._some_node()
         if node is None:
             return False
         node.note("is asked to read")
-        # A group's only voter needs no index from itself, and may not have applied the newest yet.
+        # A sole voter needs no read index, and may not have applied the newest committed entry.
         is_latest = node.replica.is_latest
         floor = self._seen if is_latest else self._simulation.invariants.committed
         read = Read(self, node, floor)
@@ -171,13 +171,13 @@ class Clients:
         return True
 
     def confirmed(self, node: int, index: int, reads: Iterable[PendingRead]) -> None:
-        """A node has heard at which index it may answer reads."""
+        """Check the read index that a node has received."""
         for read in reads:
             assert isinstance(read, Read)
             self._simulation.invariants.read(node, index, read.floor)
 
     def begun(self, node: Node, read: Read) -> None:
-        """A node answers a read, with what it has applied."""
+        """Check a read that a node serves from its applied state."""
         self._simulation.invariants.read(node.id, node.applied, read.floor)
         self._seen = max(self._seen, node.applied)
         self._simulation.totals.reads += 1

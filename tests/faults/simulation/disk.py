@@ -1,4 +1,4 @@
-"""What a node keeps: a disk for its log and one for its state machine, and what a crash leaves."""
+"""A node's simulated disks, one for the log and one for the state machine, and their crashes."""
 
 from collections.abc import Callable
 from random import Random
@@ -10,18 +10,18 @@ from regatta.raft import Backing, ConfState, Entry, HardState
 class LogDisk(Backing):
     """The disk under a StableLog. Writes wait in a queue until a sync has made them durable.
 
-    What is read is what is durable, as StableLog wants it.
+    Reads return only durable data, as StableLog requires.
     """
 
     def __init__(self, index: int, term: int) -> None:
         self.state = HardState(term=term, commit=index)
         self.compacted_index = index
         self.compacted_term = term
-        self.durable: list[Entry] = []  # the first follows on the compacted one
+        self.durable: list[Entry] = []  # starts after the compacted entry
         self.queued: list[tuple[Callable[..., None], tuple[object, ...]]] = []
         self.done_count = 0
 
-    # What StableLog asks for.
+    # The Backing interface.
 
     def load(self) -> tuple[HardState, int, int, int]:
         return self.state, self.compacted_index, self.compacted_term, self.last_index
@@ -51,15 +51,15 @@ class LogDisk(Backing):
     def reset(self, index: int, term: int) -> None:
         self.queued.append((self._reset, (index, term)))
 
-    # What happens to it.
+    # Syncs and crashes.
 
     @property
     def asked_count(self) -> int:
-        """Return how many writes were asked for in its life."""
+        """The total number of writes requested so far."""
         return self.done_count + len(self.queued)
 
     def sync(self, asked_count: int) -> None:
-        """Make writes durable, up to the one that was the *asked_count*-th."""
+        """Make the first *asked_count* writes durable."""
         count = asked_count - self.done_count
         for write, arguments in self.queued[:count]:
             write(*arguments)
@@ -67,9 +67,9 @@ class LogDisk(Backing):
         self.done_count = asked_count
 
     def crash(self, random: Random, begun_count: int) -> tuple[int, bool]:
-        """Lose what is queued, from any write on; return how many are lost, and if one was torn.
+        """Lose a random suffix of the queue. Return the number lost, and whether one was torn.
 
-        What was asked for after the *begun_count*-th is lost in any case: its sync had not begun.
+        Writes after the first *begun_count* are always lost, because their sync had not begun.
         """
         begun_count = max(begun_count, self.done_count)
         self.sync(random.randint(self.done_count, begun_count))
@@ -82,14 +82,14 @@ class LogDisk(Backing):
         self.queued.clear()
         return lost_count, is_torn
 
-    # What the checks look at.
+    # State that the invariants inspect.
 
     @property
     def last_index(self) -> int:
         return self.compacted_index + len(self.durable)
 
     def holds(self, index: int, term: int) -> bool:
-        """Tell whether the entry is durable here; one that was compacted away once was."""
+        """Return whether the entry is durable here. Compacted entries count as durable."""
         offset = index - self.compacted_index
         if offset <= 0:
             return True
@@ -105,7 +105,7 @@ class LogDisk(Backing):
 
     def _append(self, entries: list[Entry]) -> None:
         if entries[0].index != self.last_index + 1:
-            raise AssertionError(f"{entries[0]} written behind {self.last_index}")
+            raise AssertionError(f"{entries[0]} written after {self.last_index}")
         self.durable += entries
 
     def _compact(self, index: int, term: int) -> None:
@@ -119,7 +119,7 @@ class LogDisk(Backing):
 
 
 class State(NamedTuple):
-    """A state machine after some entry: the digest stands for all that it has applied."""
+    """A state machine's state after an entry. The digest covers all applied entries."""
 
     index: int
     term: int
@@ -128,20 +128,20 @@ class State(NamedTuple):
 
 
 class MachineDisk:
-    """The disk of a state machine. A crash may take the last turn, and leaves the rest whole."""
+    """A state machine's disk. A crash may lose the last batch, and leaves the rest intact."""
 
     def __init__(self, state: State) -> None:
         self.state = state
-        # Set while a snapshot is in here and the log has not been reset to it yet.
+        # Set while a snapshot is installed but the log has not been reset to it yet.
         self.installing = False
         self._durable = state, False
 
     def sync(self) -> None:
-        """Let what was applied until now survive a crash."""
+        """Make everything applied so far durable."""
         self._durable = self.state, self.installing
 
     def install(self, state: State) -> None:
-        """Put a snapshot in the place of all there is."""
+        """Replace the state with a snapshot."""
         self.state, self.installing = state, True
 
     def crash(self, random: Random) -> None:

@@ -1,4 +1,4 @@
-"""Faults, and what else an operator or bad luck brings: one at a time, now and then."""
+"""Injects faults and operator actions, one at a time at random intervals."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.faults.simulation.node import Node
 if TYPE_CHECKING:
     from tests.faults.simulation.simulation import Simulation
 
-entries_kept_max = 12  # behind the applied index when a log is compacted
+entries_kept_max = 12  # applied entries that a compaction keeps
 
 
 CHANGES = (
@@ -24,26 +24,26 @@ CHANGES = (
 
 
 class Faults:
-    """Draws what goes wrong next, and when; every fault ends by itself."""
+    """Chooses the next fault and its time. Every fault ends by itself."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
         self._random = simulation.random
         self._counts = simulation.totals.faults
-        self._names = list(simulation.weather.faults)
-        self._weights = list(simulation.weather.faults.values())
+        self._names = list(simulation.scenario.faults)
+        self._weights = list(simulation.scenario.faults.values())
         self._is_over = False
 
     def start(self) -> None:
-        """Begin to strike."""
+        """Start injecting faults."""
         self._strike_later()
 
     def stop(self) -> None:
-        """Strike no more; outages that are under way end when they would have ended."""
+        """Stop injecting faults. Outages in progress end as scheduled."""
         self._is_over = True
 
     def _strike_later(self) -> None:
-        mean = self._simulation.weather.fault_units
+        mean = self._simulation.scenario.fault_units
         self._simulation.after(1 + int(self._random.expovariate(1 / mean)), self._strike)
 
     def _strike(self, _: object) -> bool:
@@ -54,7 +54,7 @@ class Faults:
         return bool(getattr(self, f"_{name}")())
 
     def _outage(self) -> int:
-        return 1 + int(self._random.random() * self._simulation.weather.outage_units_max)
+        return 1 + int(self._random.random() * self._simulation.scenario.outage_units_max)
 
     def _a_node(self) -> Node | None:
         nodes = self._simulation.nodes
@@ -85,7 +85,7 @@ class Faults:
         self._counts["crashes"] += 1
         self._counts["writes lost in a crash"] += lost_count
         self._counts["writes torn in a crash"] += is_torn
-        # Some come back at once: they have forgotten nothing but what was not synced.
+        # Some nodes restart almost at once, having lost only unsynced writes.
         outage = self._outage() if self._random.random() < 0.6 else 1 + self._outage() // 50
         self._simulation.after(outage, self._start, node.id)
         return True
@@ -111,9 +111,9 @@ class Faults:
         node = self._a_node()
         if node is None:
             return False
-        self._counts["clocks set to another pace"] += 1
+        self._counts["clock rate changes"] += 1
         node.pace = self._simulation.draw_pace()
-        node.note("has a clock of another pace:", node.pace)
+        node.note("changes its clock rate to", node.pace)
         return True
 
     # The network.
@@ -129,7 +129,7 @@ class Faults:
         if leader is None:
             return False
         others = [node for node in self._all_nodes() if node != leader.id]
-        # Sometimes one follower stays with it: it takes entries that no quorum will have.
+        # Sometimes one follower stays with the leader, and receives entries that never commit.
         company = [others.pop(self._random.randrange(len(others)))] if len(others) > 2 else []
         if self._random.random() < 0.5:
             others += company
@@ -145,10 +145,10 @@ class Faults:
         return not self._is_over and self._cut_off([halves[0]], halves[1])
 
     def _all_nodes(self) -> list[int]:
-        return list(range(1, self._simulation.weather.node_count + 1))
+        return list(range(1, self._simulation.scenario.node_count + 1))
 
     def _cut_one_way(self) -> bool:
-        count = self._simulation.weather.node_count
+        count = self._simulation.scenario.node_count
         sender = self._random.randint(1, count)
         receivers = [node for node in range(1, count + 1) if node != sender]
         receivers = self._random.sample(receivers, self._random.randint(1, len(receivers)))
@@ -165,17 +165,17 @@ class Faults:
         return True
 
     def _mend(self, links: list[Link]) -> bool:
-        self._simulation.note("the network is mended:", links)
+        self._simulation.note("the network is restored:", links)
         self._simulation.network.mend(links)
         return True
 
-    # What operators do.
+    # Operator actions.
 
     def _campaign(self) -> bool:
         node = self._a_node()
         if node is None:
             return False
-        self._counts["elections called by hand"] += 1
+        self._counts["forced elections"] += 1
         node.note("is told to campaign")
         node.core.campaign()
         node.run()
@@ -194,12 +194,12 @@ class Faults:
         leader = self._a_leader()
         if leader is None:
             return False
-        self._counts["transfers of leadership"] += 1
+        self._counts["leadership transfers"] += 1
         target = self._random.choice(leader.core.conf_state.voters)
         leader.note("is told to hand over to", target)
         leader.core.transfer_leader(target)
         leader.run()
-        # Sometimes it does not hear that it has been followed.
+        # Sometimes isolate the old leader, so that it does not learn of its successor.
         if self._random.random() < 0.4:
             others = [node for node in self._all_nodes() if node != leader.id]
             self._simulation.after(
@@ -226,7 +226,7 @@ class Faults:
         except ProposalDropped:
             leader.note("drops it")
         leader.run()
-        # Often a second one at once, which has to wait its turn: the leader must see to that.
+        # Often propose a second change at once. The leader must not let it overtake the first.
         if self._random.random() < 0.4:
             self._simulation.after(self._random.randint(1, 30), self._change_again)
         return True
@@ -235,7 +235,7 @@ class Faults:
         return self._change() if not self._is_over else False
 
     def _draw_replacement(self, voters: list[int], others: list[int], leader: int) -> ConfChange:
-        """Draw a change of as many voters as possible, so that the halves share few."""
+        """Draw a change that replaces as many voters as possible, so the halves barely overlap."""
         leaving = [node for node in voters if node != leader][: len(others)]
         changes = [(ChangeKind.REMOVE_NODE, node) for node in leaving]
         changes += [(ChangeKind.ADD_NODE, node) for node in others]
@@ -243,9 +243,9 @@ class Faults:
         return ConfChange(tuple(changes), transition)
 
     def _draw_change(self, state: ConfState, leader: int) -> ConfChange:
-        """Draw a change that leaves as many voters as it must, or the end of a joint membership."""
+        """Draw a change that keeps enough voters, or one that leaves a joint membership."""
         random = self._random
-        # Who leads should hand over before it goes, and most operators see to that.
+        # Most operators transfer leadership before they remove the leader.
         is_careful = random.random() < 0.99
         if state.voters_outgoing and random.random() < 0.8:
             return ConfChange()
@@ -255,11 +255,11 @@ class Faults:
         count = 1 if random.random() < 0.5 else random.randint(2, 3)
         voters = set(state.voters)
         changes = []
-        nodes = random.sample(range(1, self._simulation.weather.node_count + 1), count)
+        nodes = random.sample(range(1, self._simulation.scenario.node_count + 1), count)
         for node in nodes:
             kind = random.choice(CHANGES)
             is_loss = kind in (ChangeKind.REMOVE_NODE, ChangeKind.ADD_LEARNER_NODE)
-            too_few = len(voters) <= self._simulation.weather.voters_min
+            too_few = len(voters) <= self._simulation.scenario.voters_min
             if is_loss and (too_few or (node == leader and is_careful)):
                 kind = ChangeKind.ADD_NODE
             if kind == ChangeKind.ADD_NODE:

@@ -1,8 +1,8 @@
-"""What must hold after every step, whatever the faults were.
+"""Invariants that must hold after every step, regardless of faults.
 
-Each check looks only at what the step touched, and at what was remembered of the steps before:
-that makes them complete by induction, and cheap. They know everything of all nodes, the durable
-part of each disk included.
+Each check looks only at what the step changed and at state recorded from earlier steps. That makes
+the checks cheap, and complete by induction. They can see all nodes, including the durable part of
+each disk.
 """
 
 from bisect import bisect_right
@@ -23,7 +23,7 @@ class Violation(AssertionError):
 
 
 class View:
-    """One node's log as the node itself sees it, what is not durable yet included."""
+    """One node's view of its own log, including entries that are not durable yet."""
 
     __slots__ = ("base", "changes", "commit", "term", "terms", "vote")
 
@@ -46,15 +46,15 @@ class View:
 
 
 class Invariants:
-    """The checks, and what they remember of one run."""
+    """The checks, and the history of one run that they need."""
 
     def __init__(self, first: State, disks: dict[int, LogDisk]) -> None:
         self._disks = disks
         self._views: dict[int, View] = {}
         self._leaders: dict[int, int] = {}  # by term
-        # Term and index, in one number, to the term of the entry before and the entry itself.
+        # Maps term and index, packed into one number, to the previous entry's term and the entry.
         self._entries: dict[int, tuple[int, Entry]] = {}
-        # By index: of each committed entry the term, of each applied one the machine's digest.
+        # By index: each committed entry's term, and the digest after each applied entry.
         self._committed = [0] * first.index + [first.term]
         self._digests = [0] * first.index + [first.digest]
         self._committed_by_leader: dict[int, int] = {}  # a leader's term to the index it reached
@@ -63,22 +63,22 @@ class Invariants:
 
     @property
     def committed(self) -> int:
-        """Return the highest index that any node knows to be committed."""
+        """The highest index that any node knows to be committed."""
         return len(self._committed) - 1
 
     @property
     def membership(self) -> ConfState:
-        """Return the newest membership that any node has applied."""
+        """The newest membership that any node has applied."""
         return self._memberships[-1]
 
     @property
     def leader_count(self) -> int:
         return len(self._leaders)
 
-    # A node starts; its log changes.
+    # Node starts and log changes.
 
     def started(self, node: int, core: Core, machine: State) -> None:
-        """Look at a node that comes up with what its disks hold."""
+        """Check a node that starts from its disks."""
         disk = self._disks[node]
         view = self._views[node] = View(disk, core.committed)
         if core.term < disk.state.term:
@@ -91,7 +91,7 @@ class Invariants:
         self._digest_agrees(node, machine)
 
     def logged(self, node: int, core: Core, message: Message) -> None:
-        """Look at what a node wants written to its log."""
+        """Check a node's request to write to its log."""
         view = self._views[node]
         snapshot = message.snapshot
         if snapshot is not None:
@@ -132,14 +132,14 @@ class Invariants:
             previous = term
 
     def _changing(self, node: int, core: Core, view: View, entry: Entry) -> None:
-        """A leader starts a membership change; it must have applied the one before."""
+        """Check that a leader applied the previous membership change before starting another."""
         if view.changes and view.changes[-1] > core.applied:
             raise Violation(
                 "one change at a time",
                 f"node {node} appends {entry.index}, but has not applied {view.changes[-1]}",
             )
 
-    # A node is elected; its term, vote and commit index move.
+    # Elections, and changes of term, vote and commit index.
 
     def elected(self, node: int, core: Core) -> None:
         term = core.term
@@ -164,18 +164,18 @@ class Invariants:
             )
 
     def _may_have_voted(self, voter: int, term: int, candidate: int) -> bool:
-        """Tell whether a vote is durable, or was before the voter went on to a later term."""
+        """Return whether a vote is durable, or may have been before the voter's term advanced."""
         state = self._disks[voter].state
         return state.term > term or (state.term == term and state.vote == candidate)
 
     def moved(self, node: int, core: Core, state: HardState) -> None:
-        """Look at a node's new hard state."""
+        """Check a node's new hard state."""
         view = self._views[node]
         if state.term < view.term:
             raise Violation("monotonic term", f"node {node} goes from {view.term} to {state.term}")
         if state.term == view.term and view.vote and state.vote != view.vote:
             raise Violation(
-                "one vote a term", f"node {node} votes for {state.vote} after {view.vote}"
+                "one vote per term", f"node {node} votes for {state.vote} after {view.vote}"
             )
         view.term, view.vote = state.term, state.vote
         if state.commit == view.commit:
@@ -194,7 +194,7 @@ class Invariants:
         view.commit = state.commit
 
     def _committed_first(self, node: int, core: Core, view: View, index: int) -> None:
-        """Nobody has committed as much before: it must be durable on a quorum."""
+        """Check that a new highest commit index is durable on a quorum."""
         term = view.terms[index - view.base]
         membership = core.conf_state
         for voters in (membership.voters, membership.voters_outgoing):
@@ -208,7 +208,7 @@ class Invariants:
         self._committed_by_leader[core.term] = index
 
     def _agrees(self, node: int, view: View, index: int) -> None:
-        """What a node takes for committed is what the first to commit it had there."""
+        """Check that a node's committed entry matches that of the first node to commit it."""
         if index > self.committed:
             raise Violation("state machine", f"node {node} starts with {index} committed")
         term = view.term_of(index)
@@ -218,10 +218,10 @@ class Invariants:
                 f"node {node} commits {index} of term {term}, not {self._committed[index]}",
             )
 
-    # A node applies.
+    # Applying entries.
 
     def handed_out(self, node: int, entries: list[Entry]) -> None:
-        """Look at entries that a node gives to its state machine."""
+        """Check entries that a node passes to its state machine."""
         last = entries[-1]
         if last.index > self._views[node].commit:
             raise Violation("applied is committed", f"node {node} applies {last.index}")
@@ -229,7 +229,7 @@ class Invariants:
             raise Violation("applied is durable", f"node {node} applies {last.index}")
 
     def applied(self, node: int, before: State, after: State) -> None:
-        """Look at a state machine after one more entry."""
+        """Check a state machine after it applies an entry."""
         if after.index != before.index + 1:
             raise Violation(
                 "state machine", f"node {node} applies {after.index} after {before.index}"
@@ -242,7 +242,7 @@ class Invariants:
         self._digest_agrees(node, after)
 
     def installed(self, node: int, before: State, after: State) -> None:
-        """Look at a state machine that was replaced by a snapshot."""
+        """Check a state machine that was replaced by a snapshot."""
         if after.index <= before.index:
             raise Violation(
                 "state machine", f"node {node} restores {after.index} over {before.index}"
@@ -265,35 +265,35 @@ class Invariants:
                 f"node {node} has {state.membership} after entry {index}, not {membership}",
             )
 
-    # A node says something that others will rely on.
+    # Responses that others rely on.
 
     def promised(self, node: int, message: Message) -> None:
-        """Look at a response that leaves a node because its write is durable."""
+        """Check that the write behind an outgoing response is durable."""
         disk = self._disks[node]
         if message.reject:
             return
         if message.type == _APP_RESP and message.index > disk.last_index:
             raise Violation(
-                "durable before said", f"node {node} acknowledges {message.index} to {message.to}"
+                "durable before sent", f"node {node} acknowledges {message.index} to {message.to}"
             )
         if message.type == _VOTE_RESP:
             kept = disk.state.term, disk.state.vote
             if kept[0] < message.term or (kept[0] == message.term and kept[1] != message.to):
                 raise Violation(
-                    "durable before said",
-                    f"node {node} votes for {message.to} in {message.term}, but keeps {kept}",
+                    "durable before sent",
+                    f"node {node} votes for {message.to} in {message.term}, but stored {kept}",
                 )
 
     def acknowledged(self, index: int, term: int, data: bytes) -> None:
-        """Look at a write that its client takes for done."""
+        """Check a write that was acknowledged to its client."""
         if index >= len(self._committed) or self._committed[index] != term:
-            raise Violation("honest answers", f"entry {index} of term {term} is not committed")
-        # A write that was passed on says behind its command who waits for it.
+            raise Violation("truthful responses", f"entry {index} of term {term} is not committed")
+        # A forwarded write has its id appended to its command.
         if not self._entries[(term << 32) | index][1].data.startswith(data):
-            raise Violation("honest answers", f"entry {index} of term {term} is another write")
+            raise Violation("truthful responses", f"entry {index} of term {term} is another write")
 
     def read(self, node: int, index: int, floor: int) -> None:
-        """Look at the answer to a read that began when *floor* was committed somewhere."""
+        """Check the index of a read that began when *floor* was committed on some node."""
         if index < floor:
             raise Violation(
                 "linearizable read", f"node {node} may read at {index}, but {floor} is committed"

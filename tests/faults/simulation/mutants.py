@@ -1,4 +1,4 @@
-"""Planted bugs that the Raft simulation must detect: `python -m tests.faults.simulation.mutants`."""
+"""Mutants that the Raft simulation must detect: `python -m tests.faults.simulation.mutants`."""
 
 import sys
 from pathlib import Path

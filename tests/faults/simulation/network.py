@@ -1,4 +1,4 @@
-"""The network between the nodes: it loses, repeats, delays, reorders and cuts, but never alters."""
+"""A network that drops, duplicates, delays and reorders messages, but never corrupts them."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ if TYPE_CHECKING:
 
 _SNAP, _PROP = int(MessageType.SNAP), int(MessageType.PROP)
 
-Link = tuple[int, int]  # from one node to another: the other way is a link of its own
+Link = tuple[int, int]  # sender and receiver; each direction is a separate link
 
 
 class Network:
-    """Takes messages from nodes and hands them to others, or does not."""
+    """Delivers messages between nodes, unreliably."""
 
     def __init__(self, simulation: Simulation) -> None:
         self._simulation = simulation
-        self._weather = simulation.weather
+        self._scenario = simulation.scenario
         self._random = simulation.random.random
         self._faults = simulation.totals.faults
         self._cuts: dict[Link, int] = {}  # how many outages cut a link
@@ -29,9 +29,9 @@ class Network:
         self._is_calm = False
 
     def send(self, message: Message) -> None:
-        """Put a message on its way."""
+        """Send a message."""
         link = message.sender, message.to
-        if message.type == _PROP and self._weather.passes_writes:
+        if message.type == _PROP and self._scenario.passes_writes:
             self._stream(link).send(message)
             return
         if self._is_calm:
@@ -40,12 +40,12 @@ class Network:
         if self._cuts.get(link):
             self._lose(message, "messages cut off")
             return
-        weather = self._weather
+        scenario = self._scenario
         chance = self._random()
-        if chance < weather.drop:
+        if chance < scenario.drop:
             self._lose(message, "messages dropped")
             return
-        if chance > 1.0 - weather.duplicate:
+        if chance > 1.0 - scenario.duplicate:
             self._faults["messages duplicated"] += 1
             self._schedule(link, message, self._delay())
         self._schedule(link, message, self._delay())
@@ -56,17 +56,17 @@ class Network:
         return self._streams[link]
 
     def loses(self, link: Link) -> bool:
-        """Tell whether nothing gets through there."""
+        """Return whether a link is cut."""
         return bool(self._cuts.get(link)) and not self._is_calm
 
     def stopped(self, node: int) -> None:
-        """Note that the connections of a node have ended with it."""
+        """Break the connections of a stopped node."""
         for link, stream in self._streams.items():
             if node in link:
                 stream.cut()
 
     def cut(self, links: list[Link]) -> None:
-        """Lose everything on some links until they are mended."""
+        """Drop all messages on *links* until `mend` is called."""
         for link in links:
             self._cuts[link] = self._cuts.get(link, 0) + 1
 
@@ -76,15 +76,15 @@ class Network:
             self._cuts[link] -= 1
 
     def calm(self) -> None:
-        """From now on every message arrives, and soon."""
+        """Deliver every message promptly from now on."""
         self._is_calm = True
 
     def _delay(self) -> int:
-        weather = self._weather
-        if self._random() < weather.straggle:
+        scenario = self._scenario
+        if self._random() < scenario.straggle:
             self._faults["messages delayed"] += 1
-            return 1 + int(self._random() * weather.straggle_units_max)
-        return 1 + int(self._random() * weather.delay_units_max)
+            return 1 + int(self._random() * scenario.straggle_units_max)
+        return 1 + int(self._random() * scenario.delay_units_max)
 
     def _schedule(self, link: Link, message: Message, delay: int) -> None:
         simulation = self._simulation
@@ -93,7 +93,7 @@ class Network:
             self._faults["messages reordered"] += 1
         else:
             self._newest[link] = arrival
-        carried = encode_message(message) if self._weather.is_encoded else message
+        carried = encode_message(message) if self._scenario.is_encoded else message
         simulation.after(delay, self._deliver, carried)
 
     def _deliver(self, carried: Message | bytes) -> bool:
@@ -119,7 +119,7 @@ class Network:
                 self._simulation.after(1, sender.hear_unreachable, message.to)
 
     def _report_snapshot(self, message: Message, is_delivered: bool) -> None:
-        """Tell the sender, as a transport does, what became of a snapshot."""
+        """Report a snapshot's outcome to its sender, as a transport does."""
         sender = self._simulation.nodes.get(message.sender)
         if sender is not None:
             report = message.to, is_delivered

@@ -1,4 +1,4 @@
-"""A node from its start to its crash: what is shipped, over simulated disks, network and time."""
+"""A node from start to crash: the production code on simulated disks, network and time."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ notice_units_max = 20
 
 
 class WatchedCore(Core):
-    """A core with a look at all that it decides."""
+    """A core that passes all its output to the invariant checks."""
 
     def __init__(self, node: Node, config: Config, log: StableLog) -> None:
         super().__init__(config, log)
@@ -52,7 +52,7 @@ class WatchedCore(Core):
         for state in ready.read_states:
             self._node.note("may read at", state.index)
             reads = self._node.replica.reads
-            # Those of an earlier run are answered, too.
+            # Responses may also arrive for requests of an earlier run.
             _, waiting = reads.asked.get(state.context, (0, [])) if reads else (0, [])
             self._node.clients.confirmed(node, state.index, waiting)
         return ready
@@ -63,24 +63,24 @@ class WatchedCore(Core):
         try:
             return super().step(message)
         except StepError as error:
-            # Everybody here is honest; but the sender, or this node itself, may be no member now.
+            # No node sends invalid messages, but the sender or this node may have been removed.
             if "peer not found" not in str(error):
-                raise AssertionError(f"refused an honest message: {error}") from error
+                raise AssertionError(f"rejected a valid message: {error}") from error
             raise
 
 
 class Node:
-    """One run of one node. Its disks outlive it; after `crash` it does nothing any more."""
+    """One run of one node. Its disks outlive it; after `crash` it does nothing."""
 
     def __init__(
         self, simulation: Simulation, node: int, disk: LogDisk, machine: MachineDisk
     ) -> None:
         self.id = node
         self.is_paused = False
-        # What came in while it was paused, in order: action and argument.
+        # Events that arrived during a pause, in order, as (action, argument).
         self.missed: list[tuple[object, object]] = []
-        self.pace = 1.0  # of its clock: ticks in the time of one perfect tick
-        self.weather = simulation.weather
+        self.pace = 1.0  # clock rate, relative to a perfect clock
+        self.scenario = simulation.scenario
         self.totals = simulation.totals
         self.clients = simulation.clients
         self.invariants = simulation.invariants
@@ -94,7 +94,7 @@ class Node:
             state.membership,
             state.index,
             state.term,
-            recent_bytes_max=self.weather.recent_bytes_max,
+            recent_bytes_max=self.scenario.recent_bytes_max,
             take_snapshot=self._take_snapshot,
         )
         config = Config(
@@ -102,7 +102,7 @@ class Node:
             draw_timeout=simulation.draw,
             applied=state.index,
             async_storage_writes=True,
-            **self.weather.core,
+            **self.scenario.core,
         )
         self.core = WatchedCore(self, config, log)
         self.invariants.started(node, self.core, state)
@@ -117,7 +117,7 @@ class Node:
             self._send,
             self._on_broken,
             self._machine,
-            reserve=self._reserve if self.weather.passes_writes else None,
+            reserve=self._reserve if self.scenario.passes_writes else None,
         )
         self._is_notifying = False
         self.handler.add(self.replica)
@@ -125,10 +125,10 @@ class Node:
     def _recover_log(self) -> None:
         """Reset the log to a snapshot whose installation a crash has interrupted."""
         state = self._machine_disk.state
-        # Had it been reset, entries and a commit index could have followed: they stay.
+        # If the log was already reset, keep it: entries and a commit index may have followed.
         if self._machine_disk.installing and not self._disk.holds(state.index, state.term):
-            # The crash may have taken the term in which the copy came, too. No vote in it was lost
-            # with that: one leaves only once it is durable.
+            # The crash may also have lost the snapshot's term. No vote in that term was lost,
+            # because a vote is sent only once it is durable.
             if self._disk.state.term < state.term:
                 self._disk.set_hard_state(HardState(term=state.term, commit=state.index))
             self._disk.reset(state.index, state.term)
@@ -141,7 +141,7 @@ class Node:
             raise SnapshotTemporarilyUnavailable
         return Snapshot(state.index, state.term, state.membership, state.digest.to_bytes(4, "big"))
 
-    # What happens to it. Each tells whether anything did.
+    # Events. Each returns whether it counts as a step.
 
     def tick(self, _: object = None) -> bool:
         if self.must_wait(self.tick):
@@ -170,20 +170,20 @@ class Node:
     def hear_of_snapshot(self, report: tuple[int, bool]) -> bool:
         if self.must_wait(self.hear_of_snapshot, report):
             return False
-        self.note("hears of its snapshot", report)
+        self.note("gets a snapshot report", report)
         self.core.report_snapshot(*report)
         self.run()
         return True
 
     def propose(self, write: PendingWrite) -> None:
-        """Take a write that a client hands in."""
+        """Accept a client's write."""
         self.replica.proposed.append(write)
         for backlog in (self.handler.backlog, self.replica.backlog):
             backlog.add(1, len(write.command), write.work_us)
 
     def compact(self, entries_kept: int) -> None:
-        """Have the log forget all but the newest applied entries."""
-        self.note("compacts its log, but for the newest:", entries_kept)
+        """Compact the log, keeping the newest *entries_kept* applied entries."""
+        self.note("compacts its log, keeping", entries_kept)
         self.handler.compactor.compact(self.replica, self.replica.applied - entries_kept)
         self.run()
 
@@ -197,7 +197,7 @@ class Node:
         return lost_count, is_torn
 
     def resume(self) -> None:
-        """Go on after a pause; what was missed happens now."""
+        """Resume after a pause, and replay the missed events."""
         if self.is_paused:
             self.is_paused = False
             for action, argument in self.missed:
@@ -206,17 +206,17 @@ class Node:
 
     @property
     def applied(self) -> int:
-        """Return the index that the state machine has reached."""
+        """The state machine's applied index."""
         return self._machine_disk.state.index
 
     @property
     def is_leader(self) -> bool:
         return self.core.leader == self.id
 
-    # What it does about it.
+    # Processing.
 
     def run(self) -> None:
-        """Do all that the core wants done."""
+        """Process all of the core's pending output."""
         self.handler.schedule(self.replica)
         while self.handler.is_scheduled:
             self.handler.run()
@@ -232,14 +232,14 @@ class Node:
         return True
 
     def _reserve(self, _: Replica, command_bytes: int, work_us: int, count: int) -> None:
-        """Take room for writes that another node has passed on; now and then there is none."""
+        """Reserve space for forwarded writes, and occasionally fail to."""
         if self._simulation.random.random() < 0.02:
             raise ResourceExhausted("the queue is full: nothing was written")
         for backlog in (self.handler.backlog, self.replica.backlog):
             backlog.add(count, command_bytes, work_us)
 
-    def go_on(self) -> None:
-        """Go on with what a disk has done."""
+    def handle_finished(self) -> None:
+        """Process the work that a disk has finished."""
         self.handler.take_finished()
         self.run()
 
@@ -253,16 +253,16 @@ class Node:
     # Helpers.
 
     def after_up_to(self, units_max: int, action: Any) -> None:
-        """Call *action* some units from now, *units_max* at most."""
+        """Call *action* after a random delay of at most *units_max*."""
         self._simulation.after(1 + int(self._simulation.random.random() * units_max), action)
 
     def must_wait(self, action: object, argument: object = None) -> bool:
-        """Tell whether it is stopped, or paused: then the action is taken up later."""
+        """Return whether the node is stopped or paused. If paused, defer the action."""
         if self.is_paused and not self._is_stopped:
             self.missed.append((action, argument))
         return self._is_stopped or self.is_paused
 
     def note(self, what: str, detail: object = "") -> None:
-        """Put something that happens to this node into the trace."""
+        """Add an event of this node to the trace."""
         simulation = self._simulation
         simulation.trace.add((simulation.step, simulation.now, self.id, what, detail))

@@ -1,6 +1,6 @@
-"""The queues that the shipped handler works with, over simulated disks and in simulated time.
+"""The storage queues for the production ReadyHandler, on simulated disks and in simulated time.
 
-Each works on one thing at a time, as a storage thread does, and takes in the meantime what comes.
+Like a storage thread, each queue works on one batch at a time, and accepts new items meanwhile.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 class Log:
-    """Syncs the log's disk: one sync at a time, and each for all that waits."""
+    """Syncs the log's disk, one sync at a time. Each sync covers all queued writes."""
 
     def __init__(self, node: Node, disk: LogDisk) -> None:
         self._node = node
         self._disk = disk
-        self.begun = disk.asked_count  # the last write that a sync is under way for
+        self.begun = disk.asked_count  # the last write covered by the current sync
 
     @property
     def queued(self) -> int:
@@ -37,13 +37,13 @@ class Log:
     def flush(self) -> None:
         if self.begun == self._disk.done_count < self._disk.asked_count:
             self.begun = self._disk.asked_count
-            self._node.after_up_to(self._node.weather.sync_units_max, self._synced)
+            self._node.after_up_to(self._node.scenario.sync_units_max, self._synced)
 
     def _synced(self, _: object = None) -> bool:
         if self._node.must_wait(self._synced):
             return False
         self._node.note("has synced writes:", self.begun - self._disk.done_count)
-        # One after the other, for the checks: a later one may take back what an earlier one wrote.
+        # Sync one write at a time for the checks, since a later write may undo an earlier one.
         for count in range(self._disk.done_count + 1, self.begun + 1):
             self._disk.sync(count)
             self._node.handler.take_finished()
@@ -52,19 +52,19 @@ class Log:
 
 
 class Machine:
-    """Applies what is committed, one call's entries at a time, and keeps it as a digest."""
+    """Applies committed entries one batch at a time, and keeps a digest of them."""
 
     def __init__(self, node: Node, disk: MachineDisk, log: Log) -> None:
         self._node = node
         self._disk = disk
         self._log = log
-        # How many results there will be, what to do, and the writes of the log that come before.
+        # (number of results, work, number of log writes that must be durable first)
         self._waiting: deque[tuple[int, Callable[[], None], int]] = deque()
         self._is_busy = self._has_installed = False
         self._results: list[Result] = []
         self.committed = self.durable = 0
 
-    # What is put in.
+    # Input.
 
     def apply(self, _: int, entries: list[Entry], after: int = 0) -> None:
         if entries and not after:
@@ -79,7 +79,7 @@ class Machine:
         self._put(1, lambda: self._set_membership(members, index, term))
 
     def drop_outcomes(self, _: int, last: int) -> None:
-        """Do nothing: what entries did is not kept here."""
+        """Do nothing: the simulation stores no outcomes."""
 
     def install(self, _: int, snapshot: Snapshot) -> None:
         self._put(1, lambda: self._install(snapshot))
@@ -88,18 +88,18 @@ class Machine:
         self._disk.installing = False
 
     def ask(self) -> None:
-        """Make a checkpoint before long."""
-        self._node.after_up_to(self._node.weather.apply_units_max, self._make_checkpoint)
+        """Schedule a checkpoint."""
+        self._node.after_up_to(self._node.scenario.apply_units_max, self._make_checkpoint)
 
     def _put(self, count: int, work: Callable[[], None], after: int = 0) -> None:
         self._waiting.append((count, work, after))
 
-    # What comes of it.
+    # Processing.
 
     def flush(self) -> None:
         if self._waiting and not self._is_busy and self._waiting[0][2] <= self._log.committed:
             self._is_busy = True
-            self._node.after_up_to(self._node.weather.apply_units_max, self._work)
+            self._node.after_up_to(self._node.scenario.apply_units_max, self._work)
 
     def take_group_results(self) -> list[tuple[int, list[Result]]]:
         results, self._results = self._results, []
@@ -108,16 +108,16 @@ class Machine:
     def _work(self, _: object = None) -> bool:
         if self._node.must_wait(self._work):
             return False
-        self._disk.sync()  # what the turns before have done
+        self._disk.sync()  # makes the earlier batches durable
         self.durable = self.committed
         count, work, _ = self._waiting.popleft()
         work()
         self.committed += count
-        if self._has_installed:  # that is durable at once
+        if self._has_installed:  # an installed snapshot is durable at once
             self.durable, self._has_installed = self.committed, False
         self._results += [(0, False, b"")] * count
         self._is_busy = False
-        self._node.go_on()
+        self._node.handle_finished()
         return True
 
     def _make_checkpoint(self, _: object = None) -> bool:
@@ -125,11 +125,11 @@ class Machine:
             return False
         self._disk.sync()
         self.durable = self.committed
-        self._node.go_on()
+        self._node.handle_finished()
         return True
 
     def _apply(self, entries: list[Entry]) -> None:
-        self._node.invariants.handed_out(self._node.id, entries)  # or those that came early
+        self._node.invariants.handed_out(self._node.id, entries)  # also covers those queued early
         self._node.note("applies up to", entries[-1].index)
         for entry in entries:
             self._move(entry.index, entry.term, self._disk.state.membership, entry.data)
@@ -153,7 +153,7 @@ class Machine:
         self._node.note("installs the snapshot", (snapshot.index, snapshot.term))
         self._node.invariants.installed(self._node.id, before, after)
         self._disk.install(after)
-        if not self._node.weather.passes_writes:
+        if not self._node.scenario.passes_writes:
             self._disk.sync()
             self._has_installed = True
         self._node.totals.snapshots += 1

@@ -1,4 +1,4 @@
-"""What a seed makes of the world: how large the group is, how it is set up, and what befalls it."""
+"""Derives a scenario from a seed: the group's size, its settings, and its faults."""
 
 from dataclasses import dataclass, field, replace
 from random import Random
@@ -8,7 +8,7 @@ tick_units = 100
 
 no_bound = 2**64 - 1
 
-# How often each fault strikes in ordinary weather, relative to the others.
+# The default relative frequency of each fault.
 FAULTS = {
     "crash": 8,
     "crash_leader": 5,
@@ -27,20 +27,20 @@ FAULTS = {
 
 
 @dataclass
-class Weather:
+class Scenario:
     """One seed's choices. Durations are in units, probabilities in 0 to 1, sizes in bytes."""
 
     node_count: int
     voters: tuple[int, ...]
     learners: tuple[int, ...]
-    core: dict[str, int | bool]  # what Config is given beside the node, the ticks and the door
-    recent_bytes_max: int  # of each log's memory
+    core: dict[str, int | bool]  # keyword arguments for Config
+    recent_bytes_max: int  # size of each log's entry cache
     is_encoded: bool  # whether messages cross the network as bytes
 
-    clock_error: float  # clocks go at 1 - error to 1 + error, if it is not 1.0: then at 0.5 to 2
+    clock_error: float  # clock rates are 1 - error to 1 + error; 1.0 means rates of 0.5 to 2
     drop: float
     duplicate: float
-    straggle: float  # a message takes up to straggle_units_max
+    straggle: float  # probability that a message takes up to straggle_units_max
     delay_units_max: int
     straggle_units_max: int
     sync_units_max: int
@@ -53,9 +53,9 @@ class Weather:
     batch_max: int  # writes proposed at once
     payload_bytes_max: int
     faults: dict[str, int] = field(default_factory=lambda: dict(FAULTS))
-    voters_min: int = 2  # that membership changes leave
-    # Nodes pass writes on themselves, hold back notices of commits, and wait for a checkpoint of a
-    # copy, all as the daemon does. Else followers' cores pass writes on.
+    voters_min: int = 2  # membership changes keep at least this many voters
+    # If set, nodes forward writes, delay commit notices and wait for a checkpoint after a snapshot,
+    # as the server does. Otherwise the followers' cores forward proposals.
     passes_writes: bool = False
 
     @property
@@ -64,26 +64,26 @@ class Weather:
 
     @property
     def election_units(self) -> int:
-        """Return how long the shortest election timeout is on a perfect clock."""
+        """The shortest election timeout on a perfect clock."""
         return self.core["election_ticks"] * tick_units
 
     @property
     def longest_election_units(self) -> int:
-        """Return how long the longest that may be drawn is."""
+        """The longest election timeout on a perfect clock."""
         return (2 * self.core["election_ticks"] - 1) * tick_units
 
 
-def forecast(random: Random) -> Weather:
-    """Draw the weather of one seed."""
+def draw_scenario(random: Random) -> Scenario:
+    """Draw the scenario of one seed."""
     core = _options(random)
-    # An entry or a few in each message: that takes many steps, so there are fewer of everything.
+    # Small messages make replication take many steps, so scale everything else down.
     is_slow = core["message_bytes_max"] < 500
     node_count = random.choice((3, 3, 4, 5) if is_slow else (3, 3, 4, 5, 5, 6, 7))
     voter_count = random.randint(min(3, node_count), node_count)
     if random.random() < 0.5:
         voter_count = node_count
     learner_count = random.randint(0, node_count - voter_count)
-    weather = Weather(
+    scenario = Scenario(
         node_count=node_count,
         voters=tuple(range(1, voter_count + 1)),
         learners=tuple(range(voter_count + 1, voter_count + learner_count + 1)),
@@ -106,20 +106,20 @@ def forecast(random: Random) -> Weather:
         payload_bytes_max=random.choice((0, 20, 120)),
     )
     if is_slow:
-        weather.batch_max, weather.payload_bytes_max, weather.write_units = 4, 0, 150
+        scenario.batch_max, scenario.payload_bytes_max, scenario.write_units = 4, 0, 150
         core["inflight_messages_max"] = random.choice((2, 3))
     if random.random() < 0.15:
-        _gather_a_storm(weather, random)
-    # A write takes less than half an election timeout: else nobody would be elected.
-    weather.sync_units_max = min(weather.sync_units_max, weather.election_units // 2)
-    if weather.has_leases:
-        _keep_to_the_clock_bound(weather, random)
-    return weather
+        _add_leader_churn(scenario, random)
+    # Keep syncs within half an election timeout, or no election could succeed.
+    scenario.sync_units_max = min(scenario.sync_units_max, scenario.election_units // 2)
+    if scenario.has_leases:
+        _respect_lease_assumptions(scenario, random)
+    return scenario
 
 
-def alone(weather: Weather) -> Weather:
-    """Return the weather for a group that begins with one voter, and may end up with one again."""
-    return replace(weather, voters=(1,), learners=(), voters_min=1)
+def alone(scenario: Scenario) -> Scenario:
+    """Return the scenario for a group that starts with one voter, and may shrink to one again."""
+    return replace(scenario, voters=(1,), learners=(), voters_min=1)
 
 
 def _options(random: Random) -> dict[str, int | bool]:
@@ -141,26 +141,26 @@ def _options(random: Random) -> dict[str, int | bool]:
     }
 
 
-def _gather_a_storm(weather: Weather, random: Random) -> None:
-    """Let hardly a leader live to finish what it has begun, while clients ask for much."""
-    weather.core["election_ticks"] = 4
-    weather.core["message_bytes_max"] = random.choice((0, 100, 100))
-    weather.batch_max, weather.payload_bytes_max = 8, 0
-    weather.write_units = weather.read_units = 60
-    weather.core["inflight_messages_max"] = 3
-    weather.fault_units = random.choice((300, 600, 900))
-    weather.outage_units_max = random.choice((600, 1_500))
-    weather.delay_units_max = random.choice((10, 30))
-    weather.faults.update(crash_leader=30, isolate_leader=30, transfer=10)
+def _add_leader_churn(scenario: Scenario, random: Random) -> None:
+    """Make leaders fail so often that few finish their work, under heavy client load."""
+    scenario.core["election_ticks"] = 4
+    scenario.core["message_bytes_max"] = random.choice((0, 100, 100))
+    scenario.batch_max, scenario.payload_bytes_max = 8, 0
+    scenario.write_units = scenario.read_units = 60
+    scenario.core["inflight_messages_max"] = 3
+    scenario.fault_units = random.choice((300, 600, 900))
+    scenario.outage_units_max = random.choice((600, 1_500))
+    scenario.delay_units_max = random.choice((10, 30))
+    scenario.faults.update(crash_leader=30, isolate_leader=30, transfer=10)
 
 
-def _keep_to_the_clock_bound(weather: Weather, random: Random) -> None:
-    """Leave out what a lease assumes away: bad clocks, stopped processes, elections by hand."""
-    weather.clock_error = random.choice((0.0, 0.1))
-    weather.core["election_ticks"] = 10
-    # A leader that is cut off while it is asked for reads: there a lease must not be too long.
-    weather.read_units = 20
-    weather.outage_units_max = 2_500
-    weather.faults["isolate_leader"] = 20
+def _respect_lease_assumptions(scenario: Scenario, random: Random) -> None:
+    """Disable the faults that leases assume away: bad clocks, pauses and forced elections."""
+    scenario.clock_error = random.choice((0.0, 0.1))
+    scenario.core["election_ticks"] = 10
+    # Isolate leaders often while they serve reads, to expose leases that last too long.
+    scenario.read_units = 20
+    scenario.outage_units_max = 2_500
+    scenario.faults["isolate_leader"] = 20
     for fault in ("pause", "clock", "campaign", "forget_leader"):
-        weather.faults[fault] = 0
+        scenario.faults[fault] = 0

@@ -1,4 +1,4 @@
-"""Print the first seed that fails: `python -m tests.faults.simulation.seed_search STEPS SEED...`."""
+"""Print the first failing seed: `python -m tests.faults.simulation.seed_search STEPS SEED...`."""
 
 import sys
 

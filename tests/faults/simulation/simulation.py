@@ -1,8 +1,8 @@
 """One run: a group of nodes, a network, clients and faults, all from one seed.
 
-The world is a queue of events. A step is one event that was delivered: a message or a tick that
-reached a node, a sync or a turn of a state machine that finished, a client's call, a fault. What
-would have reached a node that is stopped or paused is no step.
+The simulation is an event queue. A step is one delivered event: a message or tick that reaches a
+node, a finished sync or apply batch, a client request, or a fault. Events for a stopped or paused
+node do not count as steps.
 """
 
 from __future__ import annotations
@@ -18,75 +18,77 @@ from tests.faults.simulation.faults import Faults
 from tests.faults.simulation.invariants import Invariants, Violation
 from tests.faults.simulation.network import Network
 from tests.faults.simulation.node import Node
-from tests.faults.simulation.scenario import alone, forecast, tick_units
+from tests.faults.simulation.scenario import alone, draw_scenario, tick_units
 from tests.faults.simulation.totals import Totals, commits_min
 from tests.faults.simulation.trace import Trace
 
 Action = Callable[..., bool]
 
-# The members begin behind a snapshot; whoever joins later begins with nothing.
+# Initial members start from a snapshot. Nodes that join later start empty.
 first_index, first_term = 1, 1
-timeouts_to_heal = 10  # election timeouts, of the longest that are drawn
+timeouts_to_heal = 10  # in units of the longest election timeout
 
 
 class Failure(Exception):
-    """A run in which something went wrong: what, when, and how it came to it."""
+    """A failed run, with its cause, its step, and the events that led to it."""
 
     def __init__(self, simulation: Simulation, cause: Exception) -> None:
         self.seed, self.step, self.cause = simulation.seed, simulation.step, cause
         self.check = cause.check if isinstance(cause, Violation) else type(cause).__name__
         super().__init__(
             f"{simulation.trace}\n\nseed {self.seed} fails at step {self.step}: "
-            f"{type(cause).__name__}: {cause}\n{simulation.weather}"
+            f"{type(cause).__name__}: {cause}\n{simulation.scenario}"
         )
 
 
 class Simulation:
-    """The world of one seed. In that of a negative one the group begins with a single voter."""
+    """The simulation of one seed. With a negative seed, the group starts with a single voter."""
 
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self.random = Random(seed)
         self.now = 0  # units
         self.step = 0
-        self.weather = forecast(self.random) if seed >= 0 else alone(forecast(self.random))
-        self.weather.passes_writes = seed % 4 == 1
+        self.scenario = (
+            draw_scenario(self.random) if seed >= 0 else alone(draw_scenario(self.random))
+        )
+        self.scenario.passes_writes = seed % 4 == 1
         self.totals = Totals(seeds=1)
         self.trace = Trace()
         self._queue: list[tuple[int, int, Action, object]] = []
         self._event_count = 0
-        nodes = range(1, self.weather.node_count + 1)
+        nodes = range(1, self.scenario.node_count + 1)
         self._disks, self._machines = {}, {}
         first = State(
-            first_index, first_term, ConfState(self.weather.voters, (), self.weather.learners), 0
+            first_index, first_term, ConfState(self.scenario.voters, (), self.scenario.learners), 0
         )
         for node in nodes:
-            is_member = node in self.weather.voters + self.weather.learners
+            is_member = node in self.scenario.voters + self.scenario.learners
             self._disks[node] = LogDisk(first_index, first_term) if is_member else LogDisk(0, 0)
             self._machines[node] = MachineDisk(first if is_member else State(0, 0, ConfState(), 0))
         self.invariants = Invariants(first, self._disks)
         self.network = Network(self)
         self.clients = Clients(self)
-        self.nodes: dict[int, Node] = {}  # those that run
+        self.nodes: dict[int, Node] = {}  # running nodes
         self.faults = Faults(self)
         for node in nodes:
             self.start(node)
 
     def run(self, step_count: int) -> Totals:
-        """Take so many steps, end all faults, and see the group recover.
+        """Run *step_count* steps, end all faults, and check that the group recovers.
 
-        Raises Failure if anything that must hold does not.
+        Raises Failure if an invariant is violated.
         """
         self.clients.start()
         self.faults.start()
         try:
-            self._go_on(step_count)
+            self._run_steps(step_count)
             self._heal()
-        except Exception as cause:  # the core's own refusals are failures as well
+        except Exception as cause:  # exceptions from the core are failures too
             raise Failure(self, cause) from cause
         return self._count()
 
-    def _go_on(self, step_count: int) -> None:
+    def _run_steps(self, step_count: int) -> None:
         queue = self._queue
         while self.step < step_count:
             self.now, _, action, argument = heappop(queue)
@@ -102,24 +104,24 @@ class Simulation:
         totals.seeds_that_count = int(totals.commits >= commits_min)
         return totals
 
-    # What the parts use.
+    # Services for the components.
 
     def after(self, delay: int, action: Action, argument: object = None) -> None:
-        """Call *action* with *argument* some units from now; events at one time keep order."""
+        """Call *action* with *argument* after *delay*. Simultaneous events keep their order."""
         self._event_count += 1
         heappush(self._queue, (self.now + delay, self._event_count, action, argument))
 
     def note(self, what: str, detail: object = "") -> None:
-        """Put something that happens to no node alone into the trace."""
+        """Add a global event to the trace."""
         self.trace.add((self.step, self.now, 0, what, detail))
 
     def draw(self, low: int, high: int) -> int:
-        """Return a number in [low, high]: the nodes' election timeouts come from here."""
+        """Return a random number in [low, high]. Used for election timeouts."""
         return low + int(self.random.random() * (high - low + 1))
 
     def draw_pace(self) -> float:
-        """Return how many ticks a clock makes in the time of one perfect tick."""
-        error = self.weather.clock_error
+        """Return a random clock rate, relative to a perfect clock."""
+        error = self.scenario.clock_error
         return (
             self.random.uniform(0.5, 2.0)
             if error == 1.0
@@ -127,12 +129,12 @@ class Simulation:
         )
 
     def leaders(self) -> list[Node]:
-        """Return the nodes that take themselves for leaders, ascending."""
+        """Return the nodes that believe they are the leader, by ascending id."""
         found = [self.nodes[number] for number in sorted(self.nodes)]
         return [node for node in found if node.is_leader and not node.is_paused]
 
     def start(self, number: int) -> bool:
-        """Start a node that does not run."""
+        """Start a node, unless it is already running."""
         if number in self.nodes:
             return False
         node = Node(self, number, self._disks[number], self._machines[number])
@@ -149,23 +151,23 @@ class Simulation:
         self.network.stopped(number)
         return lost
 
-    # The end.
+    # Recovery.
 
     def _heal(self) -> None:
-        """End all faults; soon there must be a leader, a commit, and no member behind."""
+        """End all faults, then require a leader, a commit, and that all members catch up."""
         self.note("all faults end")
         if self.totals.seeds_without_recovery:
             return
         self.faults.stop()
         self.network.calm()
-        self.weather.clock_error = 0.0
-        self.weather.sync_units_max, self.weather.apply_units_max = 3, 1
-        election_ticks = self.weather.core["election_ticks"]
-        for number in range(1, self.weather.node_count + 1):
+        self.scenario.clock_error = 0.0
+        self.scenario.sync_units_max, self.scenario.apply_units_max = 3, 1
+        election_ticks = self.scenario.core["election_ticks"]
+        for number in range(1, self.scenario.node_count + 1):
             self.start(number)
             node = self.nodes[number]
             node.pace = 1.0
-            # Timeouts that happen to be alike would cost an election or two.
+            # Use distinct timeouts: similar ones would cost an election or two.
             node.core.election_timeout = election_ticks + (number - 1) % election_ticks
             node.resume()
         if self._depends_on_a_leaver():
@@ -174,19 +176,19 @@ class Simulation:
         self._watch_leaders()
         reached = self.invariants.committed
         self._wait_for(
-            "a leader and a commit",
+            "leader and commit",
             lambda: self.invariants.committed > reached and bool(self.leaders()),
         )
         reached = self.invariants.committed
-        self._wait_for("members that have caught up", lambda: self._all_have_applied(reached))
-        if self.weather.passes_writes:
+        self._wait_for("catch-up of all members", lambda: self._all_have_applied(reached))
+        if self.scenario.passes_writes:
             self.clients.stop()
-            self._wait_for("answer to each write", self._all_are_answered)
+            self._wait_for("response to every write", self._all_are_answered)
 
     def _depends_on_a_leaver(self) -> bool:
-        """Tell whether others need the vote of a node that knows of its removal, and they don't.
+        """Return whether nodes need the vote of a removed node, being unaware of its removal.
 
-        If its log is the longest, it refuses them all, and it does not stand for election itself.
+        If that node has the longest log, it rejects all candidates, and never campaigns itself.
         """
 
         def length(node: Node) -> tuple[int, int]:
@@ -204,7 +206,7 @@ class Simulation:
         )
 
     def _watch_leaders(self, _: object = None) -> bool:
-        """Restart who leads a group that it is no member of; it may be set up not to step down."""
+        """Restart removed nodes that still lead, since they may be configured not to step down."""
         for leader in self.leaders():
             state = leader.core.conf_state
             if leader.id not in state.voters + state.voters_outgoing:
@@ -214,7 +216,7 @@ class Simulation:
         return False
 
     def _wait_for(self, what: str, has_come: Callable[[], bool]) -> None:
-        deadline = self.now + timeouts_to_heal * self.weather.longest_election_units
+        deadline = self.now + timeouts_to_heal * self.scenario.longest_election_units
         while not has_come():
             self.now, _, action, argument = heappop(self._queue)
             action(argument)

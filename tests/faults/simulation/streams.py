@@ -1,7 +1,7 @@
-"""Connections that carry writes from node to node: in order, until one breaks.
+"""Connections that carry forwarded writes between nodes in order, until they break.
 
-What is under way then arrives up to some message, and nobody is told which. The sender hears of the
-next connection, and of what it could not send meanwhile.
+When a connection breaks, only a prefix of the messages in flight arrives, and neither side learns
+how many. The sender is notified of the next connection, and of messages it could not send before.
 """
 
 from __future__ import annotations
@@ -17,29 +17,29 @@ connect_units_max = 200
 
 
 class Stream:
-    """The connection from one node to another, and those before it."""
+    """The current and earlier connections from one node to another."""
 
     def __init__(self, simulation: Simulation, sender: int, receiver: int) -> None:
         self._simulation = simulation
         self._random = simulation.random
         self._link = sender, receiver
         self._is_open = True
-        self._number = 0  # of the connection
+        self._number = 0  # number of the current connection
         self._sent = self._arrived = 0  # messages on it
         self._newest = 0  # when the last one arrives
-        self._arriving: dict[int, int] = {}  # of each broken connection: so many still arrive
+        self._arriving: dict[int, int] = {}  # how many messages arrive on each broken connection
 
     def send(self, message: Message) -> None:
-        """Put a message on its way, or tell its sender that there is none."""
-        simulation, weather = self._simulation, self._simulation.weather
-        if simulation.network.loses(self._link) or self._random.random() < weather.drop:
+        """Send a message, or report it as lost if there is no connection."""
+        simulation, scenario = self._simulation, self._simulation.scenario
+        if simulation.network.loses(self._link) or self._random.random() < scenario.drop:
             self.cut()
         if not self._is_open:
             node = simulation.nodes[self._link[0]]
             node.handler.on_lost_message(node.replica, message)
             return
         self._sent += 1
-        delay = 1 + int(self._random.random() * weather.delay_units_max)
+        delay = 1 + int(self._random.random() * scenario.delay_units_max)
         self._newest = max(self._newest, simulation.now + delay)
         carried = self._number, self._sent, encode_message(message)
         simulation.after(self._newest - simulation.now, self._deliver, carried)

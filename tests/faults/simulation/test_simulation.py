@@ -1,4 +1,4 @@
-"""The simulation in a short form; `make simulate` has many more seeds and longer ones."""
+"""A short run of the simulation. `make simulate` runs more seeds for more steps."""
 
 import os
 import subprocess
@@ -25,7 +25,7 @@ FINGERPRINT = (
 @pytest.mark.parametrize(
     "first", [*mostly_long(range(1_000_000, 1_000_040, 10)), *mostly_long((-1_000_020, -1_000_010))]
 )
-def test_nothing_that_must_hold_is_violated(first):
+def test_invariants_hold(first):
     for seed in range(first, first + 10):
         totals = Simulation(seed).run(2_000)
         assert totals.steps == 2_000
@@ -33,7 +33,7 @@ def test_nothing_that_must_hold_is_violated(first):
 
 
 @pytest.mark.long
-def test_all_kinds_of_faults_and_changes_come_up():
+def test_all_kinds_of_faults_and_changes_occur():
     totals = Simulation(0).totals
     for seed in range(2_000_000, 2_000_040):
         totals.add(Simulation(seed).run(2_000))
@@ -45,8 +45,8 @@ def test_all_kinds_of_faults_and_changes_come_up():
 
 
 @pytest.mark.long
-def test_a_seed_replays_identically_in_another_process():
-    """Whatever order sets have there: the hashes of strings differ."""
+def test_seed_replays_identically_in_another_process():
+    """String hashes, and therefore set order, differ between the processes."""
     prints = set()
     for hash_seed in ("1", "2"):
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
@@ -63,7 +63,7 @@ def test_a_seed_replays_identically_in_another_process():
     assert len(prints) == 1
 
 
-def test_a_failure_names_seed_and_step_and_shows_the_last_events():
+def test_failure_reports_seed_step_and_last_events():
     simulation = Simulation(11)
 
     def fail(_: object) -> bool:
@@ -78,8 +78,8 @@ def test_a_failure_names_seed_and_step_and_shows_the_last_events():
     assert "receives HEARTBEAT" in text
 
 
-def test_a_crash_leaves_what_was_synced_and_a_beginning_of_the_rest():
-    """The writes that were not synced: any number of them, and of an append any part."""
+def test_crash_keeps_synced_writes_and_prefix_of_unsynced():
+    """Any prefix of the unsynced writes may survive, including part of an append."""
     lengths = set()
     for seed in range(200):
         disk = LogDisk(0, 0)

@@ -1,9 +1,9 @@
-"""What a run, or many of them, came to."""
+"""Statistics of one or more runs."""
 
 from collections import Counter
 from dataclasses import dataclass, field, fields
 
-commits_min = 100  # a run with fewer committed entries says little, and does not count
+commits_min = 100  # a run with fewer committed entries proves little and does not count
 
 
 @dataclass
@@ -12,9 +12,9 @@ class Totals:
 
     seeds: int = 0
     seeds_that_count: int = 0
-    # A leader that is removed may take with it what nobody else knows to be committed, and voters
-    # that wait for it then need the vote of a node that left. The operators avoid it, yet it may
-    # happen to whoever is elected in the meantime; recovery is not asked for then.
+    # A removed leader may be the only node that knows of a commit, and the remaining voters then
+    # need its vote. Simulated operators avoid removing the leader, but a node may be elected while
+    # its removal is pending. Recovery is not required in such runs.
     seeds_without_recovery: int = 0
     steps: int = 0
     elections: int = 0
@@ -27,7 +27,7 @@ class Totals:
     faults: Counter[str] = field(default_factory=Counter)
 
     def add(self, other: "Totals") -> None:
-        """Add what another run came to."""
+        """Add the totals of another run."""
         for each in fields(self):
             if each.name == "faults":
                 self.faults.update(other.faults)

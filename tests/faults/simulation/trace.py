@@ -1,4 +1,4 @@
-"""The last events of a run, kept raw and made readable only if they are asked for."""
+"""The last events of a run, stored raw and formatted only on demand."""
 
 from collections import deque
 from typing import NamedTuple
@@ -12,7 +12,7 @@ _THREADS = {APPEND_THREAD: "log", APPLY_THREAD: "machine"}
 
 
 class Event(NamedTuple):
-    """One thing that happened, to a node or, with node 0, to the world around it."""
+    """An event of one node, or a global event if *node* is 0."""
 
     step: int
     time: int
@@ -27,11 +27,11 @@ class Event(NamedTuple):
 
 
 class Trace:
-    """A window on the newest events."""
+    """A sliding window of the newest events."""
 
     def __init__(self) -> None:
         self._events: deque[tuple[int, int, int, str, object]] = deque(maxlen=events_max)
-        # Takes the fields of an Event as a plain tuple, for it is called at every step.
+        # Takes an Event's fields as a plain tuple, for speed: it is called at every step.
         self.add = self._events.append
 
     def __str__(self) -> str:
@@ -61,7 +61,7 @@ def describe(message: Message) -> str:
 
 
 def describe_entries(entries: list[Entry]) -> str:
-    """Return indexes and terms, of many entries only the first and the last ones."""
+    """Return the indexes and terms of *entries*, eliding the middle of a long list."""
     shown = [f"{entry.index}/t{entry.term}{'*' if entry.kind else ''}" for entry in entries]
     if len(shown) > entries_shown_max:
         shown[2:-1] = ["..."]

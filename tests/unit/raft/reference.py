@@ -1,4 +1,4 @@
-"""What the protobuf package makes of the encodings, as the values that the codec makes of them."""
+"""A reference codec built on the protobuf package, with the same value types as Regatta's."""
 
 from collections.abc import Callable, Sequence
 from enum import IntEnum
@@ -21,12 +21,12 @@ from regatta.raft import (
     Transition,
 )
 
-# From bytes. What protobuf takes and we don't: unknown values of enums, ids out of order, and
-# responses of responses.
+# Decoding. Protobuf accepts, but Regatta rejects: unknown enum values, unsorted ids, and nested
+# responses.
 
 
 def read(kind: type[PbMessage], data: bytes) -> object:
-    """Return what *data* encodes. Raises MalformedMessage."""
+    """Decode *data*. Raises MalformedMessage."""
     try:
         parsed = kind.FromString(data)
     except DecodeError as error:
@@ -35,52 +35,52 @@ def read(kind: type[PbMessage], data: bytes) -> object:
 
 
 def check(good: object) -> None:
-    """Refuse what is no message of ours."""
+    """Raise MalformedMessage unless *good* is true."""
     if not good:
         raise MalformedMessage
 
 
 def is_known(value: int, kind: type[IntEnum]) -> bool:
-    """Tell whether an enum of ours has a value."""
+    """Return whether *value* is a member of the enum *kind*."""
     return value in list(kind)
 
 
 def entry(parsed: pb.Entry) -> Entry:
-    """Return a parsed entry as ours."""
+    """Convert an entry from protobuf."""
     check(is_known(parsed.kind, EntryKind))
     return Entry(parsed.term, parsed.index, parsed.kind, parsed.data)
 
 
 def hard_state(parsed: pb.HardState) -> HardState:
-    """Return a parsed hard state as ours."""
+    """Convert a hard state from protobuf."""
     return HardState(parsed.term, parsed.vote, parsed.commit)
 
 
 def conf_state(parsed: pb.ConfState) -> ConfState:
-    """Return a parsed membership as ours."""
+    """Convert a membership from protobuf."""
     lists = parsed.voters, parsed.voters_outgoing, parsed.learners, parsed.learners_next
     check(all(is_ascending(ids) for ids in lists))
     return ConfState(*lists, auto_leave=parsed.auto_leave)
 
 
 def is_ascending(ids: Sequence[int]) -> bool:
-    """Tell whether ids are in order, each there once and none of them 0."""
+    """Return whether *ids* are sorted, unique and nonzero."""
     return list(ids) == sorted(set(ids) - {0})
 
 
 def snapshot(parsed: pb.Snapshot) -> Snapshot:
-    """Return a parsed snapshot as ours."""
+    """Convert a snapshot from protobuf."""
     return Snapshot(parsed.index, parsed.term, conf_state(parsed.conf_state), parsed.data)
 
 
 def one_change(parsed: pb.ConfChange) -> ConfChange:
-    """Return a parsed change of the older form as ours."""
+    """Convert a v1 membership change from protobuf."""
     check(is_known(parsed.kind, ChangeKind))
     return ConfChange([(parsed.kind, parsed.node)], context=parsed.context, v1=True)
 
 
 def changes(parsed: pb.ConfChangeV2) -> ConfChange:
-    """Return a parsed change of the newer form as ours."""
+    """Convert a v2 membership change from protobuf."""
     check(is_known(parsed.transition, Transition))
     check(all(is_known(one.kind, ChangeKind) for one in parsed.changes))
     operations = [(one.kind, one.node) for one in parsed.changes]
@@ -88,7 +88,7 @@ def changes(parsed: pb.ConfChangeV2) -> ConfChange:
 
 
 def message(parsed: pb.Message) -> Message:
-    """Return a parsed message as ours."""
+    """Convert a message from protobuf."""
     check(is_known(parsed.type, MessageType))
     check(not any(response.responses for response in parsed.responses))
     return Message(
@@ -120,26 +120,26 @@ READERS: dict[type[PbMessage], Callable[[Any], object]] = {
 }
 
 
-# And back.
+# Encoding.
 
 
 def enum(value: int) -> Any:
-    """Return what protobuf's stubs take for a value of any enum."""
+    """Cast *value* so that protobuf's type stubs accept it for any enum."""
     return value
 
 
 def pb_entry(value: Entry) -> pb.Entry:
-    """Return an entry of ours as protobuf's."""
+    """Convert an entry to protobuf."""
     return pb.Entry(term=value.term, index=value.index, kind=enum(value.kind), data=value.data)
 
 
 def pb_hard_state(value: HardState) -> pb.HardState:
-    """Return a hard state of ours as protobuf's."""
+    """Convert a hard state to protobuf."""
     return pb.HardState(term=value.term, vote=value.vote, commit=value.commit)
 
 
 def pb_conf_state(value: ConfState) -> pb.ConfState:
-    """Return a membership of ours as protobuf's."""
+    """Convert a membership to protobuf."""
     return pb.ConfState(
         voters=value.voters,
         voters_outgoing=value.voters_outgoing,
@@ -150,7 +150,7 @@ def pb_conf_state(value: ConfState) -> pb.ConfState:
 
 
 def pb_snapshot(value: Snapshot) -> pb.Snapshot:
-    """Return a snapshot of ours as protobuf's; of an empty membership there is nothing to say."""
+    """Convert a snapshot to protobuf. An empty membership is omitted."""
     made = pb.Snapshot(index=value.index, term=value.term, data=value.data)
     if value.conf_state != ConfState():
         made.conf_state.CopyFrom(pb_conf_state(value.conf_state))
@@ -158,7 +158,7 @@ def pb_snapshot(value: Snapshot) -> pb.Snapshot:
 
 
 def pb_conf_change(value: ConfChange) -> pb.ConfChange | pb.ConfChangeV2:
-    """Return a change of ours as protobuf's, in the form that it has."""
+    """Convert a membership change to the protobuf message of its version."""
     if value.v1:
         kind, node = value.changes[0]
         return pb.ConfChange(kind=enum(kind), node=node, context=value.context)
@@ -169,7 +169,7 @@ def pb_conf_change(value: ConfChange) -> pb.ConfChange | pb.ConfChangeV2:
 
 
 def pb_message(value: Message) -> pb.Message:
-    """Return a message of ours as protobuf's."""
+    """Convert a message to protobuf."""
     return pb.Message(
         type=enum(value.type),
         to=value.to,

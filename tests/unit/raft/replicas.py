@@ -1,4 +1,4 @@
-"""A few replicas with logs in memory, and the messages between them in the test's hands."""
+"""Replicas with in-memory logs, whose message delivery the test controls."""
 
 from collections import Counter
 
@@ -23,13 +23,13 @@ ELECTION_TICKS = 10
 
 
 class Replicas:
-    """One group in synchronous mode. Nothing moves unless a method here moves it."""
+    """One group in synchronous mode. It makes progress only when the test calls these methods."""
 
     def __init__(self, voters=(1, 2, 3), learners=(), **settings):
-        """Make a replica of each member; *settings* go into every Config."""
+        """Create a replica for each member. *settings* are passed to every Config."""
         self.settings = {"election_ticks": ELECTION_TICKS, "heartbeat_ticks": 1, **settings}
         self.network: list[Message] = []
-        self.cut: set[int] = set()  # whoever hears nobody, and is not heard
+        self.cut: set[int] = set()  # nodes that can neither send nor receive
         self.storages: dict[int, MemoryStorage] = {}
         self.cores: dict[int, Core] = {}
         self.committed: dict[int, list[Entry]] = {}
@@ -44,8 +44,8 @@ class Replicas:
         return self.cores[node]
 
     def start(self, node, **settings):
-        """Start a replica, or start it anew, from what it has stored."""
-        # Node 1 waits for the shortest time, so that the others don't campaign by themselves.
+        """Start or restart a replica from its storage."""
+        # Node 1 gets the shortest timeout, so that the others do not campaign on their own.
         config = Config(
             node=node,
             draw_timeout=lambda low, high: low if node == 1 else high,
@@ -56,7 +56,7 @@ class Replicas:
         self.read_states[node] = []
 
     def work(self, node):
-        """Do what a replica asks for until it asks for nothing."""
+        """Process a replica's Readys until it has none left."""
         core, storage = self.cores[node], self.storages[node]
         while core.has_ready():
             ready = core.ready()
@@ -72,7 +72,7 @@ class Replicas:
             core.advance()
 
     def state_after(self, node, entry):
-        """Apply an entry that changes the membership, and return the new one."""
+        """Apply a membership change and return the new membership, or None if there is none."""
         if entry.kind == EntryKind.NORMAL:
             return None
         try:
@@ -83,7 +83,7 @@ class Replicas:
             return None
 
     def deliver(self):
-        """Deliver all messages on their way, and return them; nobody has answered yet."""
+        """Deliver and return all messages in flight, without processing the responses."""
         for node in self.cores:
             self.work(node)
         delivered, self.network = self.network, []
@@ -98,28 +98,28 @@ class Replicas:
             pass
 
     def elect(self, node):
-        """Make a leader."""
+        """Elect *node* as the leader, and return its core."""
         self.cores[node].campaign()
         self.settle()
         assert self.cores[node].role == Role.LEADER
         return self.cores[node]
 
     def tick(self, count=1):
-        """Let time pass for all."""
+        """Tick all replicas."""
         for _ in range(count):
             for core in self.cores.values():
                 core.tick()
 
     def data(self, node):
-        """Return what was proposed and committed at a replica, membership changes left out."""
+        """Return the data committed at a replica, without membership changes."""
         entries = [entry for entry in self.committed[node] if entry.kind == EntryKind.NORMAL]
         return [entry.data for entry in entries if entry.data]
 
 
 def messages_of(core, type=None):
-    """Take a Ready of a replica and return its messages, of one type if given.
+    """Take a replica's next Ready and return its messages, optionally of one type.
 
-    All that it asks for counts as done.
+    The Ready counts as processed.
     """
     messages = core.ready().messages
     core.advance()
@@ -127,7 +127,7 @@ def messages_of(core, type=None):
 
 
 def single(entries=(), hard_state=None, voters=(1, 2, 3), log=None, **settings):
-    """Return replica 1 of a group whose other members are played by the test, and its storage."""
+    """Return the core and storage of replica 1. The test plays the other members."""
     storage = MemoryStorage(Snapshot(conf_state=ConfState(voters=voters)))
     storage.append(list(entries))
     storage.hard_state = hard_state or HardState()
@@ -137,7 +137,7 @@ def single(entries=(), hard_state=None, voters=(1, 2, 3), log=None, **settings):
 
 
 def work(core, storage):
-    """Store what a replica asks for, and return all its messages."""
+    """Process a replica's Readys, and return all its messages."""
     messages = []
     while core.has_ready():
         ready = core.ready()
@@ -149,12 +149,12 @@ def work(core, storage):
 
 
 def state_of(core):
-    """Return all of a replica's state that a message it refuses must not change."""
+    """Return the replica state that a rejected message must not change."""
     return (core.term, core.vote, core.committed, core.applied, core.last_index, core.conf_state)
 
 
 def refuses(core, message) -> str:
-    """Return why a replica refuses *message*, or an empty text if it does not."""
+    """Return why a replica rejects *message*, or "" if it accepts it."""
     try:
         core.step(message)
     except StepError as error:

@@ -1,4 +1,4 @@
-"""The encodings of messages, entries and memberships are held to the protobuf package."""
+"""Checks the encodings of messages, entries and memberships against the protobuf package."""
 
 from collections.abc import Callable
 from typing import Any
@@ -103,7 +103,7 @@ all_messages = messages(st.lists(responses, max_size=2))
 
 
 def outcome(decode: Decoder, encoded: bytes) -> object:
-    """Return what a decoder makes of bytes, None if it refuses them."""
+    """Return the decoded value, or None if the decoder rejects the bytes."""
     try:
         return decode(encoded)
     except MalformedMessage:
@@ -115,12 +115,12 @@ def assert_read_as_protobuf_reads_it(kind: type[PbMessage], encoded: bytes) -> N
     assert outcome(DECODERS[kind], encoded) == expected
 
 
-# Both ways.
+# Round trips.
 
 
 @settings(max_examples=examples(300))
 @given(entries)
-def test_entries_come_back_and_are_written_as_protobuf_writes_them(entry: Entry) -> None:
+def test_entries_round_trip_and_match_protobuf(entry: Entry) -> None:
     encoded = encode_entry(entry)
     assert decode_entry(encoded) == entry
     assert encoded == reference.pb_entry(entry).SerializeToString()
@@ -128,28 +128,28 @@ def test_entries_come_back_and_are_written_as_protobuf_writes_them(entry: Entry)
 
 
 @given(hard_states)
-def test_hard_states_come_back_and_are_written_as_protobuf_writes_them(state: HardState) -> None:
+def test_hard_states_round_trip_and_match_protobuf(state: HardState) -> None:
     encoded = encode_hard_state(state)
     assert decode_hard_state(encoded) == state
     assert encoded == reference.pb_hard_state(state).SerializeToString()
 
 
 @given(conf_states)
-def test_memberships_come_back_and_are_written_as_protobuf_writes_them(state: ConfState) -> None:
+def test_memberships_round_trip_and_match_protobuf(state: ConfState) -> None:
     encoded = encode_conf_state(state)
     assert decode_conf_state(encoded) == state
     assert encoded == reference.pb_conf_state(state).SerializeToString()
 
 
 @given(snapshots)
-def test_snapshots_come_back_and_are_written_as_protobuf_writes_them(snapshot: Snapshot) -> None:
+def test_snapshots_round_trip_and_match_protobuf(snapshot: Snapshot) -> None:
     encoded = encode_snapshot(snapshot)
     assert decode_snapshot(encoded) == snapshot
     assert encoded == reference.pb_snapshot(snapshot).SerializeToString()
 
 
 @given(conf_changes)
-def test_changes_come_back_and_are_written_as_protobuf_writes_them(change: ConfChange) -> None:
+def test_changes_round_trip_and_match_protobuf(change: ConfChange) -> None:
     kind, encoded = encode_conf_change(change)
     assert kind is (EntryKind.CONF_CHANGE if change.v1 else EntryKind.CONF_CHANGE_V2)
     assert decode_conf_change(kind, encoded) == change
@@ -158,38 +158,40 @@ def test_changes_come_back_and_are_written_as_protobuf_writes_them(change: ConfC
 
 @settings(max_examples=examples(400))
 @given(all_messages)
-def test_messages_come_back_and_are_written_as_protobuf_writes_them(message: Message) -> None:
+def test_messages_round_trip_and_match_protobuf(message: Message) -> None:
     encoded = encode_message(message)
     assert decode_message(encoded) == message
     assert encoded == reference.pb_message(message).SerializeToString()
 
 
-def test_a_change_with_nothing_in_it_is_no_bytes() -> None:
+def test_empty_change_encodes_to_no_bytes() -> None:
     assert encode_conf_change(ConfChange()) == (EntryKind.CONF_CHANGE_V2, b"")
     assert decode_conf_change(EntryKind.CONF_CHANGE_V2, b"") == ConfChange()
     assert encode_conf_state(ConfState()) == b""
 
 
-def test_an_empty_snapshot_is_not_the_same_as_none() -> None:
+def test_empty_snapshot_differs_from_no_snapshot() -> None:
     with_one = Message(MessageType.SNAP, snapshot=Snapshot())
     assert decode_message(encode_message(with_one)).snapshot == Snapshot()
     assert decode_message(encode_message(Message(MessageType.SNAP))).snapshot is None
 
 
-def test_large_data_come_back() -> None:
+def test_large_data_round_trips() -> None:
     entry = Entry(1, 2, EntryKind.NORMAL, bytes(range(256)) * 20_000)
     message = Message(MessageType.APP, entries=[entry, Entry(1, 3), entry])
     assert decode_message(encode_message(message)) == message
     assert entry.size == len(encode_entry(entry))
 
 
-# Bytes that no encoder of ours writes: what protobuf reads, we read; what it refuses, we refuse.
+# Input that Regatta's encoders never produce must be accepted or rejected as protobuf does.
 
 
 @settings(max_examples=examples(400))
 @given(all_messages, unknown, unknown, cuts)
 @pytest.mark.long
-def test_damaged_messages(message: Message, before: bytes, after: bytes, cut: int) -> None:
+def test_damaged_messages_decode_like_protobuf(
+    message: Message, before: bytes, after: bytes, cut: int
+) -> None:
     encoded = before + encode_message(message) + after
     encoded = encoded[: max(0, len(encoded) - cut)] if cut < 4 else encoded
     assert_read_as_protobuf_reads_it(pb.Message, encoded)
@@ -197,7 +199,7 @@ def test_damaged_messages(message: Message, before: bytes, after: bytes, cut: in
 
 @settings(max_examples=examples(30))
 @given(all_messages, conf_changes)
-def test_messages_cut_short_at_every_byte(message: Message, change: ConfChange) -> None:
+def test_truncated_messages_decode_like_protobuf(message: Message, change: ConfChange) -> None:
     encoded = encode_message(message)
     for size in range(len(encoded)):
         assert_read_as_protobuf_reads_it(pb.Message, encoded[:size])
@@ -231,7 +233,7 @@ ODD: list[tuple[type[PbMessage], st.SearchStrategy[bytes]]] = [
 @pytest.mark.hypothesis
 @pytest.mark.parametrize(("kind", "odd"), ODD, ids=lambda value: getattr(value, "__name__", ""))
 @pytest.mark.long
-def test_odd_messages_are_read_as_protobuf_reads_them(
+def test_unusual_encodings_decode_like_protobuf(
     kind: type[PbMessage], odd: st.SearchStrategy[bytes]
 ) -> None:
     @settings(max_examples=examples(200))
@@ -244,7 +246,7 @@ def test_odd_messages_are_read_as_protobuf_reads_them(
 
 @pytest.mark.hypothesis
 @pytest.mark.parametrize("kind", DECODERS, ids=lambda kind: kind.__name__)
-def test_any_bytes_are_read_or_refused_as_protobuf_does(kind: type[PbMessage]) -> None:
+def test_arbitrary_bytes_decode_like_protobuf(kind: type[PbMessage]) -> None:
     @settings(max_examples=examples(300))
     @given(st.binary(max_size=40))
     def hold(encoded: bytes) -> None:
@@ -253,13 +255,13 @@ def test_any_bytes_are_read_or_refused_as_protobuf_does(kind: type[PbMessage]) -
     hold()
 
 
-def test_of_a_field_that_comes_twice_the_last_one_counts() -> None:
+def test_last_value_of_repeated_scalar_field_wins() -> None:
     assert decode_entry(b"\x08\x01\x08\x02\x22\x01a\x22\x01b") == Entry(2, 0, 0, b"b")
-    # A value that is not known does no harm where a known one takes its place.
+    # An unknown enum value is harmless if a known value overrides it.
     assert decode_entry(b"\x18\x09\x18\x01").kind == EntryKind.CONF_CHANGE
 
 
-def test_a_snapshot_that_comes_in_pieces_is_put_together() -> None:
+def test_repeated_snapshot_fields_are_merged() -> None:
     first = encode_snapshot(Snapshot(5, 0, ConfState([1, 2]), b"lost"))
     second = encode_snapshot(Snapshot(0, 7, ConfState([3], [4], auto_leave=True), b"kept"))
     encoded = bytes_field(10, first, 0) + bytes_field(10, second, 0)
@@ -268,30 +270,30 @@ def test_a_snapshot_that_comes_in_pieces_is_put_together() -> None:
     )
 
 
-def test_ids_are_read_packed_and_one_by_one() -> None:
+def test_ids_decode_packed_and_unpacked() -> None:
     encoded = number_field(1, 3, 0) + bytes_field(1, b"\x04\x05", 0) + number_field(1, 9, 2)
     assert decode_conf_state(encoded) == ConfState([3, 4, 5, 9])
 
 
-# What protobuf would take.
+# Input that protobuf accepts but Regatta rejects.
 
 
 @pytest.mark.parametrize("packed", [b"\x02\x01", b"\x01\x01", b"\x00", b"\x01\x00"])
-def test_ids_out_of_order_and_nobodys_id_are_malformed(packed: bytes) -> None:
+def test_unsorted_or_zero_ids_are_malformed(packed: bytes) -> None:
     with pytest.raises(MalformedMessage, match="ascending"):
         decode_conf_state(bytes_field(1, packed, 0))
 
 
-def test_values_that_no_enum_has_are_malformed() -> None:
-    with pytest.raises(MalformedMessage, match="type of message 24"):
+def test_unknown_enum_values_are_malformed() -> None:
+    with pytest.raises(MalformedMessage, match="message type 24"):
         decode_message(number_field(1, 24, 0))
-    with pytest.raises(MalformedMessage, match="type of message -1"):
+    with pytest.raises(MalformedMessage, match="message type -1"):
         decode_message(number_field(1, 2**64 - 1, 0))
-    with pytest.raises(MalformedMessage, match="kind of entry 3"):
+    with pytest.raises(MalformedMessage, match="entry kind 3"):
         decode_message(bytes_field(7, number_field(3, 3, 0), 0))
-    with pytest.raises(MalformedMessage, match="kind of change 4"):
+    with pytest.raises(MalformedMessage, match="change kind 4"):
         decode_conf_change(EntryKind.CONF_CHANGE, number_field(1, 4, 0))
-    with pytest.raises(MalformedMessage, match="kind of change 4"):
+    with pytest.raises(MalformedMessage, match="change kind 4"):
         decode_conf_change(EntryKind.CONF_CHANGE_V2, bytes_field(2, number_field(1, 4, 0), 0))
     with pytest.raises(MalformedMessage, match="transition 3"):
         decode_conf_change(EntryKind.CONF_CHANGE_V2, number_field(1, 3, 0))
@@ -309,7 +311,7 @@ def test_responses_nest_no_deeper_than_one_level(depth: int) -> None:
     assert decode_message(nested_responses(1)) == Message(responses=[Message()])
     with pytest.raises(MalformedMessage, match="responses"):
         decode_message(nested_responses(depth))
-    with pytest.raises(ValueError, match="responses of a response"):
+    with pytest.raises(ValueError, match="nested responses"):
         encode_message(Message(responses=[Message(responses=[Message()])]))
 
 
@@ -326,7 +328,7 @@ BOUNDS: list[tuple[Decoder, Callable[[int], bytes], int]] = [
 
 
 @pytest.mark.parametrize(("decode", "encoded", "count_max"), BOUNDS)
-def test_longer_lists_than_the_bound_are_malformed(
+def test_lists_over_limit_are_malformed(
     decode: Decoder, encoded: Callable[[int], bytes], count_max: int
 ) -> None:
     decode(encoded(count_max))
@@ -334,7 +336,7 @@ def test_longer_lists_than_the_bound_are_malformed(
         decode(encoded(count_max + 1))
 
 
-def test_what_no_decoder_would_take_is_not_encoded() -> None:
+def test_encoders_reject_what_decoders_would_reject() -> None:
     entry, response = Entry(), Message()
     with pytest.raises(ValueError, match="1048577 entries"):
         encode_message(Message(entries=[entry] * (entries_max + 1)))
@@ -344,11 +346,11 @@ def test_what_no_decoder_would_take_is_not_encoded() -> None:
         encode_conf_state(ConfState(learners=range(1, members_max + 2)))
     with pytest.raises(ValueError, match="1025 changes"):
         encode_conf_change(ConfChange([(ChangeKind.ADD_NODE, 1)] * (changes_max + 1)))
-    with pytest.raises(ValueError, match="nobody"):
+    with pytest.raises(ValueError, match="0 is not a valid node id"):
         encode_conf_state(ConfState([0]))
 
 
-def test_lists_of_other_things_are_not_encoded() -> None:
+def test_lists_with_wrong_types_are_not_encoded() -> None:
     wrong: Any = [Message()]
     with pytest.raises(TypeError):
         encode_message(Message(MessageType.APP, entries=wrong))
@@ -359,6 +361,6 @@ def test_lists_of_other_things_are_not_encoded() -> None:
         encode_message(message)
 
 
-def test_entries_of_other_kinds_hold_no_change() -> None:
+def test_normal_entry_does_not_decode_as_change() -> None:
     with pytest.raises(ValueError, match="kind 0"):
         decode_conf_change(EntryKind.NORMAL, b"")

@@ -1,4 +1,4 @@
-"""What the conformance files can't show: safety under splits, restarts, removal, lost leaders."""
+"""Cases that the conformance files miss: partitions, restarts, removals and lost leaders."""
 
 import pytest
 
@@ -22,28 +22,28 @@ from tests.unit.raft.replicas import ELECTION_TICKS, Replicas, messages_of, sing
 
 
 def elected(core, storage, term):
-    """Make a replica of three leader with the vote of node 2."""
+    """Make replica 1 of three the leader with node 2's vote."""
     core.campaign()
     work(core, storage)
     core.step(Message(MessageType.VOTE_RESP, sender=2, to=1, term=term))
     assert core.role == Role.LEADER
 
 
-def test_an_older_terms_entry_is_not_committed_by_counting():
+def test_entry_of_older_term_is_not_committed_by_counting():
     """Raft paper, figure 8: it may be on a majority and yet be replaced."""
     entries = [Entry(1, 1), Entry(2, 2, data=b"older")]
     core, storage = single(entries, HardState(term=3))
     elected(core, storage, term=4)
     work(core, storage)
-    # Nodes 1 and 2 have the entry of term 2, which is a majority.
+    # Nodes 1 and 2, a majority, have the entry of term 2.
     core.step(Message(MessageType.APP_RESP, sender=2, to=1, term=4, index=2))
     assert core.committed == 0
-    # The leader's own entry, once it is there, takes the older ones along.
+    # Committing the leader's own entry also commits the older ones.
     core.step(Message(MessageType.APP_RESP, sender=2, to=1, term=4, index=3))
     assert core.committed == 3
 
 
-def test_a_leader_counts_itself_only_once_its_entry_is_durable():
+def test_leader_counts_itself_only_once_its_entry_is_durable():
     core, _ = single(voters=(1,), async_storage_writes=True)
     core.campaign()
     append = core.ready().messages[-1]
@@ -60,7 +60,7 @@ def test_a_leader_counts_itself_only_once_its_entry_is_durable():
     assert core.committed == 2
 
 
-def test_a_replaced_entry_being_stored_does_not_make_the_new_one_stable():
+def test_storing_replaced_entry_does_not_make_new_one_stable():
     def store(ready):
         storage.append(ready.entries)
         for response in ready.messages[-1].responses:
@@ -80,7 +80,7 @@ def test_a_replaced_entry_being_stored_does_not_make_the_new_one_stable():
     assert [entry.data for entry in core.ready().committed_entries] == [b"new"]
 
 
-def test_entries_that_replace_the_end_of_a_pending_write_are_stored_too():
+def test_entries_replacing_end_of_pending_write_are_stored():
     core, _ = single(async_storage_writes=True)
     old = [Entry(index=index, term=1) for index in (1, 2, 3)]
     core.step(Message(MessageType.APP, sender=2, to=1, term=1, entries=old))
@@ -90,7 +90,7 @@ def test_entries_that_replace_the_end_of_a_pending_write_are_stored_too():
     assert [(entry.index, entry.term) for entry in core.ready().entries] == [(2, 2)]
 
 
-def test_committed_entries_wait_until_they_are_stable_here():
+def test_committed_entries_are_applied_only_once_stable():
     core, storage = single(async_storage_writes=True)
     entries = [Entry(1, 1, data=b"x")]
     core.step(Message(MessageType.APP, sender=2, to=1, term=1, commit=1, entries=entries))
@@ -104,7 +104,7 @@ def test_committed_entries_wait_until_they_are_stable_here():
     assert [entry.index for entry in core.ready().committed_entries] == [1]
 
 
-def test_an_append_stored_for_an_older_term_is_not_taken_for_the_new_one():
+def test_storage_response_from_older_term_does_not_cover_new_entries():
     core, _ = single(async_storage_writes=True)
     old = [Entry(1, 1, data=b"old")]
     core.step(Message(MessageType.APP, sender=2, to=1, term=1, entries=old))
@@ -119,7 +119,7 @@ def test_an_append_stored_for_an_older_term_is_not_taken_for_the_new_one():
     assert ready.committed_entries == []
 
 
-def test_a_vote_is_given_once_a_term_even_across_a_restart():
+def test_one_vote_per_term_across_restart():
     core, storage = single()
     core.step(Message(MessageType.VOTE, sender=2, to=1, term=5))
     assert [message.reject for message in work(core, storage)] == [False]
@@ -130,7 +130,7 @@ def test_a_vote_is_given_once_a_term_even_across_a_restart():
     assert [message.reject for message in messages_of(again)] == [False]
 
 
-def test_a_shorter_log_gets_no_vote():
+def test_candidate_with_outdated_log_gets_no_vote():
     core, _ = single([Entry(1, 1), Entry(2, 2)], HardState(term=2))
     for log_term, index in ((1, 9), (2, 1), (0, 0)):
         core.step(Message(MessageType.VOTE, sender=2, to=1, term=9, log_term=log_term, index=index))
@@ -139,7 +139,7 @@ def test_a_shorter_log_gets_no_vote():
     assert [message.reject for message in messages_of(core)] == [False]
 
 
-def test_after_a_restart_it_goes_on_from_what_is_stored():
+def test_restart_resumes_from_stored_state():
     replicas = Replicas()
     replicas.elect(1).propose(b"a")
     replicas.settle()
@@ -154,7 +154,7 @@ def test_after_a_restart_it_goes_on_from_what_is_stored():
     assert replicas.data(2) == [b"a"]  # applied=0: everything is handed out again
 
 
-def test_what_was_applied_is_not_handed_out_again():
+def test_applied_entries_are_not_handed_out_again():
     replicas = Replicas()
     replicas.elect(1).propose(b"a")
     replicas.settle()
@@ -163,7 +163,7 @@ def test_what_was_applied_is_not_handed_out_again():
     assert replicas.data(2) == []
 
 
-def test_what_was_applied_counts_as_committed_after_a_restart():
+def test_applied_entries_count_as_committed_after_restart():
     core, _ = single([Entry(1, 1), Entry(1, 2)], HardState(term=1, commit=1), applied=2)
     assert core.committed == core.applied == 2
 
@@ -175,19 +175,19 @@ def test_what_was_applied_counts_as_committed_after_a_restart():
         (HardState(1, 0, 2), 3, "the log ends at 2"),
     ],
 )
-def test_a_log_that_lacks_what_is_committed_is_refused(hard_state, applied, text):
+def test_log_missing_committed_entries_is_rejected(hard_state, applied, text):
     with pytest.raises(ValueError, match=text):
         single([Entry(1, 1), Entry(1, 2)], hard_state, applied=applied)
 
 
-def test_a_state_machine_behind_the_compacted_log_is_refused():
+def test_state_machine_behind_compacted_log_is_rejected():
     storage = MemoryStorage(Snapshot(7, 1, ConfState(voters=(1,))))
     config = Config(1, ELECTION_TICKS, 1, lambda low, high: low, applied=3)
     with pytest.raises(ValueError, match="begins after 7, but only 3 was applied"):
         Core(config, storage)
 
 
-def test_a_deposed_leaders_entries_are_replaced():
+def test_entries_of_deposed_leader_are_replaced():
     replicas = Replicas()
     replicas.elect(1)
     replicas.cut = {1}
@@ -203,7 +203,7 @@ def test_a_deposed_leaders_entries_are_replaced():
     assert replicas.storages[1].all_entries() == replicas.storages[2].all_entries()
 
 
-def test_a_leader_alone_steps_down_with_check_quorum():
+def test_isolated_leader_steps_down_with_check_quorum():
     replicas = Replicas(check_quorum=True)
     replicas.elect(1)
     replicas.cut = {1}
@@ -211,7 +211,7 @@ def test_a_leader_alone_steps_down_with_check_quorum():
     assert replicas[1].role == Role.FOLLOWER
 
 
-def test_a_leader_that_is_heard_leads_on_with_check_quorum():
+def test_connected_leader_keeps_leading_with_check_quorum():
     replicas = Replicas(check_quorum=True, pre_vote=True)
     replicas.elect(1)
     for _ in range(5 * ELECTION_TICKS):
@@ -221,7 +221,7 @@ def test_a_leader_that_is_heard_leads_on_with_check_quorum():
     assert replicas[1].term == 1
 
 
-def test_only_ticks_in_which_others_could_be_heard_count_as_silence():
+def test_only_heard_ticks_count_towards_timeouts():
     replicas = Replicas(check_quorum=True)
     replicas.elect(1)
     for node in (1, 2):
@@ -235,7 +235,7 @@ def test_only_ticks_in_which_others_could_be_heard_count_as_silence():
     assert replicas[2].role == Role.CANDIDATE
 
 
-def test_pre_vote_keeps_the_term_of_who_was_away():
+def test_pre_vote_keeps_term_of_partitioned_node():
     replicas = Replicas(pre_vote=True, check_quorum=True)
     replicas.elect(1)
     replicas.cut = {3}
@@ -247,11 +247,11 @@ def test_pre_vote_keeps_the_term_of_who_was_away():
     replicas.tick()
     replicas.settle()
     assert replicas[1].role == Role.LEADER
-    # Operators hear of elections, and not of those who ask whether they would win one.
+    # The campaign counter includes elections, but not pre-votes.
     assert [replicas[node].campaigns for node in (1, 2, 3)] == [(1, 0), (0, 0), (0, 0)]
 
 
-def test_a_follower_that_forgets_its_leader_may_vote_and_remembers_it_when_heard():
+def test_follower_can_vote_after_forgetting_leader_until_next_heartbeat():
     replicas = Replicas(check_quorum=True)
     replicas.elect(1)
     replicas[2].forget_leader()
@@ -261,14 +261,14 @@ def test_a_follower_that_forgets_its_leader_may_vote_and_remembers_it_when_heard
     replicas.settle()
     assert replicas[2].leader == 1
     replicas[2].step(request)
-    assert messages_of(replicas[2]) == []  # it knows its leader again: refused in silence
+    assert messages_of(replicas[2]) == []  # it knows its leader again, so it ignores the request
     replicas[2].forget_leader()
     replicas[2].step(request)
     assert [message.reject for message in messages_of(replicas[2])] == [False]
 
 
 @pytest.mark.parametrize("steps_down", [False, True])
-def test_a_removed_leader_steps_down_if_told_to(steps_down):
+def test_removed_leader_steps_down_if_configured(steps_down):
     replicas = Replicas(steps_down_on_removal=steps_down)
     replicas.elect(1).propose_conf_change(ConfChange([(ChangeKind.REMOVE_NODE, 1)]))
     replicas.settle()
@@ -281,7 +281,7 @@ def test_a_removed_leader_steps_down_if_told_to(steps_down):
     assert replicas.data(3) == [b"y"]
 
 
-def test_a_second_membership_change_waits_for_the_first_to_be_applied():
+def test_second_membership_change_waits_for_first_to_apply():
     replicas = Replicas()
     leader = replicas.elect(1)
     for node in (4, 5):
@@ -290,20 +290,20 @@ def test_a_second_membership_change_waits_for_the_first_to_be_applied():
     assert leader.conf_state == ConfState(voters=(1, 2, 3, 4))
 
 
-def test_a_change_that_can_not_be_applied_fails_everywhere_alike_and_is_passed_over():
+def test_invalid_change_fails_on_all_replicas_and_is_skipped():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.propose_conf_change(ConfChange([(ChangeKind.REMOVE_NODE, node) for node in (1, 2, 3)]))
     replicas.settle()
     assert replicas.impossible == {1: 1, 2: 1, 3: 1}
-    # And nothing is in the way of the next one.
+    # The next change is not blocked.
     leader.propose_conf_change(ConfChange([(ChangeKind.ADD_LEARNER_NODE, 3)]))
     replicas.settle()
     expected = ConfState(voters=(1, 2), learners=(3,))
     assert [core.conf_state for core in replicas.cores.values()] == [expected] * 3
 
 
-def test_a_dropped_proposal_leaves_no_trace_of_a_membership_change():
+def test_dropped_membership_change_does_not_block_next():
     replicas = Replicas(uncommitted_bytes_max=10)
     leader = replicas.elect(1)
     leader.propose(b"0123456789")
@@ -315,7 +315,7 @@ def test_a_dropped_proposal_leaves_no_trace_of_a_membership_change():
     assert leader.conf_state == ConfState(voters=(1, 2, 3, 4))
 
 
-def test_proposals_are_dropped_where_nobody_leads():
+def test_proposals_are_dropped_without_leader():
     replicas = Replicas()
     with pytest.raises(ProposalDropped):
         replicas[1].propose(b"x")
@@ -326,7 +326,7 @@ def test_proposals_are_dropped_where_nobody_leads():
         replicas[1].propose_conf_change(ConfChange())
 
 
-def test_followers_forward_proposals_unless_told_not_to():
+def test_followers_forward_proposals_unless_disabled():
     replicas = Replicas()
     replicas.elect(1)
     replicas[2].propose_batch([b"a", b"b"])
@@ -338,7 +338,7 @@ def test_followers_forward_proposals_unless_told_not_to():
         replicas[2].propose(b"a")
 
 
-def test_proposals_wait_while_leadership_is_handed_over():
+def test_proposals_are_dropped_during_leadership_transfer():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.transfer_leader(2)
@@ -349,7 +349,7 @@ def test_proposals_wait_while_leadership_is_handed_over():
     assert replicas[2].role == Role.LEADER
 
 
-def test_a_transfer_that_fails_is_given_up_after_an_election_timeout():
+def test_failed_transfer_is_aborted_after_election_timeout():
     replicas = Replicas()
     leader = replicas.elect(1)
     replicas.cut = {2}
@@ -360,14 +360,14 @@ def test_a_transfer_that_fails_is_given_up_after_an_election_timeout():
     leader.propose(b"x")
 
 
-def test_an_empty_batch_proposes_nothing():
+def test_empty_batch_proposes_nothing():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.propose_batch([])
     assert not leader.has_ready()
 
 
-def test_an_unreachable_peer_is_probed():
+def test_unreachable_peer_is_probed():
     replicas = Replicas()
     leader = replicas.elect(1)
     assert leader.status().progress[2].state == ProgressState.REPLICATE
@@ -377,7 +377,7 @@ def test_an_unreachable_peer_is_probed():
 
 
 def lagging_group():
-    """Return a group whose node 3 needs a snapshot that is on its way."""
+    """Return a group with a snapshot in flight to node 3."""
     replicas = Replicas()
     leader = replicas.elect(1)
     replicas.cut = {3}
@@ -399,26 +399,26 @@ def lagging_group():
 
 
 @pytest.mark.parametrize("ok", [True, False])
-def test_a_reported_snapshot_is_followed_by_probing_once_the_peer_is_heard(ok):
+def test_snapshot_report_is_followed_by_probing_once_peer_responds(ok):
     replicas, leader = lagging_group()
     pending = leader.status().progress[3].pending_snapshot
     messages_of(leader)  # the snapshot itself, which is lost here
     leader.report_snapshot(3, ok)
     progress = leader.status().progress[3]
     assert progress.state == ProgressState.PROBE
-    # After a success it goes on behind the snapshot, after a failure where it was.
+    # Probing resumes after the snapshot on success, and at the old position on failure.
     assert progress.next == (pending + 1 if ok else progress.match + 1)
     assert progress.paused
     leader.propose(b"y")
     assert [m.to for m in messages_of(leader, MessageType.APP)] == [2]
-    # The snapshot never came, so whatever is sent next leads to another one.
+    # The snapshot never arrived, so the next append leads to another snapshot.
     for _ in range(5):
         replicas.tick()
         replicas.settle()
     assert replicas[3].committed == leader.committed
 
 
-def test_reports_of_snapshots_that_nobody_sent_change_nothing():
+def test_reports_of_unsent_snapshots_are_ignored():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.report_snapshot(2, False)
@@ -427,7 +427,7 @@ def test_reports_of_snapshots_that_nobody_sent_change_nothing():
     assert leader.status().progress[2].state == ProgressState.REPLICATE
 
 
-def test_a_candidate_that_is_removed_meanwhile_does_not_lead():
+def test_candidate_removed_during_campaign_does_not_lead():
     core, storage = single()
     core.campaign()
     work(core, storage)
@@ -437,7 +437,7 @@ def test_a_candidate_that_is_removed_meanwhile_does_not_lead():
     assert core.role == Role.FOLLOWER
 
 
-def test_an_apply_answer_may_come_after_a_snapshot_went_beyond_it():
+def test_apply_response_may_arrive_after_newer_snapshot():
     entries = [Entry(1, 1, data=b"x"), Entry(1, 2, data=b"x"), Entry(1, 3, data=b"x")]
     core, storage = single(
         entries, HardState(1, 0, 3), async_storage_writes=True, committed_bytes_max=1
@@ -453,7 +453,7 @@ def test_an_apply_answer_may_come_after_a_snapshot_went_beyond_it():
     assert core.applied == 9
     core.step(late)
     assert core.applied == 9
-    # And its bytes no longer count: the next entry is handed out.
+    # Its bytes no longer count against the limit, so the next entry is handed out.
     entry = Entry(1, 10, data=b"y")
     core.step(
         Message(
@@ -468,7 +468,7 @@ def test_an_apply_answer_may_come_after_a_snapshot_went_beyond_it():
     assert core.ready().committed_entries == [entry]
 
 
-def test_the_older_of_two_readies_must_be_done_first():
+def test_ready_requires_advance_after_previous_ready():
     core, _ = single(voters=(1,))
     core.campaign()
     core.ready()
@@ -490,7 +490,7 @@ def test_the_older_of_two_readies_must_be_done_first():
         {"lease_reads": True},
     ],
 )
-def test_settings_that_contradict_each_other_are_refused(settings):
+def test_invalid_settings_are_rejected(settings):
     good = {"node": 1, "election_ticks": 10, "heartbeat_ticks": 1, "draw_timeout": max}
     Config(**good)
     with pytest.raises(ValueError):  # noqa: PT011

@@ -1,4 +1,4 @@
-"""Messages that no honest member sends: they are refused or come to nothing, and never a crash."""
+"""Messages that no correct member sends are rejected or ignored, and never crash the core."""
 
 import contextlib
 import random
@@ -30,7 +30,7 @@ def follower():
 
 
 def leader():
-    """Return a leader at term 3 with four entries, none of whose peers has answered."""
+    """Return a leader at term 3 with four entries, none of them acknowledged by a peer."""
     core, storage = single(LOG, HardState(term=2, commit=2))
     core.campaign()
     work(core, storage)
@@ -43,45 +43,45 @@ def leader():
 @pytest.mark.parametrize(
     ("message", "reason"),
     [
-        (Message(MessageType.HEARTBEAT, term=2, commit=4), "beyond the last one"),
+        (Message(MessageType.HEARTBEAT, term=2, commit=4), "beyond last index"),
         (Message(MessageType.HEARTBEAT, term=2, commit=HUGE), "out of range"),
         (Message(MessageType.HEARTBEAT, term=HUGE), "out of range"),
         (Message(MessageType.APP, term=2, index=HUGE, log_term=2), "out of range"),
         (Message(MessageType.APP, term=2, index=3, log_term=2, commit=HUGE), "out of range"),
         (
             Message(MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(2, 5)]),
-            "stands where 4 should",
+            "expected entry 4, got",
         ),
         (
             Message(
                 MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(2, 4), Entry(2, 6)]
             ),
-            "stands where 5 should",
+            "expected entry 5, got",
         ),
         (
             Message(MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(2, HUGE)]),
-            "stands where 4 should",
+            "expected entry 4, got",
         ),
         (
             Message(MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(2, 1)]),
-            "stands where 4 should",
+            "expected entry 4, got",
         ),
         (
             Message(MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(1, 4)]),
-            "below the one before",
+            "lower term than the previous entry",
         ),
         (
             Message(MessageType.APP, term=2, index=3, log_term=2, entries=[Entry(3, 4)]),
-            "from the future",
+            "future term",
         ),
-        (Message(MessageType.SNAP, term=2), "no snapshot"),
+        (Message(MessageType.SNAP, term=2), "without a snapshot"),
         (
             Message(MessageType.SNAP, term=2, snapshot=Snapshot(HUGE, 1, ConfState((1,)))),
-            "from the future",
+            "invalid index or a future term",
         ),
         (
             Message(MessageType.SNAP, term=2, snapshot=Snapshot(9, 3, ConfState((1,)))),
-            "from the future",
+            "invalid index or a future term",
         ),
         (
             Message(
@@ -93,9 +93,9 @@ def leader():
             Message(MessageType.SNAP, term=2, snapshot=Snapshot(9, 2, ConfState(learners=(1, 2)))),
             "membership",
         ),
-        (Message(MessageType.VOTE, index=9, log_term=9), "a vote is for no term"),
-        (Message(MessageType.PRE_VOTE, index=9, log_term=9), "a vote is for no term"),
-        (Message(MessageType.PROP), "nothing in a proposal"),
+        (Message(MessageType.VOTE, index=9, log_term=9), "vote message without a term"),
+        (Message(MessageType.PRE_VOTE, index=9, log_term=9), "vote message without a term"),
+        (Message(MessageType.PROP), "proposal without entries"),
         (Message(MessageType.HUP), "cannot step raft local message"),
         (Message(MessageType.BEAT), "cannot step raft local message"),
         (Message(MessageType.CHECK_QUORUM), "cannot step raft local message"),
@@ -105,7 +105,7 @@ def leader():
         (Message(MessageType.STORAGE_APPLY_RESP), "cannot step raft local message"),
     ],
 )
-def test_a_follower_refuses(message, reason):
+def test_follower_rejects_invalid_message(message, reason):
     core = follower()
     message.sender, message.to = 2, 1
     before = state_of(core)
@@ -114,13 +114,13 @@ def test_a_follower_refuses(message, reason):
     assert core.ready().messages == []
 
 
-def test_a_type_that_is_none_is_refused():
+def test_unknown_message_type_is_rejected():
     message = Message(sender=2, to=1)
     for message.type in (-1, 24, 2**31 - 1, -(2**31)):
-        assert "no type of message" in refuses(follower(), message)
+        assert "invalid message type" in refuses(follower(), message)
 
 
-def test_strangers_are_not_answered():
+def test_responses_from_non_members_are_rejected():
     core = leader()
     for type in (
         MessageType.APP_RESP,
@@ -134,10 +134,10 @@ def test_strangers_are_not_answered():
 
 
 @pytest.mark.parametrize("index", [5, 6, 2**62])
-def test_an_acknowledgement_beyond_the_leaders_log_is_refused(index):
+def test_acknowledgement_beyond_leader_log_is_rejected(index):
     core = leader()
     message = Message(MessageType.APP_RESP, sender=2, to=1, term=3, index=index)
-    assert "beyond the last one of the leader" in refuses(core, message)
+    assert "beyond the leader's last index" in refuses(core, message)
     assert core.status().progress[2].match == 0
     assert core.committed == 2
 
@@ -145,7 +145,7 @@ def test_an_acknowledgement_beyond_the_leaders_log_is_refused(index):
 @pytest.mark.parametrize("reject_hint", [0, 1, 4, 5, HUGE])
 @pytest.mark.parametrize("index", [0, 3, 4, 2**62])
 @pytest.mark.parametrize("log_term", [0, 1, 2, 2**62])
-def test_refusals_with_any_hint_leave_progress_sound(index, reject_hint, log_term):
+def test_rejection_with_any_hint_keeps_progress_valid(index, reject_hint, log_term):
     core = leader()
     core.step(
         Message(
@@ -164,13 +164,13 @@ def test_refusals_with_any_hint_leave_progress_sound(index, reject_hint, log_ter
     assert 1 <= progress.next <= core.last_index + 1
 
 
-def test_a_commit_beyond_what_was_sent_reaches_only_that_far():
+def test_commit_index_is_capped_at_last_entry_sent():
     core = follower()
     core.step(Message(MessageType.APP, sender=2, to=1, term=2, index=2, log_term=1, commit=2**62))
     assert core.committed == 2
 
 
-def test_a_conflict_below_the_commit_is_answered_with_the_commit():
+def test_conflict_below_commit_index_returns_commit_index():
     core = follower()
     core.step(
         Message(MessageType.APP, sender=2, to=1, term=2, index=0, entries=[Entry(2, 1)], commit=1)
@@ -180,7 +180,7 @@ def test_a_conflict_below_the_commit_is_answered_with_the_commit():
     assert core.last_index == 3
 
 
-def test_storage_answers_that_nobody_asked_for_are_refused_or_ignored():
+def test_unsolicited_storage_responses_are_rejected_or_ignored():
     core = follower()
     for message in (
         Message(
@@ -200,17 +200,17 @@ def test_storage_answers_that_nobody_asked_for_are_refused_or_ignored():
     assert state_of(core) == state_of(follower())
 
 
-def test_a_forwarded_membership_change_that_is_none_is_refused():
+def test_malformed_forwarded_membership_change_is_rejected():
     core = leader()
     core.step(Message(MessageType.APP_RESP, sender=2, to=1, term=3, index=4))
     for kind in (1, 2):
         message = Message(MessageType.PROP, sender=2, to=1, entries=[Entry(0, 0, kind, b"\xff")])
-        assert "no membership change" in refuses(core, message)
+        assert "invalid membership change" in refuses(core, message)
     assert core.last_index == 4
 
 
 def any_message(rng):
-    """Return a message of any type with numbers that are near the sound ones, or far."""
+    """Return a random message whose numbers are either near valid values or extreme."""
 
     def number():
         return rng.choice((0, 1, 2, 3, 4, 5, 6, 2**32, 2**62, 2**63, HUGE))
@@ -243,7 +243,7 @@ def any_message(rng):
 @pytest.mark.parametrize("seed", range(25))
 @pytest.mark.parametrize("asynchronous", [False, True])
 @pytest.mark.parametrize("checks", [False, True])
-def test_any_messages_give_step_errors_at_most(seed, asynchronous, checks):
+def test_random_messages_raise_only_expected_errors(seed, asynchronous, checks):
     rng = random.Random(seed)
     core, storage = single(
         LOG,

@@ -1,4 +1,4 @@
-"""How much is sent, taken and handed out at a time."""
+"""Limits on how much is sent, accepted and applied at a time."""
 
 import pytest
 
@@ -9,7 +9,7 @@ ENTRY_BYTES = Entry(1, 9, data=b"x" * 100).size
 
 
 def replicating(**settings):
-    """Return a leader of term 1 to whom node 2 has answered, and its storage."""
+    """Return a leader of term 1 that is replicating to node 2, and its storage."""
     core, storage = single(**settings)
     core.campaign()
     work(core, storage)
@@ -28,22 +28,22 @@ def appends_to_2(messages):
     ]
 
 
-def test_an_append_keeps_to_its_size():
+def test_append_respects_size_limit():
     core, storage = replicating(message_bytes_max=3 * ENTRY_BYTES)
     core.propose_batch([b"x" * 100] * 7)
     assert appends_to_2(work(core, storage)) == [[2, 3, 4]]
-    # The broadcast sent one message; the answer to it brings all the rest.
+    # The broadcast sent one message. The response to it triggers all the rest.
     core.step(Message(MessageType.APP_RESP, sender=2, to=1, term=1, index=4))
     assert appends_to_2(work(core, storage)) == [[5, 6, 7], [8]]
 
 
-def test_an_append_holds_one_entry_even_if_that_is_too_large():
+def test_append_carries_one_entry_even_if_oversized():
     core, storage = replicating(message_bytes_max=1)
     core.propose_batch([b"x" * 100] * 2)
     assert appends_to_2(work(core, storage)) == [[2]]
 
 
-def test_in_flight_messages_are_counted():
+def test_in_flight_messages_are_limited():
     core, storage = replicating(inflight_messages_max=2)
     for _ in range(4):
         core.propose(b"x")
@@ -54,7 +54,7 @@ def test_in_flight_messages_are_counted():
     assert sent == [[4, 5]]
 
 
-def test_in_flight_bytes_are_counted():
+def test_in_flight_bytes_are_limited():
     core, storage = replicating(inflight_bytes_max=2 * ENTRY_BYTES, message_bytes_max=ENTRY_BYTES)
     for _ in range(4):
         core.propose(b"x" * 100)
@@ -65,7 +65,7 @@ def test_in_flight_bytes_are_counted():
     assert sent == [[4], [5]]
 
 
-def test_uncommitted_proposals_are_bounded_until_they_are_applied():
+def test_uncommitted_proposals_are_limited_until_applied():
     replicas = Replicas(uncommitted_bytes_max=200)
     leader = replicas.elect(1)
     leader.propose(b"x" * 150)
@@ -74,14 +74,14 @@ def test_uncommitted_proposals_are_bounded_until_they_are_applied():
     leader.propose(b"x" * 50)
     with pytest.raises(ProposalDropped):
         leader.propose_batch([b"x"])
-    leader.propose(b"")  # what has no data costs nothing
+    leader.propose(b"")  # an empty proposal does not count
     replicas.settle()
     leader.propose(b"x" * 200)
     replicas.settle()
     assert [len(data) for data in replicas.data(2)] == [150, 50, 200]
 
 
-def test_one_proposal_is_taken_even_if_it_is_too_large():
+def test_single_proposal_is_accepted_even_if_oversized():
     replicas = Replicas(uncommitted_bytes_max=10)
     leader = replicas.elect(1)
     leader.propose(b"x" * 100)
@@ -89,7 +89,7 @@ def test_one_proposal_is_taken_even_if_it_is_too_large():
         leader.propose(b"x")
 
 
-def test_a_batch_is_taken_whole_or_not_at_all():
+def test_batch_is_accepted_or_dropped_atomically():
     replicas = Replicas(uncommitted_bytes_max=10)
     leader = replicas.elect(1)
     leader.propose(b"x")
@@ -101,7 +101,7 @@ def test_a_batch_is_taken_whole_or_not_at_all():
     assert replicas.data(1) == [b"x"]
 
 
-def test_forwarded_proposals_count_in_the_leaders_quota():
+def test_forwarded_proposals_count_towards_leader_quota():
     replicas = Replicas(uncommitted_bytes_max=10)
     leader = replicas.elect(1)
     leader.propose(b"x")
@@ -110,7 +110,7 @@ def test_forwarded_proposals_count_in_the_leaders_quota():
         leader.step(proposal)
 
 
-def test_a_new_leader_begins_with_an_empty_quota():
+def test_new_leader_starts_with_unused_quota():
     replicas = Replicas(uncommitted_bytes_max=10)
     leader = replicas.elect(1)
     replicas.cut = {1}
@@ -123,7 +123,7 @@ def test_a_new_leader_begins_with_an_empty_quota():
     replicas.elect(1).propose(b"y" * 10)
 
 
-def test_what_is_being_applied_is_bounded():
+def test_bytes_being_applied_are_limited():
     entries = [Entry(1, index, data=b"x" * 100) for index in range(1, 6)]
     core, _ = single(
         entries,
@@ -141,7 +141,7 @@ def test_what_is_being_applied_is_bounded():
     assert [entry.index for entry in core.ready().committed_entries] == [3, 4]
 
 
-def test_sizes_are_those_of_the_encoding():
+def test_limits_count_encoded_sizes():
     entries = [Entry(1, index, data=b"x" * 100) for index in range(1, 4)]
     for bytes_max, count in ((2 * entries[0].size - 1, 1), (2 * entries[0].size, 2)):
         core, _ = single(entries, HardState(1, 0, 3), committed_bytes_max=bytes_max)

@@ -1,4 +1,4 @@
-"""Changes of the membership: what always holds, and what they come to."""
+"""Membership changes: their invariants and their results."""
 
 from itertools import combinations
 
@@ -39,22 +39,22 @@ def carry_out(membership, step, last_index):
 
 
 def seen(membership):
-    """Return all there is to see of a membership."""
+    """Return the observable state of a membership."""
     progress = {node: str(each) for node, each in membership.progress.items()}
     return str(membership.configuration), progress
 
 
 def walk(taken):
-    """Yield the membership before and after each step that was possible."""
+    """Yield the membership before and after each valid step."""
     membership = Membership()
     for last_index, step in enumerate(taken):
         before = seen(membership)
         try:
             changed = carry_out(membership, step, last_index)
         except MembershipError:
-            assert seen(membership) == before, "a change that failed left something behind"
+            assert seen(membership) == before, "a failed change modified the membership"
             continue
-        assert seen(membership) == before, "a change changed the membership that it began with"
+        assert seen(membership) == before, "a change modified the original membership"
         yield membership, changed
         membership = changed
 
@@ -89,22 +89,22 @@ def majorities(voters):
 
 
 @given(steps)
-def test_whatever_changes_the_parts_of_a_configuration_fit_together(taken):
+def test_changes_preserve_configuration_invariants(taken):
     for _, membership in walk(taken):
         check_configuration(membership.configuration)
         check_progress(membership)
 
 
 @given(steps)
-def test_any_two_majorities_around_a_change_share_a_voter(taken):
-    # Two leaders of one term would need majorities without one. A decision of a joint
-    # configuration has a majority of either half.
+def test_majorities_before_and_after_change_overlap(taken):
+    # Two leaders in one term would need disjoint majorities. A decision of a joint configuration
+    # has a majority of each half.
     for before, after in walk(taken):
         old, new = before.configuration, after.configuration
         halves_before = [half for half in (old.voters, old.voters_outgoing) if half]
         halves_after = [half for half in (new.voters, new.voters_outgoing) if half]
         if not halves_before:
-            continue  # the first voter of all
+            continue  # the very first voter
         assert any(
             all(one & other for one in majorities(half) for other in majorities(next_half))
             for half in halves_before
@@ -113,7 +113,7 @@ def test_any_two_majorities_around_a_change_share_a_voter(taken):
 
 
 @given(st.lists(st.integers(1, 6), min_size=1, max_size=6, unique=True), st.integers(1, 6), changes)
-def test_entering_and_leaving_comes_to_what_was_asked_for(members, voter_count, asked):
+def test_entering_and_leaving_joint_config_yields_requested_members(members, voter_count, asked):
     membership = Membership()
     for place, node in enumerate(members):
         membership = membership.simple([(ADD if place < voter_count else LEARN, node)], 0)
@@ -137,7 +137,7 @@ def test_entering_and_leaving_comes_to_what_was_asked_for(members, voter_count, 
         assert membership.simple(asked, 1).configuration == wanted
 
 
-def test_a_member_that_stays_keeps_its_progress_and_one_that_returns_begins_anew():
+def test_staying_member_keeps_progress_and_readded_member_resets_it():
     membership = Membership().simple([(ADD, 1)], 0).simple([(ADD, 2)], 5)
     kept = membership.simple([(ADD, 3)], 9)
     assert kept.progress[2] is membership.progress[2]
@@ -145,7 +145,7 @@ def test_a_member_that_stays_keeps_its_progress_and_one_that_returns_begins_anew
     assert membership.simple([(REMOVE, 2), (ADD, 2)], 20).progress[2].next == 20
 
 
-def test_a_demoted_voter_keeps_voting_until_the_joint_configuration_is_left():
+def test_demoted_voter_votes_until_joint_config_is_left():
     membership = Membership().simple([(ADD, 1)], 0).simple([(ADD, 2)], 1)
     joint = membership.enter_joint([(LEARN, 1)], 9, auto_leave=True)
     assert str(joint.configuration) == "voters=(2)&&(1 2) learners_next=(1) autoleave"
@@ -172,7 +172,7 @@ def test_ids_are_written_in_hexadecimal():
         (lambda one: one.leave_joint(), "can't leave a non-joint config"),
     ],
 )
-def test_an_impossible_change_says_why(step, text):
+def test_invalid_change_reports_reason(step, text):
     with pytest.raises(MembershipError, match=text):
         step(Membership().simple([(ADD, 1)], 0))
 
@@ -190,7 +190,7 @@ def begin_with(conf_state):
 
 
 @given(steps)
-def test_every_configuration_that_can_be_reached_is_found_again_at_a_start(taken):
+def test_every_reachable_configuration_is_restored_at_startup(taken):
     for _, membership in walk(taken):
         reached = membership.configuration
         conf_state = ConfState(
@@ -218,6 +218,6 @@ def test_every_configuration_that_can_be_reached_is_found_again_at_a_start(taken
         ConfState([], [1, 2]),
     ],
 )
-def test_a_start_with_a_configuration_that_no_change_leads_to_is_refused(conf_state):
+def test_invalid_stored_configuration_is_rejected(conf_state):
     with pytest.raises(MembershipError):
         begin_with(conf_state)

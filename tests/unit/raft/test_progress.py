@@ -1,4 +1,4 @@
-"""What a leader keeps of its peers: the appends under way, bounded by number and bytes."""
+"""A leader's progress tracking: appends in flight, limited by count and bytes."""
 
 from collections import deque
 
@@ -16,7 +16,7 @@ answers = st.tuples(st.just("answer"), st.integers(0, 30))
 
 
 class Leader:
-    """A leader that has heard from its only peer, and that writes to memory."""
+    """A leader with one peer and in-memory storage."""
 
     def __init__(self, **limits):
         voters = ConfState([LEADER, PEER])
@@ -41,7 +41,7 @@ class Leader:
         self.core.step(Message(kind, to=LEADER, sender=PEER, term=self.core.term, **fields))
 
     def turn(self):
-        """Do what is to be done, and return the appends with entries that went to the peer."""
+        """Process all Readys, and return the non-empty appends sent to the peer."""
         appends = []
         while self.core.has_ready():
             ready = self.core.ready()
@@ -60,7 +60,7 @@ class Leader:
     st.integers(1, 20),
     st.one_of(st.just(0), st.integers(1, 1000)),
 )
-def test_what_is_under_way_is_counted_and_bounded(actions, count_max, bytes_max):
+def test_in_flight_appends_are_counted_and_limited(actions, count_max, bytes_max):
     leader = Leader(inflight_messages_max=count_max, inflight_bytes_max=bytes_max)
     leader.hear(MessageType.APP_RESP, index=leader.core.last_index)
     under_way = deque()
@@ -68,7 +68,7 @@ def test_what_is_under_way_is_counted_and_bounded(actions, count_max, bytes_max)
         if action == "propose":
             leader.core.propose(bytes(amount))
         elif under_way:
-            # The oldest so many have arrived; the last one's answer stands for all of them.
+            # The oldest appends have arrived. The response to the last one acknowledges them all.
             for _ in range(min(amount, len(under_way) - 1)):
                 under_way.popleft()
             leader.hear(MessageType.APP_RESP, index=under_way.popleft()[0])
@@ -85,10 +85,10 @@ def test_what_is_under_way_is_counted_and_bounded(actions, count_max, bytes_max)
         assert window.full == is_full
         assert leader.peer.paused == is_full
         waiting = leader.core.last_index >= leader.peer.next
-        assert not waiting or is_full, "entries wait though there is room"
+        assert not waiting or is_full, "entries are waiting although the window is not full"
 
 
-def test_the_window_holds_far_more_than_it_has_room_for_at_first():
+def test_window_grows_beyond_initial_capacity():
     leader = Leader()
     leader.hear(MessageType.APP_RESP, index=leader.core.last_index)
     first = leader.core.last_index + 1
@@ -105,7 +105,7 @@ def test_the_window_holds_far_more_than_it_has_room_for_at_first():
     assert (leader.peer.window.count, leader.peer.window.size_bytes) == (0, 0)
 
 
-def test_a_peer_that_was_not_heard_from_is_probed_with_one_append_at_a_time():
+def test_new_peer_is_probed_with_one_append_at_a_time():
     leader = Leader()
     assert leader.peer.state is ProgressState.PROBE
     assert leader.peer.paused
@@ -116,7 +116,7 @@ def test_a_peer_that_was_not_heard_from_is_probed_with_one_append_at_a_time():
     assert [len(append.entries) for append in leader.turn()] == [1]
 
 
-def test_a_refusal_moves_back_to_where_the_peer_may_agree_but_never_behind_what_it_has():
+def test_rejection_moves_next_back_but_not_below_match():
     leader = Leader()
     leader.hear(MessageType.APP_RESP, index=begin_index + 1)
     for _ in range(4):
@@ -128,10 +128,10 @@ def test_a_refusal_moves_back_to_where_the_peer_may_agree_but_never_behind_what_
     assert leader.peer.state is ProgressState.PROBE
     before = str(leader.peer)
     leader.hear(MessageType.APP_RESP, reject=True, index=begin_index, reject_hint=1, log_term=1)
-    assert str(leader.peer) == before, "a refusal that was overtaken counts for nothing"
+    assert str(leader.peer) == before, "a stale rejection must be ignored"
 
 
 @pytest.mark.parametrize("name", ["match", "next", "window", "recently_active", "state"])
-def test_progress_is_for_reading(name):
+def test_progress_is_read_only(name):
     with pytest.raises(AttributeError):
         setattr(Leader().peer, name, 1)

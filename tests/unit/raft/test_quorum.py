@@ -1,4 +1,4 @@
-"""Committed indexes and votes, beside what enumerating all majorities gives."""
+"""Committed indexes and vote results, compared with a brute-force enumeration of majorities."""
 
 from itertools import combinations, product
 
@@ -22,7 +22,7 @@ def majorities(half):
 
 
 def enumerated_index(half, known):
-    """Return the best that any majority has in common."""
+    """Return the highest index that all members of some majority have."""
     if not half:
         return INDEX_MAX
     return max(min(known.get(node, 0) for node in majority) for majority in majorities(half))
@@ -33,7 +33,7 @@ def wins(half, granted):
 
 
 def enumerated_result(incoming, outgoing, known):
-    """Return what all ways in which the others may answer have in common."""
+    """Return the vote result by trying every combination of the missing votes."""
     silent = sorted({*incoming, *outgoing} - known.keys())
     endings = set()
     for answers in product((False, True), repeat=len(silent)):
@@ -46,39 +46,39 @@ def enumerated_result(incoming, outgoing, known):
 
 
 @given(voters, acknowledged)
-def test_a_majority_has_what_is_committed_and_no_majority_has_more(half, known):
+def test_committed_index_is_highest_on_any_majority(half, known):
     assert committed_index(half, [], known) == enumerated_index(half, known)
 
 
 @given(voters, voters, acknowledged)
-def test_what_is_committed_jointly_is_committed_in_both_halves(incoming, outgoing, known):
+def test_joint_commit_requires_both_halves(incoming, outgoing, known):
     index = committed_index(incoming, outgoing, known)
     assert index == min(enumerated_index(incoming, known), enumerated_index(outgoing, known))
     assert index == committed_index(outgoing, incoming, known)
 
 
 @given(voters, acknowledged, st.sampled_from(NODES), st.integers(0, INDEX_MAX))
-def test_what_is_committed_stays_so_when_voters_acknowledge_more(half, known, node, index):
+def test_committed_index_never_decreases_with_more_acknowledgements(half, known, node, index):
     more = {**known, node: max(index, known.get(node, 0))}
     assert committed_index(half, [], more) >= committed_index(half, [], known)
 
 
 @given(voters, voters, votes)
-def test_a_vote_is_decided_once_no_further_answer_can_change_it(incoming, outgoing, known):
+def test_vote_is_decided_once_remaining_votes_cannot_change_it(incoming, outgoing, known):
     assert vote_result(incoming, outgoing, known) == enumerated_result(incoming, outgoing, known)
 
 
-def test_nobody_at_all_has_everything_and_wins():
+def test_empty_configuration_commits_everything_and_wins():
     assert committed_index([], [], {}) == INDEX_MAX
     assert vote_result([], [], {}) is VoteResult.WON
 
 
-def test_strangers_count_for_nothing():
+def test_non_members_do_not_count():
     assert committed_index([1, 2, 3], [], {1: 5, 8: 9, 9: 9}) == 0
     assert vote_result([1, 2, 3], [], {1: True, 8: True, 9: True}) is VoteResult.PENDING
 
 
-def test_a_joint_vote_needs_both_halves():
+def test_joint_vote_needs_both_halves():
     assert vote_result([1, 2, 3], [3, 4, 5], {1: True, 2: True, 3: True}) is VoteResult.PENDING
     assert vote_result([1, 2, 3], [3, 4, 5], {1: True, 3: True, 4: True}) is VoteResult.WON
     assert (

@@ -1,4 +1,4 @@
-"""Linearizable reads: who confirms them, how many share that, and when a lease will do."""
+"""Linearizable reads: quorum confirmation, batching, and leases."""
 
 import pytest
 
@@ -24,7 +24,7 @@ def heartbeats(messages):
     return [message for message in messages if message.type == MessageType.HEARTBEAT]
 
 
-def test_a_read_waits_for_a_quorum():
+def test_read_waits_for_quorum():
     replicas = Replicas()
     leader = replicas.elect(1)
     replicas.cut = {2, 3}
@@ -37,7 +37,7 @@ def test_a_read_waits_for_a_quorum():
     assert replicas.read_states[1] == [ReadState(leader.committed, b"r")]
 
 
-def test_one_confirmation_serves_all_reads_that_wait():
+def test_one_confirmation_serves_all_waiting_reads():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.read_index(b"first")
@@ -53,7 +53,7 @@ def test_one_confirmation_serves_all_reads_that_wait():
     assert contexts == [b"first", *[b"%d" % number for number in range(100)]]
 
 
-def test_a_read_is_not_confirmed_by_answers_to_heartbeats_sent_before_it_came():
+def test_read_is_not_confirmed_by_earlier_heartbeats():
     replicas = Replicas()
     leader = replicas.elect(1)
     leader.read_index(b"early")
@@ -68,7 +68,7 @@ def test_a_read_is_not_confirmed_by_answers_to_heartbeats_sent_before_it_came():
     assert [state.context for state in replicas.read_states[1]] == [b"early"]
 
 
-def test_a_leader_that_was_deposed_unaware_confirms_nothing():
+def test_unknowingly_deposed_leader_confirms_no_reads():
     replicas = Replicas()
     replicas.elect(1)
     replicas.cut = {1}
@@ -84,7 +84,7 @@ def test_a_leader_that_was_deposed_unaware_confirms_nothing():
     assert replicas.read_states[1] == []
 
 
-def test_a_new_leader_reads_only_after_its_first_commit():
+def test_new_leader_serves_reads_only_after_first_commit():
     core, storage = single([Entry(1, 1, data=b"x")], HardState(term=1))
     core.campaign()
     work(core, storage)
@@ -98,15 +98,15 @@ def test_a_new_leader_reads_only_after_its_first_commit():
     assert core.ready().read_states == [ReadState(2, b"r")]
 
 
-def test_the_only_voter_answers_at_once():
+def test_sole_voter_serves_reads_at_once():
     replicas = Replicas(voters=(1,), learners=(2,))
     leader = replicas.elect(1)
     leader.read_index(b"r")
     assert leader.ready().read_states == [ReadState(leader.committed, b"r")]
 
 
-def test_the_only_voter_does_not_answer_before_it_has_committed_in_its_term():
-    # What it acknowledged before a restart may be beyond the commit that it remembers.
+def test_sole_voter_serves_no_reads_before_committing_in_its_term():
+    # Entries acknowledged before a restart may be beyond the stored commit index.
     core, storage = single([Entry(1, 1), Entry(1, 2)], HardState(1, 1, 1), voters=(1,))
     core.campaign()
     core.read_index(b"r")
@@ -121,7 +121,7 @@ def test_the_only_voter_does_not_answer_before_it_has_committed_in_its_term():
     assert core.ready().read_states == [ReadState(3, b"r")]
 
 
-def test_a_removed_leader_does_not_answer_for_the_only_voter_left():
+def test_removed_leader_needs_confirmation_from_remaining_voter():
     replicas = Replicas(voters=(1, 2))
     leader = replicas.elect(1)
     leader.propose_conf_change(ConfChange([(ChangeKind.REMOVE_NODE, 1)]))
@@ -133,7 +133,7 @@ def test_a_removed_leader_does_not_answer_for_the_only_voter_left():
     assert replicas.read_states[1] == []
 
 
-def test_followers_and_learners_ask_their_leader():
+def test_followers_and_learners_forward_reads_to_leader():
     replicas = Replicas(learners=(4,))
     leader = replicas.elect(1)
     for node in (2, 4):
@@ -144,13 +144,13 @@ def test_followers_and_learners_ask_their_leader():
     assert replicas.read_states[1] == []
 
 
-def test_a_read_where_nobody_leads_is_forgotten():
+def test_read_without_leader_is_dropped():
     replicas = Replicas()
     replicas[2].read_index(b"r")
     assert not replicas[2].has_ready()
 
 
-def test_learners_confirm_nothing():
+def test_learners_do_not_confirm_reads():
     replicas = Replicas(voters=(1, 2, 3), learners=(4, 5))
     leader = replicas.elect(1)
     replicas.cut = {2, 3}
@@ -159,7 +159,7 @@ def test_learners_confirm_nothing():
     assert replicas.read_states[1] == []
 
 
-def test_a_joint_membership_confirms_with_both_halves():
+def test_joint_membership_confirms_reads_with_both_halves():
     joint = ConfState(voters=(1, 4, 5), voters_outgoing=(1, 2, 3))
     replicas = Replicas(voters=(1, 2, 3, 4, 5))
     for node in list(replicas.cores):
@@ -177,7 +177,7 @@ def test_a_joint_membership_confirms_with_both_halves():
 
 
 @pytest.mark.parametrize("context", [b"", b"x", b"\xff" * 8, b"\xff" * 9, bytes(8)])
-def test_a_heartbeat_answer_with_another_context_confirms_nothing(context):
+def test_heartbeat_response_with_wrong_context_confirms_nothing(context):
     core, storage = single()
     core.campaign()
     work(core, storage)
@@ -202,7 +202,7 @@ def leased_group(**settings):
 
 
 def answers_alone(leader):
-    """Ask whether a leader answers a read without sending anything."""
+    """Return whether a leader serves a read without sending any message."""
     leader.ready()
     leader.advance()
     leader.read_index(b"r")
@@ -211,12 +211,12 @@ def answers_alone(leader):
     return bool(ready.read_states) and not ready.messages
 
 
-def test_under_a_lease_the_leader_answers_alone():
+def test_leader_with_lease_serves_reads_locally():
     _, leader = leased_group()
     assert answers_alone(leader)
 
 
-def test_a_lease_ends_before_any_follower_could_vote_even_at_twice_the_pace():
+def test_lease_ends_before_follower_with_double_clock_rate_can_vote():
     replicas, leader = leased_group()
     replicas.cut = {1}
     for ticks in range(LEASE_TICKS + 3):
@@ -226,14 +226,14 @@ def test_a_lease_ends_before_any_follower_could_vote_even_at_twice_the_pace():
         leader.tick()
 
 
-def test_a_lease_runs_from_when_its_heartbeat_was_sent():
+def test_lease_starts_when_heartbeat_is_sent():
     replicas, leader = leased_group()
     replicas.tick()
     replicas.deliver()
     replicas.cut = {2, 3}
     replicas.settle()
     replicas.cut = set()
-    # The last heartbeat that was answered was sent a tick ago.
+    # The last acknowledged heartbeat was sent one tick ago.
     for _ in range(LEASE_TICKS - 2):
         leader.tick()
     assert answers_alone(leader)
@@ -241,7 +241,7 @@ def test_a_lease_runs_from_when_its_heartbeat_was_sent():
     assert not answers_alone(leader)
 
 
-def test_without_a_lease_reads_are_confirmed_as_ever():
+def test_reads_fall_back_to_quorum_after_lease_expires():
     replicas, leader = leased_group()
     replicas.cut = {1}
     for _ in range(LEASE_TICKS):
@@ -253,11 +253,11 @@ def test_without_a_lease_reads_are_confirmed_as_ever():
     assert [state.context for state in replicas.read_states[1]] == [b"r"]
 
 
-def test_who_may_have_told_another_to_campaign_has_no_lease():
+def test_leadership_transfer_forfeits_lease():
     replicas, leader = leased_group()
     leader.transfer_leader(2)
     assert not answers_alone(leader)
-    # Even when it has given up: the message may arrive later, and that vote ignores leases.
+    # Even after the transfer is aborted: MsgTimeoutNow may arrive late, and ignores leases.
     for _ in range(ELECTION_TICKS):
         leader.tick()
         for node in (2, 3):
@@ -267,7 +267,7 @@ def test_who_may_have_told_another_to_campaign_has_no_lease():
     assert not answers_alone(leader)
 
 
-def test_after_a_restart_a_promise_made_before_it_is_kept():
+def test_restarted_follower_honours_earlier_lease():
     replicas, _ = leased_group()
     replicas.start(2)
     request = Message(MessageType.VOTE, sender=3, to=2, term=2, log_term=1, index=1)
@@ -279,8 +279,8 @@ def test_after_a_restart_a_promise_made_before_it_is_kept():
     assert [message.reject for message in messages_of(replicas[2])] == [False]
 
 
-def test_who_has_stored_nothing_of_the_term_renews_no_lease():
-    # It may crash before the term is durable, and have made no promise then.
+def test_peer_without_entry_of_term_does_not_renew_lease():
+    # The peer may crash before the term is durable, and then would not honour the lease.
     core, storage = single(check_quorum=True, lease_reads=True)
     core.campaign()
     work(core, storage)
@@ -295,7 +295,7 @@ def test_who_has_stored_nothing_of_the_term_renews_no_lease():
         assert answers_alone(core) == expected
 
 
-def test_under_leases_no_leader_is_forgotten():
+def test_forget_leader_is_ignored_with_leases():
     replicas, _ = leased_group()
     replicas[2].forget_leader()
     assert replicas[2].leader == 1

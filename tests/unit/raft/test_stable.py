@@ -1,4 +1,4 @@
-"""The durable log: what was asked for, what reads as written, and what a start refuses."""
+"""The durable log: queued writes, visible entries, and the checks at startup."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -29,7 +29,7 @@ NO_BOUND = 2**64 - 1
 
 @dataclass
 class Disk:
-    """What a backing has written; a copy is what a crash at that moment leaves."""
+    """The state that a backing has written. A copy models a crash at that moment."""
 
     state: HardState = field(default_factory=HardState)
     compacted: tuple[int, int] = (0, 0)
@@ -40,7 +40,7 @@ class Disk:
 
 
 class Memory(Backing):
-    """A backing that writes at once and remembers the first states that it was in."""
+    """A backing that writes at once, and records its first 500 states."""
 
     def __init__(self, disk: Disk | None = None) -> None:
         self.disk = disk or Disk()
@@ -90,7 +90,7 @@ class Memory(Backing):
 
 
 def within(entries: list[Entry], bytes_max: int) -> list[Entry]:
-    """Return the longest prefix of at most *bytes_max*, yet one entry if there is any."""
+    """Return the longest prefix within *bytes_max*, but at least one entry if there is any."""
     size, count = 0, 0
     for entry in entries:
         size += entry.size
@@ -140,13 +140,13 @@ def filled(*messages: Message, recent_bytes_max: int = 0) -> tuple[Memory, Stabl
 # Writing.
 
 
-def test_a_new_log_is_empty() -> None:
+def test_new_log_is_empty() -> None:
     log = StableLog(Memory(), ALONE)
     assert log.initial_state() == (HardState(), ALONE)
     assert (log.first_index(), log.last_index(), log.term(0)) == (1, 0, 0)
 
 
-def test_nothing_reads_as_written_before_it_is_durable() -> None:
+def test_entries_are_not_visible_until_durable() -> None:
     backing = Memory()
     log = StableLog(backing, ALONE)
     message = append(run(1, 1, 3), term=1)
@@ -157,7 +157,7 @@ def test_nothing_reads_as_written_before_it_is_durable() -> None:
     assert held(log) == run(1, 1, 3)
 
 
-def test_a_later_write_is_asked_for_while_an_earlier_one_is_on_its_way() -> None:
+def test_writes_can_be_pipelined() -> None:
     backing = Memory()
     log = StableLog(backing, ALONE)
     messages = [append(run(1, 1, 2), term=1), append(run(1, 3, 2)), append(run(2, 2, 1), term=2)]
@@ -171,27 +171,27 @@ def test_a_later_write_is_asked_for_while_an_earlier_one_is_on_its_way() -> None
     assert ends == [(2, 1), (4, 1), (2, 2)]
 
 
-def test_entries_of_a_new_leader_take_the_place_of_those_there() -> None:
+def test_entries_of_new_leader_replace_conflicting_entries() -> None:
     backing, log = filled(append(run(1, 1, 5), term=1), append(run(2, 3, 2), term=2))
     assert held(log) == [*run(1, 1, 2), *run(2, 3, 2)]
-    # What followed is gone before the new ones come: no crash leaves terms that fall.
+    # Truncation precedes the append, so no crash leaves decreasing terms.
     for disk in backing.past:
         StableLog(Memory(disk), ALONE)
 
 
-def test_entries_that_would_leave_a_gap_are_refused() -> None:
+def test_entries_that_leave_gap_are_rejected() -> None:
     _, log = filled(append(run(1, 1, 2), term=1))
     with pytest.raises(ValueError, match="gap before entry 4"):
         log.write(append(run(1, 4, 1)))
 
 
-def test_a_vote_must_be_synced() -> None:
+def test_vote_must_be_synced() -> None:
     backing, log = filled()
     assert log.write(append([], term=3, vote=2))
     assert backing.disk.state == HardState(3, 2, 0)
 
 
-def test_a_commit_index_waits_for_the_next_write() -> None:
+def test_commit_index_is_stored_with_next_write() -> None:
     backing, log = filled(append(run(1, 1, 2), term=1, vote=1))
     assert not log.write(append([], term=1, vote=1, commit=2))
     assert backing.disk.state.commit == 0
@@ -199,7 +199,7 @@ def test_a_commit_index_waits_for_the_next_write() -> None:
     assert backing.disk.state == HardState(1, 1, 2)
 
 
-def test_a_commit_index_is_never_durable_before_its_entries() -> None:
+def test_commit_index_is_never_durable_before_its_entries() -> None:
     backing, log = filled(append(run(1, 1, 4), term=1, commit=4), append(run(1, 5, 3), 1, 6))
     for disk in backing.past:
         assert disk.state.commit <= max(disk.entries, default=0)
@@ -207,12 +207,12 @@ def test_a_commit_index_is_never_durable_before_its_entries() -> None:
     assert backing.disk.state.commit == 6
 
 
-def test_a_message_without_a_hard_state_leaves_it_as_it_is() -> None:
+def test_message_without_hard_state_keeps_stored_state() -> None:
     backing, _ = filled(append([], term=3, vote=2), append(run(3, 1, 1)))
     assert backing.disk.state == HardState(3, 2, 0)
 
 
-def test_a_snapshot_takes_the_place_of_the_whole_log() -> None:
+def test_snapshot_replaces_whole_log() -> None:
     backing, log = filled(append(run(1, 1, 5), term=1), restore(20, 4))
     assert (log.first_index(), log.last_index(), log.term(20)) == (21, 20, 4)
     carry_out(log, append(run(4, 21, 2)))
@@ -223,7 +223,7 @@ def test_a_snapshot_takes_the_place_of_the_whole_log() -> None:
         StableLog(Memory(disk), ALONE, *compacted)
 
 
-def test_entries_may_come_in_one_message_with_the_snapshot_before_them() -> None:
+def test_snapshot_and_following_entries_may_share_message() -> None:
     message = restore(20, 4)
     message.entries = run(4, 21, 2)
     _, log = filled(append(run(1, 1, 5), term=1), message)
@@ -233,7 +233,7 @@ def test_entries_may_come_in_one_message_with_the_snapshot_before_them() -> None
 # Reading.
 
 
-def test_terms_are_known_from_the_compacted_entry_to_the_last() -> None:
+def test_terms_are_known_from_compacted_to_last_entry() -> None:
     _, log = filled(append([*run(1, 1, 3), *run(4, 4, 3)], term=4))
     log.compact(2)
     assert [log.term(index) for index in range(2, 7)] == [1, 1, 4, 4, 4]
@@ -243,7 +243,7 @@ def test_terms_are_known_from_the_compacted_entry_to_the_last() -> None:
         log.term(7)
 
 
-def test_what_is_compacted_or_beyond_the_end_is_not_read() -> None:
+def test_reading_compacted_or_missing_entries_raises() -> None:
     _, log = filled(append(run(1, 1, 5), term=1))
     log.compact(2)
     with pytest.raises(Compacted):
@@ -253,7 +253,7 @@ def test_what_is_compacted_or_beyond_the_end_is_not_read() -> None:
 
 
 @given(st.integers(0, 300), st.integers(1, 10), st.integers(0, 10), st.integers(0, 400))
-def test_a_read_across_disk_and_memory_is_that_of_a_list(
+def test_read_across_disk_and_cache_matches_list_model(
     recent_bytes_max: int, low: int, count: int, bytes_max: int
 ) -> None:
     entries = [Entry(1, index, data=b"x" * (7 * index % 31)) for index in range(1, 11)]
@@ -272,7 +272,7 @@ def test_recent_entries_are_read_from_memory() -> None:
     assert backing.reads == reads
 
 
-def test_memory_holds_no_more_than_its_bound_and_the_last_write() -> None:
+def test_cache_holds_at_most_its_limit_plus_last_write() -> None:
     entry_bytes = Entry(1, 1, data=b"x" * 100).size
     backing, log = filled(recent_bytes_max=3 * entry_bytes)
     for index in range(1, 20, 2):
@@ -284,12 +284,12 @@ def test_memory_holds_no_more_than_its_bound_and_the_last_write() -> None:
     assert backing.reads
 
 
-def test_there_is_no_snapshot_where_nobody_takes_one() -> None:
+def test_snapshot_is_unavailable_without_provider() -> None:
     with pytest.raises(SnapshotTemporarilyUnavailable):
         filled()[1].snapshot()
 
 
-def test_a_snapshot_is_whatever_the_state_machine_has_then() -> None:
+def test_snapshot_comes_from_state_machine() -> None:
     taken = Snapshot(index=7, term=2, conf_state=ALONE, data=b"state")
     log = StableLog(Memory(), ALONE, take_snapshot=lambda: taken)
     assert log.snapshot() is taken
@@ -298,7 +298,7 @@ def test_a_snapshot_is_whatever_the_state_machine_has_then() -> None:
 # Compaction.
 
 
-def test_compaction_goes_in_bounded_steps() -> None:
+def test_compaction_proceeds_in_limited_steps() -> None:
     backing, log = filled(append(run(1, 1, 50_000), term=1))
     steps = [log.compact(12_000), log.compact(12_000), log.compact(12_000), log.compact(12_000)]
     assert steps == [5_000, 10_000, 12_000, 12_000]
@@ -306,7 +306,7 @@ def test_compaction_goes_in_bounded_steps() -> None:
     assert (log.first_index(), log.compacted_term) == (12_001, 1)
 
 
-def test_a_log_can_be_compacted_to_its_end() -> None:
+def test_log_can_be_fully_compacted() -> None:
     backing, log = filled(append(run(3, 1, 5), term=3), recent_bytes_max=1000)
     assert log.compact(5) == 5
     assert (log.first_index(), log.last_index(), log.term(5)) == (6, 5, 3)
@@ -315,7 +315,7 @@ def test_a_log_can_be_compacted_to_its_end() -> None:
     assert held(StableLog(backing, ALONE, 5, 3)) == run(3, 6, 1)
 
 
-def test_what_is_not_there_is_not_compacted() -> None:
+def test_compacting_beyond_last_entry_raises() -> None:
     _, log = filled(append(run(1, 1, 5), term=1))
     with pytest.raises(EntryUnavailable):
         log.compact(6)
@@ -332,7 +332,7 @@ def recover(disk: Disk, applied: int = 0, applied_term: int = 0) -> StableLog:
     return StableLog(Memory(disk), ALONE, applied, applied_term)
 
 
-def test_a_log_is_taken_up_where_it_ended() -> None:
+def test_log_is_recovered_up_to_last_entry() -> None:
     disk = disk_of([*run(1, 4, 2), *run(2, 6, 3)], HardState(2, 3, 7), (3, 1))
     log = recover(disk, 4, 1)
     assert log.initial_state() == (HardState(2, 3, 7), ALONE)
@@ -353,21 +353,22 @@ GOOD = run(1, 1, 6)
         (disk_of(run(2, 4, 1), HardState(2), (3, 5)), (3, 5), "entry 4 of term 2 after term 5"),
         (disk_of(GOOD, HardState(1, 1, 7)), (0, 0), "ends at entry 6, but 7 are committed"),
         (disk_of(GOOD, HardState(1)), (9, 1), "ends at entry 6, but 9 entries are applied"),
-        (disk_of(GOOD, HardState(1)), (3, 2), "entry 3 of term 1, but one of term 2 was applied"),
-        (disk_of(GOOD[4:], HardState(1), (4, 1)), (4, 2), "entry 4 of term 1, but one of term 2"),
+        (disk_of(GOOD, HardState(1)), (3, 2), "3 of term 1, but the applied entry has term 2"),
+        (disk_of(GOOD[4:], HardState(1), (4, 1)), (4, 2),
+         "entry 4 of term 1, but the applied entry has term 2"),
         (disk_of(GOOD[4:], HardState(1), (4, 1)), (2, 1), "begins after entry 4, but only 2"),
         (disk_of([], HardState(4, 1, 2)), (0, 0), "ends at entry 0, but 2 are committed"),
-        (disk_of(run(3, 1, 2), HardState(2)), (0, 0), "ends in term 3, but only term 2"),
+        (disk_of(run(3, 1, 2), HardState(2)), (0, 0), "in term 3, but the stored term is only 2"),
         (disk_of(GOOD[:2], HardState(1), (4, 1)), (4, 1), "ends at entry 2, before the"),
     ],
 )  # fmt: skip
-def test_a_damaged_log_is_refused(disk: Disk, applied: tuple[int, int], reason: str) -> None:
+def test_damaged_log_is_rejected(disk: Disk, applied: tuple[int, int], reason: str) -> None:
     with pytest.raises(DamagedLog, match=reason):
         recover(disk, *applied)
 
 
 class Writes:
-    """Makes the writes of a core that follows ever newer leaders, and knows the outcome."""
+    """Generates the writes of a follower of successive leaders, and tracks the expected log."""
 
     def __init__(self) -> None:
         self.entries: list[Entry] = []
@@ -393,7 +394,7 @@ class Writes:
     st.integers(0, 120),
     st.integers(0, 3),
 )
-def test_every_crash_leaves_a_log_that_a_start_accepts(
+def test_log_is_recoverable_after_crash_at_any_point(
     steps: list[tuple[int, int, int, int]], recent_bytes_max: int, lag: int
 ) -> None:
     backing = Memory()

@@ -1,4 +1,4 @@
-"""A node gives away what it leads too much, and nothing goes to and fro."""
+"""Leader balancing: nodes transfer their excess tables, and no table moves back and forth."""
 
 from collections import Counter
 from types import SimpleNamespace
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
 class Cluster:
-    """Three nodes with tables, of which each sees the leaders at once."""
+    """Three nodes with tables. Every node sees leader changes at once."""
 
     def __init__(self, leaders: list[int]) -> None:
         self.handler = SimpleNamespace(
@@ -38,7 +38,7 @@ class Cluster:
         return self.obstacles.get(node, "")
 
     def transfer(self, moved: Any, node: int) -> bool:
-        """Have a node lead, unless it lacks a part of the table."""
+        """Make *node* the leader, unless it lacks part of the table."""
         assert not self.obstacle(node)
         if (moved.id, node) in self.lacking:
             return False
@@ -56,7 +56,7 @@ def replica(number: int, leader: int) -> Any:
 
 
 class Nodes:
-    """Three nodes that see to the leaders of a cluster."""
+    """The balancers of a cluster's three nodes."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -74,11 +74,11 @@ class Nodes:
 
 
 @pytest.mark.parametrize(("count", "spread_max"), [(3, 2), (30, 4), (1000, 60)])
-def test_leaders_spread_and_then_stay(count: int, spread_max: int) -> None:
+def test_leaders_spread_and_stabilize(count: int, spread_max: int) -> None:
     cluster = Cluster([1] * count)
     nodes = Nodes(cluster)
     nodes.pass_time(balance.steady_s)
-    assert cluster.moves == 0  # the others have just come
+    assert cluster.moves == 0  # the other nodes have only just become available
     nodes.pass_time(120)
     counts = [cluster.counts()[node] for node in (1, 2, 3)]
     assert max(counts) - min(counts) <= spread_max
@@ -88,16 +88,16 @@ def test_leaders_spread_and_then_stay(count: int, spread_max: int) -> None:
     assert cluster.moves == moves
 
 
-def test_a_node_gets_only_what_it_can_lead(caplog: pytest.LogCaptureFixture) -> None:
+def test_node_gets_only_tables_it_can_lead(caplog: pytest.LogCaptureFixture) -> None:
     cluster = Cluster([1] * 30)
     nodes = Nodes(cluster)
     cluster.obstacles[3] = "its disk is full"
     nodes.pass_time(120)
     counts = cluster.counts()
     assert counts[3] == 0
-    assert abs(counts[1] - counts[2]) <= 4  # they share what there is
+    assert abs(counts[1] - counts[2]) <= 4  # the other two share all tables
     said = [line for line in caplog.messages if "its disk is full" in line]
-    assert said == 2 * ["node 3 is given no tables to lead: its disk is full"]  # once by each other
+    assert said == 2 * ["node 3 cannot lead tables: its disk is full"]  # once per peer
     del cluster.obstacles[3]
     cluster.lacking = {(table.id, 3) for table in cluster.handler.replicas[:25]}
     nodes.pass_time(balance.steady_s)

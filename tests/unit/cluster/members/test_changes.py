@@ -1,4 +1,4 @@
-"""What people may ask of the members, and what is refused."""
+"""Valid and invalid membership changes."""
 
 import pytest
 
@@ -8,21 +8,21 @@ from regatta.pb.members_pb2 import Member, Members
 
 
 def three() -> Members:
-    """Return three nodes that vote."""
+    """Return three voters."""
     return Members(members=[Member(id=node, address=f"host-{node}:5012") for node in (1, 2, 3)])
 
 
-def test_a_new_node_may_take_the_address_of_the_one_that_it_replaces() -> None:
+def test_replacement_may_reuse_address_of_replaced_node() -> None:
     changed = member_changes.replace(three(), 2, 4, "host-2:5012")
     roles = {member.id: (member.role, member.replaces) for member in changed.members}
     assert roles[2] == (Member.LEAVING, 0)
     assert roles[4] == (Member.VOTER, 2)
 
 
-def test_a_replacement_may_be_asked_for_again() -> None:
+def test_replace_is_idempotent() -> None:
     changed = member_changes.replace(three(), 2, 4, "host-4:5012")
     assert member_changes.replace(changed, 2, 4, "host-4:5012") == changed
-    with pytest.raises(FailedPrecondition, match="node 2 leaves already"):
+    with pytest.raises(FailedPrecondition, match="node 2 is already leaving"):
         member_changes.replace(changed, 2, 5, "host-5:5012")
     done = member_changes.copy_of(changed)
     done.members.remove(member_changes.get_member(done, 2))
@@ -33,34 +33,34 @@ def test_a_replacement_may_be_asked_for_again() -> None:
         member_changes.replace(done, 2, 5, "host-5:5012")
 
 
-def test_a_new_node_may_take_the_address_of_one_that_is_being_removed() -> None:
+def test_new_node_may_reuse_address_of_leaving_node() -> None:
     changed = member_changes.add(member_changes.remove(three(), 2), 4, "host-2:5012")
     assert member_changes.voters_of(changed) == [1, 3, 4]
 
 
-def test_an_address_belongs_to_one_node_that_stays() -> None:
+def test_staying_members_have_unique_addresses() -> None:
     for change in (
         lambda: member_changes.add(three(), 4, "host-2:5012"),
         lambda: member_changes.replace(three(), 1, 4, "host-2:5012"),
     ):
-        with pytest.raises(InvalidArgument, match="address host-2:5012 is that of node 2"):
+        with pytest.raises(InvalidArgument, match="address host-2:5012 is already used by node 2"):
             change()
     replaced = member_changes.replace(three(), 2, 4, "host-2:5012")
-    with pytest.raises(FailedPrecondition, match="node 4 has the address of node 2 by now"):
+    with pytest.raises(FailedPrecondition, match="node 4 now has the address of node 2"):
         member_changes.promote(replaced, 2)
     back = member_changes.remove(replaced, 4)
     assert member_changes.voters_of(back) == [1, 2, 3]
 
 
-def test_a_node_that_leaves_without_a_successor_may_stay_after_all() -> None:
+def test_promote_cancels_removal() -> None:
     assert member_changes.voters_of(
         member_changes.promote(member_changes.remove(three(), 2), 2)
     ) == [1, 2, 3]
 
 
-def test_all_but_one_node_that_votes_can_be_drained() -> None:
+def test_all_voters_but_one_can_be_drained() -> None:
     drained = member_changes.drain(member_changes.drain(three(), 1), 2)
-    with pytest.raises(FailedPrecondition, match="without node 3, no node is left that could lead"):
+    with pytest.raises(FailedPrecondition, match="cannot drain node 3: no other node could lead"):
         member_changes.drain(drained, 3)
     back = member_changes.drain(drained, 1, undo=True)
     assert [member.id for member in back.members if member.is_drained] == [2]

@@ -1,4 +1,4 @@
-"""A node that leaves ends its service first, and groups wait for that."""
+"""A leaving node stops serving clients before its groups remove it."""
 
 import asyncio
 from functools import partial
@@ -18,7 +18,7 @@ def reconciler_of(nodes: Neighbours, node: int) -> Reconciler:
 
 
 async def begin_to_leave(nodes: Neighbours) -> None:
-    """Take out node 3 of three, which serves clients, up to the moment in which it may end that."""
+    """Start removing node 3 of three, and return once it is asked to stop serving clients."""
     await nodes.start(1, 2, 3)
     await write(nodes.engines[1], put(b"key"))
     await wait_until_async(lambda: reconciler_of(nodes, 1).record.index)
@@ -28,7 +28,7 @@ async def begin_to_leave(nodes: Neighbours) -> None:
     await serving
 
 
-def test_groups_let_go_of_a_node_once_its_service_has_ended(tmp_path: Path) -> None:
+def test_groups_remove_node_after_it_stops_serving(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
         await begin_to_leave(nodes)
@@ -43,13 +43,13 @@ def test_groups_let_go_of_a_node_once_its_service_has_ended(tmp_path: Path) -> N
     virtual_time.run(run())
 
 
-def test_a_node_that_stays_after_all_has_to_start_anew(tmp_path: Path) -> None:
+def test_node_must_restart_if_removal_is_cancelled_late(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
         await begin_to_leave(nodes)
         await reconciler_of(nodes, 1).change(partial(member_changes.promote, node=3))
         await wait_until_async(lambda: nodes.failures)
-        assert nodes.failures == ["it was about to leave the cluster, and stays: start it again"]
+        assert nodes.failures == ["its removal was cancelled after it stopped serving: restart it"]
         await nodes.close()
 
     virtual_time.run(run())

@@ -1,4 +1,4 @@
-"""Every group comes to the wanted members, by steps that never leave it without a quorum."""
+"""Every group reaches the desired membership by steps that never lose the quorum."""
 
 import pytest
 from hypothesis import given, strategies as st
@@ -11,9 +11,9 @@ from regatta.raft import ChangeKind, ConfState
 from regatta.raft._membership import Membership
 
 NODES = range(1, 8)
-steps_max = 40  # whatever is desired
+steps_max = 40  # enough for any desired membership
 
-# What people ask for, one after the other: kind, node and a second node.
+# A sequence of operator requests: kind, node and a second node.
 requests = st.lists(
     st.tuples(
         st.sampled_from(["add", "learn", "remove", "replace", "promote"]),
@@ -34,14 +34,14 @@ class Group:
 
     @property
     def members(self) -> ConfState:
-        """Who is in it now."""
+        """The current membership."""
         now = self.membership.configuration
         return ConfState(
             now.voters, now.voters_outgoing, now.learners, now.learners_next, now.auto_leave
         )
 
     def take(self, step: Step, there: set[int]) -> None:
-        """Carry out what a leader does next."""
+        """Carry out the leader's next step."""
         if step.hands_over:
             self.leader = min(set(self.members.voters) & there - {self.leader})
             return
@@ -56,7 +56,7 @@ class Group:
         self.check(there)
 
     def check(self, there: set[int]) -> None:
-        """See that either half of the voters has a quorum that can be reached."""
+        """Check that each half of the voters has a reachable quorum."""
         for half in (self.members.voters, self.members.voters_outgoing):
             assert 2 * len(there.intersection(half)) > len(half) or not half
 
@@ -74,7 +74,7 @@ def asked(members: Members, kind: str, node: int, other: int) -> Members:
 
 
 def bring_on(group: Group, members: Members, there: set[int]) -> None:
-    """Take steps until there is none to take."""
+    """Take steps until the group is reconciled or must wait."""
     desired = desired_members(members)
     for _ in range(steps_max):
         if desired.is_met(group.members):
@@ -85,17 +85,17 @@ def bring_on(group: Group, members: Members, there: set[int]) -> None:
         if step.waits_for or (step.change is None and not step.hands_over):
             return
         group.take(step, there)
-    raise AssertionError(f"{group.members} does not come to {desired}")
+    raise AssertionError(f"{group.members} does not converge to {desired}")
 
 
 @given(requests, st.sets(st.sampled_from(NODES)))
-def test_a_group_comes_to_every_wish_and_always_has_a_quorum(
+def test_group_reaches_desired_members_without_losing_quorum(
     wanted: list[tuple[str, int, int]], gone: set[int]
 ) -> None:
     members = Members(members=[Member(id=node, address=f"host:{node}") for node in (1, 2, 3)])
     group = Group({1, 2, 3})
     for kind, node, other in wanted:
-        # One node of three may be down, and nodes that are new.
+        # One of the three initial nodes may be down, and any number of new nodes.
         there = set(NODES) - {max(gone & {1, 2, 3}, default=0)} - (gone - {1, 2, 3})
         if 2 * len(there.intersection(group.members.voters)) <= len(group.members.voters):
             return
@@ -111,12 +111,12 @@ def test_a_group_comes_to_every_wish_and_always_has_a_quorum(
     assert desired_members(members).is_met(group.members)
 
 
-def test_a_node_that_was_removed_never_comes_back() -> None:
+def test_add_rejects_reused_or_invalid_ids_and_addresses() -> None:
     members = Members(members=[Member(id=1, address="a:1")], removed=[2])
     for node, address, reason in (
-        (2, "b:1", "its id never comes back"),
+        (2, "b:1", "ids cannot be reused"),
         (1, "b:1", "node 1 is a member already"),
-        (3, "a:1", "address a:1 is that of node 1"),
+        (3, "a:1", "address a:1 is already used by node 1"),
         (3, "b", "address must be host:port, got 'b'"),
         (3, "b:70000", "address must be host:port"),
         (0, "b:1", "id must be set"),
@@ -125,13 +125,13 @@ def test_a_node_that_was_removed_never_comes_back() -> None:
             member_changes.add(members, node, address)
 
 
-def test_the_last_one_that_votes_stays() -> None:
+def test_last_voter_cannot_be_removed() -> None:
     members = member_changes.add(Members(members=[Member(id=1)]), 2, "b:1", learns=True)
-    with pytest.raises(FailedPrecondition, match="node 1 is the only one that votes"):
+    with pytest.raises(FailedPrecondition, match="cannot remove node 1: it is the only voter"):
         member_changes.remove(members, 1)
 
 
-def test_who_was_to_be_replaced_stays_if_that_is_given_up() -> None:
+def test_cancelled_replacement_keeps_old_node() -> None:
     members = Members(members=[Member(id=node, address=f"h:{node}") for node in (1, 2, 3)])
     replace_command = member_changes.replace(members, 2, 4, "h:4")
     assert desired_members(replace_command).voters == {1, 3, 4}

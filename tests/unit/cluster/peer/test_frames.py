@@ -1,4 +1,4 @@
-"""Frames between nodes: what goes in comes out, and nothing else ever does."""
+"""Frames between nodes: valid frames round-trip, and invalid frames are never delivered."""
 
 import contextlib
 import struct
@@ -14,14 +14,14 @@ messages = st.lists(st.tuples(st.integers(0, 2**64 - 1), st.binary(max_size=300)
 
 
 def opened() -> Frames:
-    """Return frames behind the first one of a connection."""
+    """Return a decoder that has already received the handshake frame."""
     frames = Frames(EPOCH)
     assert frames.feed(frame(0, b"hello")) == [b"hello"]
     return frames
 
 
 @given(sent=st.lists(messages, max_size=5), sizes=st.lists(st.integers(1, 200), min_size=1))
-def test_messages_come_out_as_they_went_in_however_they_are_cut(
+def test_messages_round_trip_however_stream_is_split(
     sent: list[list[tuple[int, bytes]]], sizes: list[int]
 ) -> None:
     data = b"".join(frame(EPOCH, join(one)) for one in sent)
@@ -34,9 +34,7 @@ def test_messages_come_out_as_they_went_in_however_they_are_cut(
 
 
 @given(sent=messages, at=st.floats(0, 0.999), bit=st.integers(0, 7))
-def test_a_flipped_bit_never_makes_another_frame(
-    sent: list[tuple[int, bytes]], at: float, bit: int
-) -> None:
+def test_flipped_bit_never_yields_frame(sent: list[tuple[int, bytes]], at: float, bit: int) -> None:
     data = bytearray(frame(EPOCH, join(sent)))
     data[int(at * len(data))] ^= 1 << bit
     frames = opened()
@@ -44,7 +42,7 @@ def test_a_flipped_bit_never_makes_another_frame(
         assert frames.feed(bytes(data)) == []
     except BadFrameError:
         return
-    assert len(data) < HEAD.size + struct.unpack_from("<I", data)[0]  # waits for more
+    assert len(data) < HEAD.size + struct.unpack_from("<I", data)[0]  # waiting for more data
 
 
 def test_frames_of_another_connection_are_dropped() -> None:
@@ -53,16 +51,16 @@ def test_frames_of_another_connection_are_dropped() -> None:
     assert frames.dropped_count == 1
 
 
-def test_a_length_that_is_too_much_is_refused_before_anything_else_comes() -> None:
+def test_oversized_frame_is_rejected_from_header() -> None:
     for frames, most in (
         (Frames(EPOCH), limits.peer_handshake_bytes_max),
         (opened(), limits.peer_frame_bytes_max),
     ):
-        with pytest.raises(BadFrameError, match=f"{most + 1} bytes, and {most}"):
+        with pytest.raises(BadFrameError, match=f"{most + 1} bytes exceeds the limit of {most}"):
             frames.feed(HEAD.pack(most + 1, 0, 0))
 
 
 @given(st.binary(max_size=60))
-def test_anything_else_is_split_or_refused(content: bytes) -> None:
+def test_arbitrary_content_is_split_or_rejected(content: bytes) -> None:
     with contextlib.suppress(BadFrameError):
         assert join(split(content)) == content

@@ -1,4 +1,4 @@
-"""What it means for a node that another one refuses it."""
+"""How a node interprets a peer's rejection."""
 
 from dataclasses import dataclass, field, replace
 
@@ -27,7 +27,7 @@ class Members:
 
 
 def refusal(caller: Identity, members: Members) -> Exception:
-    """Return what node 2 makes of the answer of node 1, which knows *members* and is called."""
+    """Return node 2's error when it dials node 1, which knows *members* and rejects it."""
     with pytest.raises(RefusedError) as caught:
         check(ONE, Handshake.FromString(caller.handshake(1, 5)), members)
     answer = Handshake.FromString(ONE.handshake(2, 0, caught.value))
@@ -36,7 +36,7 @@ def refusal(caller: Identity, members: Members) -> Exception:
     return heard.value
 
 
-def test_a_node_learns_why_it_is_refused() -> None:
+def test_node_learns_why_it_is_rejected() -> None:
     wiped = replace(TWO, directory_id=b"new ones of two.")
     assert isinstance(refusal(wiped, Members({2: TWO.directory_id})), LostStateError)
     assert isinstance(refusal(TWO, Members({3: b""})), NotAMemberError)
@@ -51,7 +51,7 @@ def test_a_node_learns_why_it_is_refused() -> None:
         ("node 2 is no member, and the others are 3: `regatta members add 2`", NotAMemberError),
     ],
 )
-def test_nodes_of_the_version_before_say_it_in_words(words: str, expected: type) -> None:
+def test_rejections_from_version_0_6_are_recognized_by_text(words: str, expected: type) -> None:
     answer = Handshake.FromString(ONE.handshake(2, 0))
     answer.refusal = words
     with pytest.raises(expected):
@@ -62,7 +62,7 @@ def test_nodes_of_the_version_before_say_it_in_words(words: str, expected: type)
     "unknown",
     [replace(ONE, cluster_id=8), replace(ONE, node_id=3), replace(ONE, directory_id=b"x" * 16)],
 )
-def test_only_a_member_that_is_known_can_say_that_a_node_has_forgotten(
+def test_only_known_member_can_report_lost_state(
     unknown: Identity,
 ) -> None:
     words = RefusedError("node 2 has other directories than before")

@@ -1,4 +1,4 @@
-"""What a node remembers of its peers."""
+"""The stored state about a node's peers."""
 
 import asyncio
 from dataclasses import replace
@@ -17,11 +17,11 @@ FIRST, SECOND = b"directories of 2", b"directories of 3"
 
 
 def line(directory_id: bytes) -> bytes:
-    """Return a line of the file about node 2."""
+    """Return a line of the peers file for node 2."""
     return line_of([b"2", directory_id.hex().encode()])
 
 
-def test_what_was_remembered_is_there_after_a_restart(tmp_path: Path) -> None:
+def test_directory_ids_survive_restart(tmp_path: Path) -> None:
     async def meet() -> None:
         known = KnownPeers(tmp_path, [2, 3])
         assert known.directories == {2: b"", 3: b""}
@@ -31,19 +31,19 @@ def test_what_was_remembered_is_there_after_a_restart(tmp_path: Path) -> None:
     assert KnownPeers(tmp_path, [2, 3, 4]).directories == {2: FIRST, 3: SECOND, 4: b""}
 
 
-def test_nobody_is_taken_for_remembered_before_that_is_on_the_disk(tmp_path: Path) -> None:
+def test_persist_returns_only_when_id_is_durable(tmp_path: Path) -> None:
     async def meet() -> None:
         known = KnownPeers(tmp_path, [2])
         first = asyncio.create_task(known.persist(2, FIRST))
         await asyncio.sleep(0)
-        await known.persist(2, FIRST)  # a second connection, while the first one is met
+        await known.persist(2, FIRST)  # a second connection during the first one's handshake
         assert KnownPeers(tmp_path, [2]).directories == {2: FIRST}
         await first
 
     asyncio.run(meet())
 
 
-def test_what_could_not_be_written_is_written_the_next_time(tmp_path: Path) -> None:
+def test_failed_write_is_retried_by_next_persist(tmp_path: Path) -> None:
     place = tmp_path / "raft"
     known = KnownPeers(place, [2])
     with pytest.raises(FileNotFoundError):
@@ -53,7 +53,7 @@ def test_what_could_not_be_written_is_written_the_next_time(tmp_path: Path) -> N
     assert KnownPeers(place, [2]).directories == {2: FIRST}
 
 
-def test_a_changed_file_stops_the_start(tmp_path: Path) -> None:
+def test_damaged_file_prevents_start(tmp_path: Path) -> None:
     asyncio.run(KnownPeers(tmp_path, [2]).persist(2, FIRST))
     path = tmp_path / file_name
     content = path.read_bytes()
@@ -68,20 +68,20 @@ def test_a_changed_file_stops_the_start(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "content", [line(FIRST) * (file_bytes_max // 40), line(FIRST[1:]), b"\xff\n"]
 )
-def test_what_no_node_has_written_stops_the_start(tmp_path: Path, content: bytes) -> None:
+def test_malformed_file_prevents_start(tmp_path: Path, content: bytes) -> None:
     (tmp_path / file_name).write_bytes(content)
     with pytest.raises(StartError, match="is damaged"):
         KnownPeers(tmp_path, [2])
 
 
-# Who the members are, as others tell it.
+# Member lists received from peers.
 
 THIRD = b"directories of 4"
 OWN = Identity(7, 1, b"directories of 1", b"a first run of 1")
 
 
 def told(node: int, directory_id: bytes, own: bytes, index: int = 9, cluster: int = 7) -> Handshake:
-    """Return what a node answers that knows nodes 1, 3 and 4, node 1 with the directories *own*."""
+    """Return a handshake that lists nodes 1, 3 and 4, with directory id *own* for node 1."""
     known = {1: own, 3: SECOND, 4: THIRD}
     members = Members(members=[Member(id=one, directory_id=id) for one, id in known.items()])
     answerer = Identity(cluster, node, directory_id, b"a first run of x", members_as_of=index)
@@ -96,11 +96,11 @@ def known_before(place: Path, *peers: int) -> tuple[Identity, KnownPeers]:
     return own, known
 
 
-def test_a_member_tells_of_those_that_came_later(tmp_path: Path) -> None:
+def test_newer_member_list_from_peer_is_adopted(tmp_path: Path) -> None:
     own, known = known_before(tmp_path, 2, 3)
     known.check(own, told(3, SECOND, OWN.directory_id))
     assert (own.members_as_of, known.directories) == (9, {3: SECOND, 4: THIRD})
-    known.update_members(own, 7, Members(members=[Member(id=2)]))  # it applies what it has missed
+    known.update_members(own, 7, Members(members=[Member(id=2)]))  # catching up on an older entry
     assert known.directories.keys() == {3, 4}
     answer = known.newer_members(own, Handshake.FromString(OWN.handshake(1, 5)))
     assert answer is not None
@@ -108,13 +108,13 @@ def test_a_member_tells_of_those_that_came_later(tmp_path: Path) -> None:
     assert known.newer_members(own, Handshake()) is None  # an older version
 
 
-def test_a_node_that_the_flags_name_shows_that_it_is_of_this_cluster(tmp_path: Path) -> None:
+def test_unknown_node_must_prove_membership(tmp_path: Path) -> None:
     own, known = known_before(tmp_path, 2)
     for unknown in (
-        told(4, THIRD, b"other directories"),  # its node 1 is another one
+        told(4, THIRD, b"other directories"),  # its node 1 is a different node
         told(4, THIRD, b""),
         told(4, THIRD, OWN.directory_id, cluster=8),
-        told(4, THIRD, OWN.directory_id, index=4),  # it was removed since then
+        told(4, THIRD, OWN.directory_id, index=4),  # it has since been removed
     ):
         with pytest.raises(RefusedError):
             known.check(own, unknown)
@@ -123,7 +123,7 @@ def test_a_node_that_the_flags_name_shows_that_it_is_of_this_cluster(tmp_path: P
     assert known.directories.keys() == {3, 4}
 
 
-def test_a_member_on_other_directories_tells_nothing(tmp_path: Path) -> None:
+def test_member_list_from_peer_with_changed_directories_is_ignored(tmp_path: Path) -> None:
     own, known = known_before(tmp_path, 2, 3)
     known.directories[3] = SECOND
     with pytest.raises(RefusedError, match="other directories than before"):

@@ -1,4 +1,4 @@
-"""Which runs of a node its directories have had, and which one others know."""
+"""Runs: those recorded in a node's directories, and those that its peers know."""
 
 import asyncio
 import shutil
@@ -14,7 +14,7 @@ from regatta.pb.peer_pb2 import Handshake
 
 
 class Directory:
-    """The directory of a node's log, and what a node says that starts on it."""
+    """A node's log directory, from which the node can be started."""
 
     def __init__(self, place: Path) -> None:
         place.mkdir(exist_ok=True)
@@ -22,7 +22,7 @@ class Directory:
         self.anchor.touch()
 
     def start(self, name: str) -> Handshake:
-        """Begin a run, and return its first words; all runs have names of their own."""
+        """Begin a run with a unique *name*, and return its handshake."""
         runs, boot_id = OwnRuns(self.place, self.anchor), name.encode().rjust(16)
         own = Identity(7, 2, b"directories of 2", boot_id)
         own = replace(own, run=runs.next_number, earlier_runs=runs.ids)
@@ -35,12 +35,12 @@ class Directory:
 
 
 def hear(known: KnownRuns, handshake: Handshake) -> None:
-    """Let *handshake* by. Raises RefusedError if it must not be."""
+    """Accept *handshake*. Raises RefusedError if it must be rejected."""
     known.check(handshake)
     asyncio.run(known.persist(handshake))
 
 
-def test_one_run_follows_the_other_also_when_nobody_heard_some(tmp_path: Path) -> None:
+def test_later_run_is_accepted_after_missed_runs(tmp_path: Path) -> None:
     known, node = KnownRuns(tmp_path), Directory(tmp_path / "node")
     for number in range(10):
         handshake = node.start(f"run {number}")
@@ -50,7 +50,7 @@ def test_one_run_follows_the_other_also_when_nobody_heard_some(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_an_old_copy_is_refused_however_often_it_starts(
+def test_old_copy_is_rejected_however_often_it_starts(
     tmp_path: Path, *, is_restarted: bool
 ) -> None:
     known, node = KnownRuns(tmp_path), Directory(tmp_path / "node")
@@ -60,12 +60,12 @@ def test_an_old_copy_is_refused_however_often_it_starts(
     if is_restarted:
         known = KnownRuns(tmp_path)
     for number in range(5):
-        with pytest.raises(RefusedError, match="brought back from a copy"):
+        with pytest.raises(RefusedError, match="restored from a backup"):
             hear(known, copy.start(f"copy {number}"))
     hear(known, node.start("third"))
 
 
-def test_who_was_away_for_very_many_runs_takes_the_next_one(tmp_path: Path) -> None:
+def test_run_is_accepted_after_more_missed_runs_than_handshake_lists(tmp_path: Path) -> None:
     known, node = KnownRuns(tmp_path), Directory(tmp_path / "node")
     hear(known, node.start("first"))
     for number in range(announced_runs_max + 5):
@@ -74,19 +74,19 @@ def test_who_was_away_for_very_many_runs_takes_the_next_one(tmp_path: Path) -> N
     hear(known, handshake)
 
 
-def test_nodes_that_do_not_count_their_runs_are_let_by(tmp_path: Path) -> None:
+def test_nodes_without_run_numbers_are_accepted(tmp_path: Path) -> None:
     known, node = KnownRuns(tmp_path), Directory(tmp_path / "node")
     counted = node.start("first")
     hear(known, counted)
     older = [Handshake(node_id=2, boot_id=b"older version %d." % number) for number in range(2)]
     for handshake in older:
         hear(known, handshake)
-    with pytest.raises(RefusedError, match="another process has begun as node 2"):
+    with pytest.raises(RefusedError, match="another process has since started as node 2"):
         hear(known, older[0])
     hear(known, node.start("second"))
 
 
-def test_a_copy_is_known_by_its_files_and_a_restart_is_none(tmp_path: Path) -> None:
+def test_copied_directory_is_detected_but_renamed_one_is_not(tmp_path: Path) -> None:
     node = Directory(tmp_path / "node")
     assert not OwnRuns(node.place, node.anchor).are_copied  # it has no runs yet
     node.start("first")
@@ -100,7 +100,7 @@ def test_a_copy_is_known_by_its_files_and_a_restart_is_none(tmp_path: Path) -> N
     assert not OwnRuns(copy.place, copy.anchor).are_copied
 
 
-def test_a_changed_file_stops_the_start(tmp_path: Path) -> None:
+def test_damaged_file_prevents_start(tmp_path: Path) -> None:
     node = Directory(tmp_path)
     node.start("first")
     path = tmp_path / own_name

@@ -1,4 +1,4 @@
-"""Connections between nodes: who is let in, and what becomes of messages."""
+"""Connections between nodes: which peers are accepted, and how messages are delivered."""
 
 import asyncio
 import contextlib
@@ -33,7 +33,7 @@ def beat(sender: int, to: int, context: bytes = b"") -> Message:
 
 
 class Node:
-    """A transport, and what it has heard and lost."""
+    """A transport that records received and lost messages."""
 
     def __init__(self, own: Identity, port: int, others: dict[int, int], place: Path) -> None:
         place.mkdir(exist_ok=True)
@@ -76,7 +76,7 @@ class Node:
 
 @contextlib.asynccontextmanager
 async def nodes(place: Path, *owns: Identity, calls: bool = True) -> AsyncIterator[list[Node]]:
-    """Run nodes that know each other by their positions: 1, 2 and so on."""
+    """Run nodes that know each other under the ids 1, 2 and so on, by position."""
     ports = [free_port() for _ in owns]
     made = []
     for own, port in zip(owns, ports, strict=True):
@@ -94,7 +94,7 @@ def run(scenario: Coroutine[None, None, None]) -> None:
     virtual_time.run(asyncio.wait_for(scenario, TIMEOUT_S))
 
 
-def test_messages_of_all_groups_arrive_in_their_order(tmp_path: Path) -> None:
+def test_messages_of_all_groups_arrive_in_order(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             await wait_until_async(lambda: one.transport.links[2].is_open)
@@ -111,18 +111,18 @@ def test_messages_of_all_groups_arrive_in_their_order(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("second", "reason"),
     [
-        (replace(identity(2), cluster_id=8), "expected cluster 7, and 8 came"),
+        (replace(identity(2), cluster_id=8), "expected cluster 7, got 8"),
         (identity(3), "node 3 is no member, and the others are 2"),
-        (identity(1), "both are node 1"),
+        (identity(1), "both nodes have id 1"),
     ],
 )
-def test_who_is_not_the_one_that_was_called_is_refused_and_that_is_told(
+def test_wrong_peer_is_rejected_and_reason_is_logged(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, second: Identity, reason: str
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), second) as (one, _two):
             await wait_until_async(lambda: reason in caplog.text)
-            await wait_until_async(lambda: "a call from 127.0.0.1 is refused: " in caplog.text)
+            await wait_until_async(lambda: "rejected a connection from 127.0.0.1: " in caplog.text)
             await wait_until_async(lambda: one.transport.links[2].failed_count > 2)
             assert not one.transport.links[2].is_open
             one.transport.send(GROUP, beat(1, 2))
@@ -133,7 +133,7 @@ def test_who_is_not_the_one_that_was_called_is_refused_and_that_is_told(
 
 
 @pytest.mark.parametrize("is_restarted", [False, True])
-def test_other_directories_under_a_known_id_are_refused_even_after_a_restart(
+def test_changed_directory_id_is_rejected_even_after_restart(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, *, is_restarted: bool
 ) -> None:
     async def scenario() -> None:
@@ -159,10 +159,10 @@ def test_other_directories_under_a_known_id_are_refused_even_after_a_restart(
     run(scenario())
 
 
-def test_the_older_of_two_processes_with_one_identity_is_refused(
+def test_older_of_two_processes_with_same_identity_is_rejected(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """A copy of its directories was started elsewhere."""
+    """A second process was started on a copy of the node's directories."""
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
@@ -171,7 +171,7 @@ def test_the_older_of_two_processes_with_one_identity_is_refused(
             other = Node(copy, free_port(), {1: one.port}, tmp_path / "copy")
             await wait_until_async(lambda: other.transport.links[1].is_open)
             await wait_until_async(
-                lambda: "another process has begun as node 2 since" in caplog.text
+                lambda: "another process has since started as node 2" in caplog.text
             )
             assert not two.transport.links[1].is_open
             await other.transport.close()
@@ -179,7 +179,7 @@ def test_the_older_of_two_processes_with_one_identity_is_refused(
     run(scenario())
 
 
-def test_questions_are_answered_beside_messages_and_on_a_new_connection(tmp_path: Path) -> None:
+def test_requests_use_separate_connection_and_reconnect(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             await wait_until_async(lambda: one.transport.links[2].is_open)
@@ -191,13 +191,13 @@ def test_questions_are_answered_beside_messages_and_on_a_new_connection(tmp_path
                 await one.transport.ask(2, b"abc")
             assert await one.transport.ask(2, b"abcd") == b"dcba"
             await wait_until_async(lambda: two.heard)
-            with pytest.raises(OSError, match="no other member"):
+            with pytest.raises(OSError, match="node 7 is not a peer"):
                 await one.transport.ask(7, b"abc")
 
     run(scenario())
 
 
-def test_an_answer_is_given_up_when_nobody_waits_for_it(tmp_path: Path) -> None:
+def test_request_handler_is_cancelled_when_requester_gives_up(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             begun, given_up = asyncio.Event(), asyncio.Event()
@@ -221,27 +221,27 @@ def test_an_answer_is_given_up_when_nobody_waits_for_it(tmp_path: Path) -> None:
     run(scenario())
 
 
-def test_who_asks_is_told_at_once_that_there_is_no_answer(
+def test_request_fails_at_once_if_handler_raises(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
 
             async def answer(question: bytes) -> bytes:
-                raise RuntimeError("a fault of ours")
+                raise RuntimeError("injected bug")
 
             two.answer = answer
             begun_s = clock.monotonic()
             with pytest.raises(ConnectionResetError):
                 await one.transport.ask(2, b"abc")
             assert clock.monotonic() == begun_s
-        assert "a question of node 1 has no answer" in caplog.text
+        assert "cannot handle a request from node 1" in caplog.text
 
     run(scenario())
 
 
-def test_an_address_that_can_be_none_does_not_end_the_tries(tmp_path: Path) -> None:
-    """Whoever takes a node in may mistype its address; it says the right one itself."""
+def test_link_keeps_retrying_after_invalid_host_name(tmp_path: Path) -> None:
+    """An operator may mistype a new node's address. The node later announces the right one."""
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
@@ -254,7 +254,7 @@ def test_an_address_that_can_be_none_does_not_end_the_tries(tmp_path: Path) -> N
     run(scenario())
 
 
-def test_a_fault_of_ours_does_not_end_the_tries(tmp_path: Path) -> None:
+def test_link_keeps_retrying_after_unexpected_exception(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, _two):
             met = []
@@ -262,7 +262,7 @@ def test_a_fault_of_ours_does_not_end_the_tries(tmp_path: Path) -> None:
             def on_connected(node: int) -> None:
                 met.append(node)
                 if len(met) == 1:
-                    raise RuntimeError("a fault of ours")
+                    raise RuntimeError("injected bug")
 
             one.on_connected = on_connected
             await wait_until_async(lambda: len(met) == 2 and one.transport.links[2].is_open)
@@ -270,22 +270,22 @@ def test_a_fault_of_ours_does_not_end_the_tries(tmp_path: Path) -> None:
     run(scenario())
 
 
-def test_a_node_that_cannot_write_down_who_calls_says_so(
+def test_node_reports_failure_to_store_peer_identity(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2), calls=False) as (one, two):
             one.known.directories[2] = two.known.directories[1] = b""
-            # Where the file is written first.
+            # Block the temporary file that is written first.
             (tmp_path / str(two.port) / "regatta.peers.new").mkdir()
             one.transport.set_addresses({2: [("127.0.0.1", two.port)]})
-            reason = "node 2 refuses: node 2 can't write down whom it has met: Is a directory"
+            reason = "rejected by node 2: node 2 cannot store the peer's identity: Is a directory"
             await wait_until_async(lambda: reason in caplog.text)
 
     run(scenario())
 
 
-def test_what_went_wrong_with_a_member_counts_also_when_it_has_left(tmp_path: Path) -> None:
+def test_failure_counters_of_removed_member_are_kept(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             await two.transport.close()
@@ -297,7 +297,7 @@ def test_what_went_wrong_with_a_member_counts_also_when_it_has_left(tmp_path: Pa
     run(scenario())
 
 
-def test_a_process_that_has_ended_is_missed_at_once(tmp_path: Path) -> None:
+def test_exited_peer_is_reported_down_at_once(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             await wait_until_async(lambda: one.transport.links[2].is_open)
@@ -307,7 +307,7 @@ def test_a_process_that_has_ended_is_missed_at_once(tmp_path: Path) -> None:
     run(scenario())
 
 
-def test_what_a_proxy_kept_of_an_earlier_connection_is_not_heard(tmp_path: Path) -> None:
+def test_frames_replayed_from_earlier_connection_are_dropped(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), calls=False) as (one,):
             one.known.directories[2] = b""
@@ -330,7 +330,7 @@ def test_what_a_proxy_kept_of_an_earlier_connection_is_not_heard(tmp_path: Path)
     run(scenario())
 
 
-def test_a_readers_question_that_is_passed_on_is_not_strange(tmp_path: Path) -> None:
+def test_forwarded_read_index_request_is_not_counted_as_invalid(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2), identity(3)) as (one, two, _):
             await wait_until_async(lambda: one.transport.links[2].is_open)
@@ -344,7 +344,7 @@ def test_a_readers_question_that_is_passed_on_is_not_strange(tmp_path: Path) -> 
     run(scenario())
 
 
-def test_messages_in_the_name_of_others_are_dropped(tmp_path: Path) -> None:
+def test_messages_with_wrong_sender_are_dropped(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2), identity(3)) as (one, two, _):
             await wait_until_async(lambda: one.transport.links[2].is_open)
@@ -357,7 +357,7 @@ def test_messages_in_the_name_of_others_are_dropped(tmp_path: Path) -> None:
     run(scenario())
 
 
-def test_a_full_queue_drops_and_keeps_the_connection(tmp_path: Path) -> None:
+def test_full_queue_drops_messages_but_keeps_connection(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             link = one.transport.links[2]
@@ -378,23 +378,21 @@ def test_a_full_queue_drops_and_keeps_the_connection(tmp_path: Path) -> None:
 
 @contextlib.contextmanager
 def silent_port() -> Iterator[int]:
-    """Listen somewhere, and say nothing: so does a machine that was cut off."""
+    """Listen on a port and never respond, like a machine that was cut off."""
     with socket.create_server(("127.0.0.1", free_port())) as server:
         yield server.getsockname()[1]
 
 
 @pytest.mark.parametrize("by_itself", [True, False])
-def test_a_member_that_has_moved_is_called_at_its_new_address_at_once(
-    tmp_path: Path, *, by_itself: bool
-) -> None:
-    """It says so itself, or the catalogue does."""
+def test_moved_member_is_dialed_at_new_address_at_once(tmp_path: Path, *, by_itself: bool) -> None:
+    """The new address comes from the member itself or from the catalogue."""
 
     async def scenario() -> None:
         with silent_port() as old:
             port = free_port()
             one = Node(identity(1), free_port(), {2: old}, tmp_path / "one")
             await one.transport.listen(await bind("127.0.0.1", one.port))
-            await asyncio.sleep(0.1)  # it waits for an answer
+            await asyncio.sleep(0.1)  # node 1 is now waiting for a response
             own = replace(identity(2), address=f"127.0.0.1:{port}")
             two = Node(own, port, {1: one.port} if by_itself else {}, tmp_path / "two")
             two.known.directories[1] = b""
@@ -409,15 +407,15 @@ def test_a_member_that_has_moved_is_called_at_its_new_address_at_once(
     run(scenario())
 
 
-def test_a_connection_to_the_place_that_a_member_has_left_is_given_up(tmp_path: Path) -> None:
-    """Nobody is there to end it."""
+def test_connection_to_old_address_of_moved_member_is_closed(tmp_path: Path) -> None:
+    """No process is left at the old address to close it."""
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
             link = one.transport.links[2]
             await wait_until_async(lambda: link.is_open)
             link.set_announced_address(f"127.0.0.1:{two.port}")
-            link.set_announced_address("nowhere")  # which is no address
+            link.set_announced_address("nowhere")  # an invalid address
             await asyncio.sleep(0.05)
             assert link.is_open
             two.missed.clear()
@@ -429,7 +427,7 @@ def test_a_connection_to_the_place_that_a_member_has_left_is_given_up(tmp_path: 
     run(scenario())
 
 
-def test_an_address_that_only_others_can_call_is_left_alone(tmp_path: Path) -> None:
+def test_unreachable_announced_address_does_not_replace_working_one(tmp_path: Path) -> None:
     async def scenario() -> None:
         with silent_port() as elsewhere:
             two = replace(identity(2), address=f"127.0.0.1:{elsewhere}")
@@ -441,8 +439,8 @@ def test_an_address_that_only_others_can_call_is_left_alone(tmp_path: Path) -> N
     run(scenario())
 
 
-def test_a_stranger_with_newer_members_has_a_node_ask_those_that_it_knows(tmp_path: Path) -> None:
-    """It was cut off from the leader while node 3 came in."""
+def test_unknown_peer_with_newer_members_triggers_member_fetch(tmp_path: Path) -> None:
+    """Node 2 was cut off from the leader while node 3 joined."""
 
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (one, two):
@@ -458,14 +456,14 @@ def test_a_stranger_with_newer_members_has_a_node_ask_those_that_it_knows(tmp_pa
     run(scenario())
 
 
-def test_a_node_whose_members_know_nothing_newer_says_what_to_do(
+def test_node_logs_remedy_if_no_member_has_newer_list(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scenario() -> None:
         async with nodes(tmp_path, identity(1), identity(2)) as (_, two):
             late = replace(identity(3), members_as_of=9, address="10.0.0.3:5012")
             three = Node(late, free_port(), {2: two.port}, tmp_path / "three")
-            reason = "node 3 at 10.0.0.3:5012 knows newer members of the cluster"
+            reason = "node 3 at 10.0.0.3:5012 has a newer member list"
             await wait_until_async(lambda: reason in caplog.text)
             await wait_until_async(lambda: three.transport.links[2].failed_count > 3)
             assert caplog.text.count(reason) == 1

@@ -1,4 +1,4 @@
-"""Replicas that Python interprets: what is compiled has no methods that a test could replace."""
+"""Loads replica modules from source, because tests cannot patch methods of compiled classes."""
 
 import importlib.util
 import sys
@@ -12,7 +12,7 @@ from regatta.tables.engine import engine
 
 
 def interpret(monkeypatch: pytest.MonkeyPatch) -> tuple[ModuleType, ModuleType, ModuleType]:
-    """Let nodes of this test run replica.py, ready.py and driver.py as they stand.
+    """Make this test's nodes run replica.py, ready.py and driver.py uncompiled.
 
     Returns the three modules.
     """
@@ -23,7 +23,7 @@ def interpret(monkeypatch: pytest.MonkeyPatch) -> tuple[ModuleType, ModuleType, 
 
 
 def load(name: str, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
-    """Import the source of a module in the place of what it was compiled to."""
+    """Import a module's source in place of its compiled version."""
     full_name = f"{regatta.cluster.replica.__name__}.{name}"
     path = f"{regatta.cluster.replica.__path__[0]}/{name}.py"
     spec = importlib.util.spec_from_file_location(full_name, path)

@@ -1,4 +1,4 @@
-"""Nodes of a cluster in one process, which hear each other without sockets."""
+"""An in-process cluster whose nodes exchange messages without sockets."""
 
 import asyncio
 from collections import Counter
@@ -17,14 +17,14 @@ TICK_S = 0.01
 
 
 class Neighbours:
-    """The nodes that run, by their numbers."""
+    """The running nodes, by id."""
 
     def __init__(self, root: Path, nodes: Sequence[int]) -> None:
-        """*root* is to have a folder for each of *nodes*, the members of the cluster."""
+        """*nodes* are the cluster's members. Each gets a directory under *root*."""
         self.engines: dict[int, Engine] = {}
         self.failures: list[str] = []
-        self.deaf: set[int] = set()  # nodes that hear nobody, and are heard
-        self.sent: Counter[int] = Counter()  # messages, by their types
+        self.deaf: set[int] = set()  # nodes that can send but not receive
+        self.sent: Counter[int] = Counter()  # message counts by type
         self._root = root
         self._cluster = ClusterConfig(tuple(sorted(nodes)), TICK_S, can_grow=True)
         self._stores: list[Stores] = []
@@ -71,7 +71,7 @@ class Neighbours:
 
     async def _ask(self, node: int, question: bytes) -> bytes:
         if node not in self.engines:
-            raise ConnectionError(f"node {node} does not run")
+            raise ConnectionError(f"node {node} is not running")
         return await self.engines[node].peers.answer(question)
 
     async def close(self) -> None:
@@ -82,5 +82,5 @@ class Neighbours:
 
 
 def ids_of(record: Record) -> list[int]:
-    """Return who the members are."""
+    """Return the member ids."""
     return [member.id for member in record.members.members]

@@ -40,20 +40,20 @@ def put(key: bytes, value: bytes = b"value") -> Command:
 
 
 def propose(engine: Engine, group: Replica, command: Command) -> asyncio.Future[Applied]:
-    """Put one command into the log of a group."""
+    """Propose one command to a group."""
     adds_data = command.type != Command.DELETE
     return engine.propose(group, command.SerializeToString(), adds_data=adds_data)
 
 
 async def write(engine: Engine, *commands: Command, table: bytes = TABLE) -> list[int]:
-    """Propose all at once and return the indexes at which they were applied."""
+    """Propose all commands at once, and return the indexes at which they were applied."""
     group = await engine.tables.for_write(table)
     applied = await asyncio.gather(*[propose(engine, group, command) for command in commands])
     return [one.index for one in applied]
 
 
 def pairs(engine: Engine, table: bytes = TABLE) -> dict[bytes, bytes]:
-    """Return what a table holds."""
+    """Return a table's keys and values."""
     snapshot = engine.snapshot()
     state = snapshot.find(table)
     assert state is not None

@@ -1,4 +1,4 @@
-"""From a proposal to its answer; what is there after a restart; when the log is compacted."""
+"""The driver: proposals and responses, recovery after a restart, and log compaction."""
 
 import asyncio
 import re
@@ -48,7 +48,7 @@ async def read_all(directory: Path) -> dict[bytes, bytes]:
         return pairs(engine)
 
 
-def test_revisions_are_log_indexes_in_the_order_of_proposing(tmp_path: Path) -> None:
+def test_revisions_are_log_indexes_in_proposal_order(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             commands = [put(*pair) for pair in numbered(0, 1000).items()]
@@ -58,7 +58,7 @@ def test_revisions_are_log_indexes_in_the_order_of_proposing(tmp_path: Path) -> 
     asyncio.run(run())
 
 
-def test_what_was_answered_is_read_at_once(tmp_path: Path) -> None:
+def test_acknowledged_write_is_readable_at_once(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             for i in range(50):
@@ -68,21 +68,21 @@ def test_what_was_answered_is_read_at_once(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_many_writers_share_few_turns(tmp_path: Path) -> None:
+def test_concurrent_writes_share_batches(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
             log, machine = engine._driver.storage.log, engine._driver.storage.machine
             log_batches, machine_batches = log.batches, machine.batches
             await asyncio.gather(*[propose(engine, group, put(b"%d" % i)) for i in range(5000)])
-            # Each is filled for 20 ms at most, and the machine may be busy with other things.
+            # A batch collects writes for at most 20 ms, and the machine may be busy.
             assert log.batches - log_batches <= 50
             assert machine.batches - machine_batches <= 50
 
     asyncio.run(run())
 
 
-def test_a_lonely_write_does_not_wait_for_others(tmp_path: Path) -> None:
+def test_single_write_does_not_wait_for_others(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             log = engine._driver.storage.log
@@ -95,10 +95,10 @@ def test_a_lonely_write_does_not_wait_for_others(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_too_much_waiting_is_refused_until_it_is_written(
+def test_full_backlog_rejects_writes_until_drained(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limits, "queue_bytes_max", 200_000)  # of which one table may have half
+    monkeypatch.setattr(limits, "queue_bytes_max", 200_000)  # one table may use half
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
@@ -110,13 +110,13 @@ def test_too_much_waiting_is_refused_until_it_is_written(
             assert str(caught.value) == "system is too busy try again later"
             assert 90 <= len(waiting) < 100
             await asyncio.gather(*waiting)
-            # A refused write leaves no gap behind.
+            # A rejected write leaves no gap in the log.
             assert await write(engine, put(b"after")) == [len(waiting) + 2]
 
     asyncio.run(run())
 
 
-def test_a_node_that_wrote_nothing_closes(tmp_path: Path) -> None:
+def test_node_closes_without_any_writes(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path):
             pass
@@ -125,7 +125,7 @@ def test_a_node_that_wrote_nothing_closes(tmp_path: Path) -> None:
         asyncio.run(run())
 
 
-def test_a_write_after_the_stop_is_refused(tmp_path: Path) -> None:
+def test_write_after_stop_is_rejected(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -135,7 +135,7 @@ def test_a_write_after_the_stop_is_refused(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_close_finishes_what_was_proposed(tmp_path: Path) -> None:
+def test_close_finishes_proposed_writes(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -146,7 +146,7 @@ def test_close_finishes_what_was_proposed(tmp_path: Path) -> None:
     assert len(asyncio.run(read_all(tmp_path))) == 1000
 
 
-def test_a_write_whose_caller_gave_up_is_applied_all_the_same(tmp_path: Path) -> None:
+def test_cancelled_write_is_still_applied(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -157,7 +157,7 @@ def test_a_write_whose_caller_gave_up_is_applied_all_the_same(tmp_path: Path) ->
     asyncio.run(run())
 
 
-def test_a_refused_command_is_told_to_its_proposer_alone(tmp_path: Path) -> None:
+def test_failed_command_fails_only_its_proposer(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -172,16 +172,16 @@ def test_a_refused_command_is_told_to_its_proposer_alone(tmp_path: Path) -> None
 # Restarts.
 
 
-def test_a_restart_finds_everything(tmp_path: Path) -> None:
+def test_restart_recovers_all_writes(tmp_path: Path) -> None:
     for start in range(0, 300, 100):
         asyncio.run(write_numbered(tmp_path, start, start + 100))
     assert asyncio.run(read_all(tmp_path)) == numbered(0, 300)
 
 
 def content(data: dict[bytes, bytes], meta: dict[bytes, bytes]) -> list[dict[bytes, bytes]]:
-    """Leave out how far groups are applied, which moves at each start, table ids, and checksums.
+    """Omit checksums, table ids, and applied indexes, which advance at each start.
 
-    Which id a table gets depends on the order in which groups are applied, which is by chance.
+    Table ids depend on the order in which groups are applied, which is not deterministic.
     """
     groups = {key: value[4:8] + value[32:] for key, value in meta.items() if key[:1] == b"g"}
     tables = {key: value for key, value in meta.items() if key[:1] == b"v"}
@@ -192,7 +192,7 @@ def content(data: dict[bytes, bytes], meta: dict[bytes, bytes]) -> list[dict[byt
     return [{key[8:]: value[4:] for key, value in data.items()}, rest | groups]
 
 
-def test_older_data_is_brought_up_to_the_log(tmp_path: Path) -> None:
+def test_older_data_is_recovered_from_log(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
     shutil.copytree(tmp_path / "data", tmp_path / "older")
     asyncio.run(write_numbered(tmp_path, 50, 3000))
@@ -218,7 +218,7 @@ def test_older_data_is_brought_up_to_the_log(tmp_path: Path) -> None:
     assert content(*dump(tmp_path / "data")) == newest
 
 
-def test_an_older_log_is_refused(tmp_path: Path) -> None:
+def test_log_older_than_data_is_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
     shutil.copytree(tmp_path / "log", tmp_path / "older")
     asyncio.run(write_numbered(tmp_path, 100, 200))
@@ -228,7 +228,7 @@ def test_an_older_log_is_refused(tmp_path: Path) -> None:
     assert done == f"the log of group {META_GROUP} ends at entry 2, but 3 entries are applied\n"
 
 
-# A refused engine leaves its threads to the end of the process.
+# An engine that fails to start leaves its threads running, so it needs its own process.
 RUN_ENGINE = """
 import asyncio, sys
 from pathlib import Path
@@ -253,7 +253,7 @@ def run_engine(directory: Path, node: int = 1) -> str:
 
 
 async def until_compacted(engine: Engine, index: int) -> int:
-    """Return the compacted index once it is *index* or more, and stays as it is."""
+    """Return the compacted index once it has reached *index* and compaction is idle."""
     handler, log = engine._driver.handler, engine._driver.storage.log
     while True:
         compacted = log.states().get(GROUP, GroupState(0)).compacted_index
@@ -263,10 +263,10 @@ async def until_compacted(engine: Engine, index: int) -> int:
         await asyncio.sleep(0.005)
 
 
-few = LogBounds(kept_bytes=0)  # no more than the numbers of entries keep
+few = LogBounds(kept_bytes=0)  # retain entries only by count
 
 
-def test_the_log_is_compacted_and_the_node_goes_on(tmp_path: Path) -> None:
+def test_node_continues_after_log_compaction(tmp_path: Path) -> None:
     kept = few.entries_kept
 
     async def run(start: int, stop: int) -> None:
@@ -275,7 +275,7 @@ def test_the_log_is_compacted_and_the_node_goes_on(tmp_path: Path) -> None:
             log = engine._driver.storage.log
             compacted = await asyncio.wait_for(until_compacted(engine, stop - kept), TIMEOUT_S)
             last = log.last_index(GROUP)
-            # The newest entry may have been applied after the others, and stays as well.
+            # The newest entry may have been applied after the others, and is then kept too.
             assert last - compacted in (kept, kept + 1)
             assert len(log.read(GROUP, compacted + 1, last + 1, 1 << 30)) == last - compacted
             with pytest.raises(StartError, match="is missing"):
@@ -283,12 +283,12 @@ def test_the_log_is_compacted_and_the_node_goes_on(tmp_path: Path) -> None:
             assert pairs(engine) == numbered(0, stop)
 
     asyncio.run(run(0, few.entries_min))
-    # What is left counts: the next time comes earlier.
+    # The remaining entries count, so the next compaction comes earlier.
     asyncio.run(run(few.entries_min, few.entries_min + kept))
     assert len(asyncio.run(read_all(tmp_path))) == few.entries_min + kept
 
 
-def test_the_newest_entries_stay_by_their_bytes(tmp_path: Path) -> None:
+def test_newest_entries_are_retained_by_size(tmp_path: Path) -> None:
     entry_bytes, kept_bytes = 64 * limits.KIB, limits.MIB
     bounds = LogBounds(kept_bytes, entries_min=1, entries_kept=0)
     kept = kept_bytes // entry_bytes
@@ -297,7 +297,7 @@ def test_the_newest_entries_stay_by_their_bytes(tmp_path: Path) -> None:
         async with engine_in(tmp_path, log_bounds=bounds) as engine:
             for number in range(100):
                 await write(engine, put(b"%d" % number, bytes(entry_bytes)))
-            # One sixteenth more may stay, and the node's own first entry is nearly nothing.
+            # One sixteenth more may be retained. The leader's initial entry is negligible.
             compacted = await asyncio.wait_for(until_compacted(engine, 101 - kept - 2), TIMEOUT_S)
             assert compacted <= 101 - kept
             assert len(pairs(engine)) == 100
@@ -306,7 +306,7 @@ def test_the_newest_entries_stay_by_their_bytes(tmp_path: Path) -> None:
     assert len(asyncio.run(read_all(tmp_path))) == 100
 
 
-def test_the_log_is_compacted_only_once_a_checkpoint_has_what_it_did(
+def test_log_is_compacted_only_after_checkpoint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "checkpoint_interval_s", 60.0)
@@ -315,7 +315,7 @@ def test_the_log_is_compacted_only_once_a_checkpoint_has_what_it_did(
         async with engine_in(tmp_path, log_bounds=LogBounds(0, 0, 20, 0)) as engine:
             await write(engine, put(b"first"))
             storage = engine._driver.storage
-            # The first one waits for nothing.
+            # The first checkpoint is not delayed.
             await wait_until_async(lambda: storage.checkpointer.durable)
             await write(engine, *[put(*pair) for pair in numbered(0, 100).items()])
             await asyncio.sleep(0.2)
@@ -326,10 +326,10 @@ def test_the_log_is_compacted_only_once_a_checkpoint_has_what_it_did(
     asyncio.run(run())
 
 
-def test_no_sweep_of_the_logs_begins_while_the_last_one_waits(
+def test_no_log_sweep_starts_while_previous_is_pending(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A full disk refuses writes many times a second, and may let no checkpoint be made."""
+    """A full disk rejects writes many times a second, and may prevent checkpoints."""
     monkeypatch.setattr(limits, "checkpoint_interval_s", 60.0)
     monkeypatch.setattr(limits, "log_sweep_interval_s", 0.0)
 
@@ -337,7 +337,7 @@ def test_no_sweep_of_the_logs_begins_while_the_last_one_waits(
         async with engine_in(tmp_path) as engine:
             driver = engine._driver
             await write(engine, put(b"first"))
-            # The first one waits for nothing.
+            # The first checkpoint is not delayed.
             await wait_until_async(lambda: driver.storage.checkpointer.durable)
             await write(engine, put(b"second"))
             driver.admission.room.log.short = True
@@ -350,10 +350,10 @@ def test_no_sweep_of_the_logs_begins_while_the_last_one_waits(
     asyncio.run(run())
 
 
-def test_a_stall_asks_for_one_checkpoint_at_once(
+def test_stall_requests_only_one_immediate_checkpoint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Each wakes the loop when it is made."""
+    """Every finished checkpoint wakes the loop, which would request the next one."""
     asked: list[bool] = []
 
     async def run() -> None:
@@ -372,7 +372,7 @@ def test_a_stall_asks_for_one_checkpoint_at_once(
     assert asked == [True, False, False]
 
 
-def test_below_the_bound_nothing_is_compacted(tmp_path: Path) -> None:
+def test_short_log_is_not_compacted(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path, log_bounds=few) as engine:
             commands = [put(*pair) for pair in numbered(0, few.entries_min - 2).items()]
@@ -383,7 +383,7 @@ def test_below_the_bound_nothing_is_compacted(tmp_path: Path) -> None:
     assert len([key for key in data if int.from_bytes(key[:8], "big") == GROUP]) == 9999
 
 
-def test_data_older_than_the_compacted_log_is_refused(tmp_path: Path) -> None:
+def test_data_older_than_compacted_log_is_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 100))
     shutil.copytree(tmp_path / "data", tmp_path / "older")
 
@@ -395,12 +395,12 @@ def test_data_older_than_the_compacted_log_is_refused(tmp_path: Path) -> None:
     asyncio.run(run())
     shutil.rmtree(tmp_path / "data")
     (tmp_path / "older").rename(tmp_path / "data")
-    # Some more may have left while the first were leaving.
+    # A few more entries may have been compacted in the meantime.
     expected = rf"the log of group {GROUP} begins after entry 5\d\d\d, but only 101 entries"
     assert re.search(expected, run_engine(tmp_path))
 
 
-def test_a_log_that_is_compacted_to_its_end_goes_on(tmp_path: Path) -> None:
+def test_fully_compacted_log_accepts_writes(tmp_path: Path) -> None:
     async def run(start: int) -> list[int]:
         async with engine_in(tmp_path, log_bounds=LogBounds(0, 0, 10, 0)) as engine:
             indexes = await write(
@@ -413,7 +413,7 @@ def test_a_log_that_is_compacted_to_its_end_goes_on(tmp_path: Path) -> None:
     assert asyncio.run(run(10)) == list(range(13, 23))
 
 
-def test_a_log_without_any_entries_left_opens_again_and_goes_on(tmp_path: Path) -> None:
+def test_fully_compacted_logs_reopen_and_accept_writes(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, *[put(*pair) for pair in numbered(0, 100).items()])
@@ -435,7 +435,7 @@ def test_a_log_without_any_entries_left_opens_again_and_goes_on(tmp_path: Path) 
     assert asyncio.run(read_all(tmp_path)) == numbered(0, 100) | {b"next": b"value"}
 
 
-# Leading.
+# Leadership.
 
 
 def leaders_of(engine: Engine) -> dict[int, tuple[int, int]]:
@@ -443,7 +443,7 @@ def leaders_of(engine: Engine) -> dict[int, tuple[int, int]]:
     return {group.group: engine.leaders.get(group.group) for group in engine.snapshot().groups()}
 
 
-def test_every_start_begins_a_new_term_in_every_group(tmp_path: Path) -> None:
+def test_every_start_begins_new_term_in_every_group(tmp_path: Path) -> None:
     async def run() -> dict[int, tuple[int, int]]:
         async with engine_in(tmp_path) as engine:
             found = leaders_of(engine)
@@ -456,7 +456,7 @@ def test_every_start_begins_a_new_term_in_every_group(tmp_path: Path) -> None:
     assert asyncio.run(run()) == {META_GROUP: (3, 1), GROUP: (3, 1)}
 
 
-def test_all_groups_of_a_start_share_two_syncs(tmp_path: Path) -> None:
+def test_all_groups_share_two_syncs_at_startup(tmp_path: Path) -> None:
     async def run(table_count: int) -> int:
         async with engine_in(tmp_path) as engine:
             turns = engine._driver.storage.log.batches
@@ -469,7 +469,7 @@ def test_all_groups_of_a_start_share_two_syncs(tmp_path: Path) -> None:
     assert asyncio.run(run(0)) == 2
 
 
-def test_a_lonely_write_is_one_transaction_of_the_log(tmp_path: Path) -> None:
+def test_single_write_is_one_log_transaction(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"first"))
@@ -477,19 +477,19 @@ def test_a_lonely_write_is_one_transaction_of_the_log(tmp_path: Path) -> None:
             for number in range(5):
                 turns = log.batches
                 await write(engine, put(b"%d" % number))
-                # Nor does anything follow once it is answered, the commit index for one.
+                # Nothing is written after the response either, such as the commit index.
                 await asyncio.sleep(0.02)
                 assert log.batches - turns == 1
 
     asyncio.run(run())
 
 
-def test_the_commit_index_goes_along_with_the_next_write(tmp_path: Path) -> None:
+def test_commit_index_is_stored_with_next_write(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             indexes = [(await write(engine, put(b"key")))[0] for _ in range(3)]
             log = engine._driver.storage.log
-            # The log's environment is behind its journal.
+            # The log's LMDB environment lags behind its journal.
             await wait_until_async(lambda: log.done >= log.queued)
             state = log.states()[GROUP]
             assert (state.term, state.vote, state.commit) == (1, 1, indexes[1])
@@ -497,11 +497,11 @@ def test_the_commit_index_goes_along_with_the_next_write(tmp_path: Path) -> None
     asyncio.run(run())
 
 
-def test_proposals_wait_for_a_leader(tmp_path: Path) -> None:
+def test_proposals_wait_for_leader(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             creation = asyncio.ensure_future(engine.tables.for_write(TABLE))
-            # Looks at every turn of the loop: an election takes more than one.
+            # Check on every loop iteration. An election takes more than one.
             while TABLE not in engine.tables:
                 await asyncio.sleep(0)
             group = engine.tables.intact[TABLE]
@@ -513,7 +513,7 @@ def test_proposals_wait_for_a_leader(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_change_of_membership_is_kept_with_the_data(tmp_path: Path) -> None:
+def test_membership_change_is_stored_with_data(tmp_path: Path) -> None:
     change = ConfChange(((ChangeKind.ADD_LEARNER_NODE, 2),))
 
     async def run(expected: ConfState) -> None:
@@ -534,7 +534,7 @@ def test_a_change_of_membership_is_kept_with_the_data(tmp_path: Path) -> None:
 
 
 def append_to_log(directory: Path, entry: Entry, commit: int) -> None:
-    """Put *entry* behind the log of the first table, of which *commit* entries are committed."""
+    """Append *entry* to the first table's log, and set its commit index to *commit*."""
     stores = open_stores(directory / "log", directory / "data")
     stores.close()
     with running(RaftLog, directory / "log") as log:
@@ -545,7 +545,7 @@ def append_to_log(directory: Path, entry: Entry, commit: int) -> None:
         settle(log)
 
 
-def test_a_committed_change_of_membership_is_applied_before_the_election(tmp_path: Path) -> None:
+def test_committed_membership_change_is_applied_before_election(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 1))
     kind, data = encode_conf_change(ConfChange(((ChangeKind.ADD_LEARNER_NODE, 2),)))
     append_to_log(tmp_path, Entry(1, 3, kind, data), commit=3)
@@ -567,9 +567,7 @@ def test_a_committed_change_of_membership_is_applied_before_the_election(tmp_pat
     ],
     ids=["malformed", "removes the only voter"],
 )
-def test_a_change_of_membership_that_makes_no_sense_stops_nobody(
-    tmp_path: Path, kind: EntryKind, data: bytes
-) -> None:
+def test_invalid_membership_change_is_ignored(tmp_path: Path, kind: EntryKind, data: bytes) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 1))
     append_to_log(tmp_path, Entry(1, 3, kind, data), commit=3)
 
@@ -583,13 +581,13 @@ def test_a_change_of_membership_that_makes_no_sense_stops_nobody(
     asyncio.run(run())
 
 
-def test_a_group_of_another_node_is_refused(tmp_path: Path) -> None:
+def test_directories_of_another_node_are_rejected(tmp_path: Path) -> None:
     asyncio.run(write_numbered(tmp_path, 0, 1))
-    expected = "these directories are those of a node among 1, but this is node 2\n"
+    expected = "these directories do not belong to node 2: their cluster's members are 1\n"
     assert run_engine(tmp_path, node=2) == expected
 
 
-def test_a_write_larger_than_what_is_applied_at_once_is_applied(
+def test_writes_larger_than_apply_batch_are_applied(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "commit_batch_bytes_max", 10_000)
@@ -604,8 +602,8 @@ def test_a_write_larger_than_what_is_applied_at_once_is_applied(
     assert len(asyncio.run(read_all(tmp_path))) == 50
 
 
-def test_a_directory_of_the_first_format_is_taken_over(tmp_path: Path) -> None:
-    """It has no memberships, term 1 throughout, and no entries but commands."""
+def test_format_1_directory_is_upgraded(tmp_path: Path) -> None:
+    """Format 1 has no memberships, uses term 1 throughout, and has only command entries."""
     stores = open_stores(tmp_path / "log", tmp_path / "data")
     for environment in (stores.log, stores.data):
         environment.write_meta({b"format": (1).to_bytes(4, "little")})
@@ -632,10 +630,10 @@ def test_a_directory_of_the_first_format_is_taken_over(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-# Tables take turns.
+# Fairness between tables.
 
 
-def test_a_table_with_much_to_do_does_not_hold_up_another(tmp_path: Path) -> None:
+def test_busy_table_does_not_block_another(tmp_path: Path) -> None:
     compare = Compare(key=b"k", range_end=b"l", value=b"x", result=Compare.NOT_EQUAL)
     one_put = RequestOp(request_put=RequestOp.Put(key=b"one", value=b"v"))
     slow = Command(type=Command.TXN, txn=Txn(compare=[compare], success=[one_put]))
@@ -655,7 +653,7 @@ def test_a_table_with_much_to_do_does_not_hold_up_another(tmp_path: Path) -> Non
     asyncio.run(run())
 
 
-def test_work_fills_the_queue_of_a_table_and_leaves_room_for_others(tmp_path: Path) -> None:
+def test_table_at_work_limit_leaves_capacity_for_others(tmp_path: Path) -> None:
     ranged = Command(type=Command.DELETE, kv=KeyValue(key=b"a"), range_end=b"b")
 
     async def run() -> None:
@@ -675,7 +673,7 @@ def test_work_fills_the_queue_of_a_table_and_leaves_room_for_others(tmp_path: Pa
     asyncio.run(run())
 
 
-def test_a_read_may_find_a_table_before_it_is_opened(tmp_path: Path) -> None:
+def test_read_may_find_table_before_it_is_opened(tmp_path: Path) -> None:
     async def run() -> None:
         loop = asyncio.get_running_loop()
         early, late = loop.create_future(), loop.create_future()

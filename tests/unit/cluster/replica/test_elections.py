@@ -1,4 +1,4 @@
-"""In which order a node stands for election in its groups, and in how many at once."""
+"""The order in which a node campaigns in its groups, and in how many at once."""
 
 from itertools import count
 from typing import cast
@@ -12,11 +12,11 @@ from regatta.cluster.replica.replica import Replica
 from regatta.raft import ConfState, Role
 
 NODES = (1, 2, 3)
-GROUP_COUNT = 3 * 2 * begun_max  # twice as many as may be elected at once, for each node
+GROUP_COUNT = 3 * 2 * begun_max  # each node goes first in twice as many as it may run at once
 
 
 class Group:
-    """A replica that is its own core, and asks for votes without an end."""
+    """A fake replica and core whose campaigns never finish."""
 
     conf_state, failure = ConfState(NODES), ""
 
@@ -29,7 +29,7 @@ class Group:
 
 
 class Handler:
-    """Does what it is asked to at once."""
+    """A fake ReadyHandler that runs each step at once."""
 
     def schedule(self, group: Group) -> None:
         pass
@@ -45,7 +45,7 @@ def groups() -> list[Group]:
 
 @pytest.fixture
 def elections(groups: list[Group]) -> Elections:
-    """Return the elections of node 1, which is the first to try in a third of the groups."""
+    """Return the elections of node 1, which campaigns first in a third of the groups."""
     conditions = Conditions(1, lambda _: True)
     found = Elections(cast("ReadyHandler", Handler()), 1, conditions)
     for group in groups:
@@ -57,7 +57,7 @@ def candidates(groups: list[Group]) -> list[Group]:
     return [group for group in groups if group.role != Role.FOLLOWER]
 
 
-def test_a_node_has_so_many_elections_at_once_and_first_those_that_are_its_own(
+def test_concurrent_campaigns_are_limited_and_own_groups_come_first(
     groups: list[Group], elections: Elections
 ) -> None:
     own = GROUP_COUNT // 3
@@ -73,15 +73,13 @@ def test_a_node_has_so_many_elections_at_once_and_first_those_that_are_its_own(
             group.leader = 1
 
 
-def test_an_election_without_an_end_makes_room_for_others(
-    groups: list[Group], elections: Elections
-) -> None:
+def test_stuck_campaign_frees_its_slot(groups: list[Group], elections: Elections) -> None:
     for _ in range(2 * given_up_ticks):
         elections.tick(1)
     assert len(candidates(groups)) == 2 * begun_max
 
 
-def test_who_leads_already_is_not_deposed(groups: list[Group], elections: Elections) -> None:
+def test_existing_leader_is_not_deposed(groups: list[Group], elections: Elections) -> None:
     for group in groups:
         group.leader = 2
     while elections:

@@ -1,4 +1,4 @@
-"""Writes that are passed on to the leader get into its log once, however often they come."""
+"""A forwarded write enters the leader's log once, however often it is sent."""
 
 from types import SimpleNamespace
 from typing import Any, cast
@@ -14,7 +14,7 @@ TERM = 5
 
 
 class Node:
-    """A replica on one node, and what it sends; its log takes everything."""
+    """A fake replica that records sent messages. Its log accepts every proposal."""
 
     def __init__(self, node: int, leader: int, run: bytes) -> None:
         self.sent: list[Message] = []
@@ -43,7 +43,7 @@ class Node:
             raise self.refusal
 
     def write(self, *commands: bytes) -> None:
-        """Pass writes on to the leader."""
+        """Forward writes to the leader."""
         waiter = cast("Any", SimpleNamespace(done=lambda: False, set_exception=lambda _: None))
         self.replica.proposed.extend([FutureWrite(command, 1, waiter) for command in commands])
         self.forwarder.forward(self.replica)
@@ -60,11 +60,11 @@ def leader() -> Node:
 
 
 def commands(node: Node) -> list[bytes]:
-    """Return what the log has, without who waits for it."""
+    """Return the commands in the log, without their write ids."""
     return [command[:-19] for command in node.log]
 
 
-def test_a_message_that_comes_twice_is_taken_once(follower: Node, leader: Node) -> None:
+def test_duplicate_message_is_proposed_once(follower: Node, leader: Node) -> None:
     follower.write(b"first", b"second")
     for _ in range(2):
         leader.forwarder.take(leader.replica, follower.sent[0])
@@ -72,19 +72,17 @@ def test_a_message_that_comes_twice_is_taken_once(follower: Node, leader: Node) 
     assert leader.sent == []
 
 
-def test_what_a_broken_connection_has_lost_comes_with_the_next(
-    follower: Node, leader: Node
-) -> None:
+def test_writes_lost_with_connection_are_resent(follower: Node, leader: Node) -> None:
     follower.write(b"first")
     leader.forwarder.take(leader.replica, follower.sent[0])
-    follower.write(b"second")  # lost on its way
+    follower.write(b"second")  # lost in transit
     follower.forwarder.forward_again(follower.replica)
     leader.forwarder.take(leader.replica, follower.sent[-1])
     assert commands(leader) == [b"first", b"second"]
 
 
-def test_what_was_for_an_earlier_leader_is_not_sent_again(follower: Node) -> None:
-    """The same node may lead anew, and have it in its log."""
+def test_writes_for_earlier_term_are_not_resent(follower: Node) -> None:
+    """The same node may be re-elected, and already have the write in its log."""
     follower.write(b"first")
     follower.core.term += 1
     follower.forwarder.forward_again(follower.replica)
@@ -92,10 +90,8 @@ def test_what_was_for_an_earlier_leader_is_not_sent_again(follower: Node) -> Non
     assert len(follower.replica.forwarded) == 1
 
 
-def test_only_a_first_message_is_sent_back_by_who_leads_no_more(
-    follower: Node, leader: Node
-) -> None:
-    """The log may have what comes again, and another leader may keep it there."""
+def test_former_leader_returns_only_first_attempts(follower: Node, leader: Node) -> None:
+    """A resent write may already be in the log, where the next leader may keep it."""
     follower.write(b"first")
     follower.forwarder.forward_again(follower.replica)
     leader.core.leads = False
@@ -107,7 +103,7 @@ def test_only_a_first_message_is_sent_back_by_who_leads_no_more(
     assert [write.command for write in follower.replica.proposed] == [b"first"]
 
 
-def test_a_leader_without_room_says_so(follower: Node, leader: Node) -> None:
+def test_leader_without_capacity_rejects_forwarded_write(follower: Node, leader: Node) -> None:
     leader.refusal = Unavailable("too busy")
     follower.write(b"first")
     leader.forwarder.take(leader.replica, follower.sent[0])
@@ -116,7 +112,7 @@ def test_a_leader_without_room_says_so(follower: Node, leader: Node) -> None:
     assert follower.replica.forwarded == {}
 
 
-def test_an_entry_that_nobody_waits_for_is_none_of_another_node(leader: Node) -> None:
+def test_forwarded_entry_without_write_id_is_ignored(leader: Node) -> None:
     message = Message(3, to=2, sender=1, term=TERM, entries=[Entry(0, 1, data=b"put")])
     leader.forwarder.take(leader.replica, message)
     assert leader.log == []

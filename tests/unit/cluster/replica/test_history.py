@@ -1,4 +1,4 @@
-"""What is known of a table's past: which table it is, and indices that never come again."""
+"""A table's history: its incarnation, and log indexes that are never reused."""
 
 import asyncio
 import shutil
@@ -17,9 +17,8 @@ from tests.unit.cluster.replica.nodes import TABLE, engine_in, pairs, propose, p
 from tests.unit.storage.storage import GROUP
 
 CLOSING = Command(type=Command.DUMMY, closes_table=True)
-LATE = Command(
-    type=Command.PUT_BATCH, source=Command.Source(topic="topic", previous=3, next=4)
-)  # which is refused
+# A batch that is rejected when it is applied.
+LATE = Command(type=Command.PUT_BATCH, source=Command.Source(topic="topic", previous=3, next=4))
 
 
 def state_of(engine: Engine, table: bytes = TABLE) -> TableState:
@@ -32,7 +31,7 @@ async def until_log_is_gone(engine: Engine, group: int) -> None:
     await wait_until_async(lambda: group not in engine._driver.storage.log.states())
 
 
-def test_a_new_table_goes_on_behind_the_last_index_of_a_deleted_one(tmp_path: Path) -> None:
+def test_recreated_table_starts_after_last_index_of_deleted_one(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             [*_, last] = await write(engine, *[put(b"%d" % n) for n in range(20)])
@@ -44,7 +43,7 @@ def test_a_new_table_goes_on_behind_the_last_index_of_a_deleted_one(tmp_path: Pa
                 await engine.tables.for_write(TABLE, adds_data=False)
             [index] = await write(engine, put(b"key"))
             new = state_of(engine)
-            assert index >= new.first_index > last + 1  # behind the entry that closed it
+            assert index >= new.first_index > last + 1  # after the entry that closed it
             assert new.incarnation != old.incarnation
             assert pairs(engine) == {b"key": b"value"}
             await until_log_is_gone(engine, old.group)
@@ -57,7 +56,7 @@ def test_a_new_table_goes_on_behind_the_last_index_of_a_deleted_one(tmp_path: Pa
     asyncio.run(run())
 
 
-def test_a_table_that_is_being_deleted_takes_no_writes_and_is_deleted_by_another_try(
+def test_half_deleted_table_rejects_writes_until_delete_is_retried(
     tmp_path: Path,
 ) -> None:
     async def run() -> None:
@@ -76,7 +75,7 @@ def test_a_table_that_is_being_deleted_takes_no_writes_and_is_deleted_by_another
     asyncio.run(run())
 
 
-def test_writes_under_way_are_told_that_the_table_is_deleted(tmp_path: Path) -> None:
+def test_pending_writes_fail_when_table_is_deleted(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             group = await engine.tables.for_write(TABLE)
@@ -95,7 +94,7 @@ def test_writes_under_way_are_told_that_the_table_is_deleted(tmp_path: Path) -> 
     asyncio.run(run())
 
 
-def test_all_that_a_deleted_table_had_is_removed(tmp_path: Path) -> None:
+def test_deleting_table_removes_data_and_outcomes(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -112,7 +111,7 @@ def test_all_that_a_deleted_table_had_is_removed(tmp_path: Path) -> None:
     asyncio.run(run())
 
 
-def test_a_reset_is_another_incarnation_and_a_deletion_of_all_pairs_is_not(tmp_path: Path) -> None:
+def test_reset_changes_incarnation_but_deleting_all_keys_does_not(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -128,8 +127,8 @@ def test_a_reset_is_another_incarnation_and_a_deletion_of_all_pairs_is_not(tmp_p
     asyncio.run(run())
 
 
-def test_the_log_of_a_catalogue_that_a_crash_has_left_without_data_stays(tmp_path: Path) -> None:
-    """The data may know nothing yet of the first tables that were acknowledged."""
+def test_logs_are_kept_if_crash_leaves_catalogue_data_empty(tmp_path: Path) -> None:
+    """After a crash, the data may lack even the first acknowledged tables."""
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:

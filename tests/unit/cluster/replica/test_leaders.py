@@ -17,12 +17,12 @@ def page(size: int) -> memoryview:
 
 
 def mapped(file: Path) -> memoryview:
-    """Return the memory that all who map *file* share."""
+    """Map *file* as shared memory."""
     with file.open("r+b") as opened:
         return memoryview(mmap.mmap(opened.fileno(), 0)).cast("Q")
 
 
-def test_of_an_unknown_group_nothing_is_told() -> None:
+def test_unknown_group_has_no_term_or_leader() -> None:
     leaders = Leaders()
     assert leaders.get(10001) == (0, 0)
     leaders.set(10002, 3, 1)
@@ -30,10 +30,10 @@ def test_of_an_unknown_group_nothing_is_told() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(1, 60), st.integers(0, 9), st.integers(0, 3)), max_size=200))
-def test_the_last_one_set_is_told(steps: list[tuple[int, int, int]]) -> None:
+def test_get_returns_last_value_set(steps: list[tuple[int, int, int]]) -> None:
     leaders, expected = Leaders(), {}
     for group, term, node in steps:
-        # Ids that share their last bits meet in one place.
+        # Ids with equal low bits test hash collisions.
         leaders.set(group << 8, term, node)
         expected[group] = (term, node)
     for group in range(61):
@@ -44,7 +44,7 @@ def test_the_last_one_set_is_told(steps: list[tuple[int, int, int]]) -> None:
     st.lists(st.tuples(st.integers(1, 60), st.integers(0, 9), st.integers(0, 3)), max_size=200),
     st.integers(0, 200),
 )
-def test_what_is_shared_is_what_is_known(steps: list[tuple[int, int, int]], begin: int) -> None:
+def test_shared_page_matches_local_state(steps: list[tuple[int, int, int]], begin: int) -> None:
     memory = page(16 + 128 * 32)
     leaders = Leaders()
     for number, (group, term, node) in enumerate(steps):
@@ -58,7 +58,7 @@ def test_what_is_shared_is_what_is_known(steps: list[tuple[int, int, int]], begi
         assert shared.get(group << 8) == leaders.get(group << 8)
 
 
-def test_of_groups_without_room_nothing_is_shared() -> None:
+def test_groups_that_do_not_fit_are_not_shared() -> None:
     memory = page(16 + 8 * 32)
     leaders = Leaders()
     leaders.share(memory)
@@ -73,7 +73,7 @@ def test_of_groups_without_room_nothing_is_shared() -> None:
     assert shared.get(2) == (7, 1)
 
 
-def test_a_reader_sets_nothing() -> None:
+def test_shared_leaders_are_read_only() -> None:
     memory = page(4096)
     Leaders().share(memory)
     with pytest.raises(TypeError, match="another process"):
@@ -81,7 +81,7 @@ def test_a_reader_sets_nothing() -> None:
 
 
 def count_for_ever(file: Path) -> None:
-    """Set one number after the other as both term and leader of a group."""
+    """Set a group's term and leader to the same increasing number, forever."""
     leaders, number = Leaders(), 0
     leaders.share(mapped(file))
     while True:
@@ -89,7 +89,7 @@ def count_for_ever(file: Path) -> None:
         leaders.set(10001, number, number)
 
 
-def test_a_group_stays_level_whoever_leads() -> None:
+def test_confirmed_time_survives_leader_changes() -> None:
     memory = page(4096)
     leaders = Leaders()
     leaders.share(memory)
@@ -98,10 +98,10 @@ def test_a_group_stays_level_whoever_leads() -> None:
     def current_since(time_ns: int) -> list[bool]:
         return [one.is_current(10001, time_ns) for one in both]
 
-    assert current_since(-1) == [False, False]  # nothing is known of it
+    assert current_since(-1) == [False, False]  # unknown group
     leaders.note_current(10001, 50)
     leaders.set(10001, 1, 1, False)
-    assert current_since(99) == [True, True]  # a node that is alone lacks nothing
+    assert current_since(99) == [True, True]  # a standalone node never lags
     leaders.set(10001, 2, 2, True)
     assert current_since(-1) == [False, False]
     leaders.note_current(10001, 50)
@@ -111,7 +111,7 @@ def test_a_group_stays_level_whoever_leads() -> None:
     assert current_since(51) == [False, False]
 
 
-def test_what_another_process_writes_is_never_half_seen(tmp_path: Path) -> None:
+def test_reads_from_another_process_are_never_torn(tmp_path: Path) -> None:
     file = tmp_path / "leaders"
     file.write_bytes(bytes(4096))
     writer = fresh.Process(target=count_for_ever, args=(file,))

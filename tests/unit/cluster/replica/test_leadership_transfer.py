@@ -1,4 +1,4 @@
-"""Only a node that can lead a table is asked to, whoever gives it away."""
+"""Leadership is transferred only to nodes that can lead."""
 
 import asyncio
 from pathlib import Path
@@ -17,11 +17,11 @@ from testing.waiting import wait_until_async
 from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import TABLE, propose, put, write
 
-LAST = 9  # index in the leader's log
+LAST = 9  # the leader's last index
 
 
 class Group:
-    """A group that node 1 leads; it notes who is asked to lead."""
+    """A fake group led by node 1 that records transfer targets."""
 
     id, leads, is_alone, failure = 10001, True, False, ""
     last_index, election_elapsed = LAST, 9
@@ -39,14 +39,14 @@ class Group:
 
 
 def progress(node: int, **changed: object) -> Any:
-    """Return what the leader knows of a member that has all, but for what is *changed*."""
+    """Return the progress of an up-to-date member, with *changed* fields overridden."""
     usual = {"match": LAST, "next": LAST + 1, "state": ProgressState.REPLICATE}
     others = {"recently_active": True, "is_learner": False}
     return SimpleNamespace(node=node, **{**usual, **others, **changed})
 
 
 def heard(**said: Condition) -> Conditions:
-    """Return what node 1 knows when nodes 2 and 3 are there and have *said* that."""
+    """Return node 1's view when nodes 2 and 3 are up and have reported *said*."""
     conditions = Conditions(1, lambda node: node in (2, 3))
     conditions.set_nodes([2, 3, 4])
     for name, one in said.items():
@@ -56,7 +56,7 @@ def heard(**said: Condition) -> Conditions:
     return conditions
 
 
-def test_a_node_that_is_silent_for_a_moment_may_still_serve() -> None:
+def test_briefly_silent_node_still_counts_as_serving() -> None:
     conditions = Conditions(1, lambda _, elections=1: elections > 1)
     conditions.set_nodes([2])
     assert not conditions.serves(2)
@@ -64,15 +64,15 @@ def test_a_node_that_is_silent_for_a_moment_may_still_serve() -> None:
     word.context = Condition(serves=True).SerializeToString()
     conditions.update(word)
     assert conditions.serves(2)
-    assert conditions.obstacle(2) == "it is gone"
+    assert conditions.obstacle(2) == "it is unreachable"
 
 
 @pytest.mark.parametrize(
     ("condition", "changed", "obstacle"),
     [
         (Condition(trouble="its disk is full"), {}, "its disk is full"),
-        (Condition(unheard=[1]), {}, "node 1 can't call it"),
-        (Condition(unheard=[1, 2]), {}, "nodes 1, 2 can't call it"),
+        (Condition(unheard=[1]), {}, "node 1 cannot connect to it"),
+        (Condition(unheard=[1, 2]), {}, "nodes 1, 2 cannot connect to it"),
         (Condition(behind=[Group.id]), {}, ""),
         (Condition(), {"match": 5, "next": 6, "state": ProgressState.SNAPSHOT}, ""),
         (Condition(), {"match": 5, "next": 6}, ""),
@@ -82,7 +82,7 @@ def test_a_node_that_is_silent_for_a_moment_may_still_serve() -> None:
     ],
     ids=str,
 )
-def test_who_can_not_lead_is_not_asked(
+def test_no_transfer_to_node_that_cannot_lead(
     condition: Condition, changed: dict[str, object], obstacle: str
 ) -> None:
     conditions, group = heard(node3=condition), Group()
@@ -98,22 +98,22 @@ def test_who_can_not_lead_is_not_asked(
 @pytest.mark.parametrize(
     ("condition", "changed"),
     [
-        (Condition(), {}),  # as an older version says
-        (Condition(unheard=[4]), {}),  # nobody hears that one
+        (Condition(), {}),  # as reported by an older version
+        (Condition(unheard=[4]), {}),  # no node can reach node 4
         (Condition(behind=[Group.id + 1]), {}),
-        (Condition(), {"match": 5}),  # the rest is on its way
+        (Condition(), {"match": 5}),  # the remaining entries are in flight
         (Condition(), {"state": ProgressState.PROBE}),
     ],
     ids=str,
 )
-def test_who_can_lead_is_asked(condition: Condition, changed: dict[str, object]) -> None:
+def test_transfer_to_node_that_can_lead(condition: Condition, changed: dict[str, object]) -> None:
     group = Group()
     group.progress[3] = progress(3, **changed)
     assert LeadershipTransfer(1, heard(node3=condition)).transfer(group, 3)  # type: ignore[arg-type]
     assert group.asked == [3]
 
 
-def test_a_node_that_stops_hands_over_to_any_that_answers() -> None:
+def test_stopping_node_transfers_to_any_responsive_node() -> None:
     full = Condition(trouble="its disk is full")
     group = Group()
     leadership_transfer = LeadershipTransfer(1, heard(node2=full, node3=full))
@@ -123,8 +123,8 @@ def test_a_node_that_stops_hands_over_to_any_that_answers() -> None:
 
 
 @pytest.mark.parametrize("write_count", [0, 5])
-def test_a_leader_that_hears_nobody_has_others_elected(tmp_path: Path, write_count: int) -> None:
-    """They hear it, so that none would try by itself before it has given up, if ever."""
+def test_leader_that_receives_nothing_triggers_election(tmp_path: Path, write_count: int) -> None:
+    """Its followers still receive its messages, so they would not campaign until it steps down."""
 
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
@@ -150,7 +150,7 @@ def test_a_leader_that_hears_nobody_has_others_elected(tmp_path: Path, write_cou
     virtual_time.run(run())
 
 
-def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
+def test_node_with_full_disk_does_not_lead_until_space_is_freed(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Neighbours(tmp_path, (1, 2, 3))
         await nodes.start(1, 2, 3)
@@ -161,7 +161,7 @@ def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
         )
         set_full(full, is_full=True)
         await wait_until_async(lambda: table.core.leader not in (full.node, 0))
-        assert full.status.lag == "this node takes no writes, and others do: its disk is full"
+        assert full.status.lag == "this node cannot accept writes, but others can: its disk is full"
         assert other.peers.transfer(full.node) == 0
         await write(other, put(b"key"))
         assert full.status.leader_counts()[full.node] == 0
@@ -175,6 +175,6 @@ def test_a_full_node_leads_nothing_until_there_is_room(tmp_path: Path) -> None:
 
 
 def set_full(engine: Engine, *, is_full: bool) -> None:
-    """Have a node find its disk full, or not, whenever it looks."""
+    """Fix the result of a node's disk space checks."""
     admission = engine._driver.admission
     admission.check_space = lambda: setattr(admission, "is_full", is_full)

@@ -1,4 +1,4 @@
-"""What a node does with very many tables: never something for all of them at a time."""
+"""With many tables, a node works in bounded batches and never on all tables at once."""
 
 import asyncio
 import gc
@@ -39,7 +39,7 @@ def run(directory: Path, work: Callable[[Engine], Coroutine[Any, Any, None]]) ->
 
 
 class Slices:
-    """Counts the groups that *inner* is called for at a time: within one call of *outer*."""
+    """Counts the groups that *inner* is called for within each call of *outer*."""
 
     def __init__(
         self, monkeypatch: pytest.MonkeyPatch, outer: Callable[..., Any], inner: Callable[..., Any]
@@ -69,10 +69,10 @@ class Slices:
             monkeypatch.setattr(owner, name, replacement)
 
 
-# How many there may be.
+# The table limit.
 
 
-def test_a_node_with_more_tables_than_it_may_have_works_and_takes_no_new_ones(
+def test_node_over_table_limit_works_but_rejects_new_tables(
     tmp_path: Path,
 ) -> None:
     async def more() -> None:
@@ -81,7 +81,7 @@ def test_a_node_with_more_tables_than_it_may_have_works_and_takes_no_new_ones(
                 await engine.tables.for_write(b"new")
             for i in range(5):
                 await write(engine, put(b"key", b"again"), table=b"table %d" % i)
-            # The table of a topic is none that a client makes.
+            # The limit does not apply to a topic's table.
             await apply_batch(engine, b"topic", put(b"key").SerializeToString())
             assert pairs(engine, b"table 4") == {b"key": b"again"}
             assert len(engine.tables) == 6
@@ -95,7 +95,7 @@ def test_a_node_with_more_tables_than_it_may_have_works_and_takes_no_new_ones(
     asyncio.run(more())
 
 
-def test_tables_that_are_being_made_count(tmp_path: Path) -> None:
+def test_tables_being_created_count_towards_limit(tmp_path: Path) -> None:
     async def within() -> None:
         async with engine_in(tmp_path, table_limit=TableLimit(tables_max=10)) as engine:
             made = await asyncio.gather(
@@ -109,10 +109,10 @@ def test_tables_that_are_being_made_count(tmp_path: Path) -> None:
     asyncio.run(within())
 
 
-# What is done at a time.
+# Batch sizes.
 
 
-def test_a_turn_sees_to_some_groups_and_leaves_the_others_to_the_next(
+def test_each_pass_handles_limited_number_of_groups(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     handler = interpret(monkeypatch)[1].ReadyHandler
@@ -132,9 +132,7 @@ def test_a_turn_sees_to_some_groups_and_leaves_the_others_to_the_next(
     run(tmp_path, work)
 
 
-def test_a_reset_goes_through_the_tables_in_parts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_reset_processes_tables_in_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     driver_class = interpret(monkeypatch)[2].Driver
 
     async def work(engine: Engine) -> None:
@@ -158,7 +156,7 @@ def test_a_reset_goes_through_the_tables_in_parts(
     run(tmp_path, work)
 
 
-def test_expiry_looks_at_groups_that_keep_writes_alone(
+def test_deadline_check_visits_only_groups_with_pending_writes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def work(engine: Engine) -> None:
@@ -173,16 +171,14 @@ def test_expiry_looks_at_groups_that_keep_writes_alone(
         driver = engine._driver
         driver.schedule_with_deadlines(groups[7])
         await wait_until_async(lambda: driver._deadline_timer is None)
-        # Twice, as it still kept one at first; and each time what is not in the log and what is.
+        # Two checks, since a write remained after the first. Each visits `proposed` and `pending`.
         assert len(looked_at) == 4
         assert driver._with_deadlines == {}
 
     run(tmp_path, work)
 
 
-def test_logs_are_compacted_for_room_in_parts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_log_sweep_compacts_in_batches(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     driver_class = interpret(monkeypatch)[2].Driver
 
     async def work(engine: Engine) -> None:
@@ -192,7 +188,7 @@ def test_logs_are_compacted_for_room_in_parts(
         sweeps = Slices(monkeypatch, driver_class._sweep, Compactor.compact)
         monkeypatch.setattr(DiskReserve, "reserve", lambda *sizes, adds_data=True: False)
         driver.admission.room.log.short = True
-        for _ in range(5):  # many who are refused make one sweep
+        for _ in range(5):  # several rejected writes trigger only one sweep
             with pytest.raises(ResourceExhausted):
                 propose(engine, groups[0], put(b"more"))
         await wait_until_async(
@@ -205,12 +201,12 @@ def test_logs_are_compacted_for_room_in_parts(
     run(tmp_path, work)
 
 
-def test_writes_leave_nothing_new_for_the_garbage_collector(tmp_path: Path) -> None:
+def test_writes_leave_no_new_gc_tracked_objects(tmp_path: Path) -> None:
     async def work(engine: Engine) -> None:
         groups = await make_tables(engine)
 
         async def write_all() -> int:
-            """Write to each group, and return how many objects the collector knows then."""
+            """Write to each group, and return the number of objects that the GC tracks."""
             await asyncio.gather(*[propose(engine, group, put(b"key")) for group in groups])
             await asyncio.sleep(0)
             gc.collect()
@@ -226,7 +222,7 @@ def test_writes_leave_nothing_new_for_the_garbage_collector(tmp_path: Path) -> N
     run(tmp_path, work)
 
 
-def test_the_start_looks_at_each_group_a_few_times(
+def test_startup_checks_each_group_only_few_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def make(engine: Engine) -> None:
@@ -248,5 +244,5 @@ def test_the_start_looks_at_each_group_a_few_times(
         assert len(engine.tables) == TABLE_COUNT
 
     run(tmp_path, nothing)
-    # Each of them once when it has settled, and one of them whenever something has happened.
+    # Each group is checked once when it has recovered, and one group after every event.
     assert looks < 3 * TABLE_COUNT

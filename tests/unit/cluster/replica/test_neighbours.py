@@ -1,4 +1,4 @@
-"""What happens to nodes of a cluster in the long run."""
+"""Long-running behaviour of the nodes of an in-process cluster."""
 
 import asyncio
 import gc
@@ -29,12 +29,12 @@ NODES = (1, 2, 3)
 SILENCE_S = 0.5
 
 
-def test_the_disk_is_not_blamed_for_a_process_that_stood_still(
+def test_process_suspension_is_not_reported_as_disk_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As in a virtual machine that was paused."""
     monkeypatch.setattr(limits, "log_stall_s_max", SILENCE_S)
-    writing = SimpleNamespace(committed=1, queued=2, stalled=None)  # a sync that does not end
+    writing = SimpleNamespace(committed=1, queued=2, stalled=None)  # a sync that never finishes
 
     async def run() -> None:
         nodes = Neighbours(tmp_path, NODES)
@@ -46,16 +46,16 @@ def test_the_disk_is_not_blamed_for_a_process_that_stood_still(
             await asyncio.sleep(SILENCE_S / 5)
             assert not nodes.failures
             await asyncio.sleep(3 * SILENCE_S)
-            assert "the disk of the log has not answered" in nodes.failures[0]
+            assert "the log disk has not responded" in nodes.failures[0]
         await nodes.close()
 
     virtual_time.run(run())
 
 
-def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
+def test_time_with_full_disk_does_not_count_as_log_stall(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It has room a moment before the write is tried again."""
+    """Space becomes available a moment before the write is retried."""
     monkeypatch.setattr(limits, "log_stall_s_max", SILENCE_S)
     writing = SimpleNamespace(committed=1, queued=2, stalled="No space left on device")
 
@@ -72,14 +72,14 @@ def test_the_disk_is_not_blamed_for_the_time_in_which_it_was_full(
             driver._check_log(room_s + 0.9 * SILENCE_S)
             assert not nodes.failures
             driver._check_log(room_s + 1.1 * SILENCE_S)
-            assert "the disk of the log has not answered" in nodes.failures[0]
+            assert "the log disk has not responded" in nodes.failures[0]
         await nodes.close()
 
     virtual_time.run(run())
 
 
-def test_a_node_that_says_a_strange_address_does_no_harm(tmp_path: Path) -> None:
-    """All nodes go by the record of the members: what breaks one would break them all."""
+def test_invalid_announced_address_is_harmless(tmp_path: Path) -> None:
+    """All nodes use the membership record, so an entry that breaks one would break them all."""
 
     def connect(record: Record) -> list[int]:
         for member in record.members.members:
@@ -113,7 +113,7 @@ def test_a_node_that_says_a_strange_address_does_no_harm(tmp_path: Path) -> None
 
 
 class Listening(Neighbours):
-    """Counts what nodes say of themselves."""
+    """Counts each node's keepalives."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root, (1, 2))
@@ -125,7 +125,7 @@ class Listening(Neighbours):
 
 
 @pytest.mark.parametrize("method", ["tick", "transfer_leader"])
-def test_time_goes_on_for_all_groups_when_one_has_a_damaged_log(
+def test_ticks_continue_when_one_group_has_damaged_log(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: str
 ) -> None:
     monkeypatch.setattr(opening, "Core", FragileCore)
@@ -150,7 +150,7 @@ def test_time_goes_on_for_all_groups_when_one_has_a_damaged_log(
     virtual_time.run(run())
 
 
-def test_a_table_whose_members_could_not_be_changed_is_not_forgotten(
+def test_failed_membership_change_is_retried(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(opening, "Core", FragileCore)
@@ -163,7 +163,7 @@ def test_a_table_whose_members_could_not_be_changed_is_not_forgotten(
         await write(engine, put(b"key"))
         for one in nodes.engines.values():
             core = (await one.tables.for_write(TABLE)).core
-            FragileCore.failures[id(core)] = "propose_conf_change", RuntimeError("a fault of ours")
+            FragileCore.failures[id(core)] = "propose_conf_change", RuntimeError("injected bug")
         await wait_until_async(lambda: engine.peers.reconciler.record.index)
         await engine.peers.reconciler.change(partial(member_changes.remove, node=3))
         await wait_until_async(lambda: len(engine.peers.reconciler.members) <= 2)
@@ -204,7 +204,7 @@ class Distant(Neighbours):
         asyncio.get_running_loop().call_later(3 * TICK_S, carry, sender, group, message)
 
 
-def test_nodes_that_are_far_away_read_what_is_newest_of_a_table_that_sleeps(
+def test_distant_nodes_serve_linearizable_reads_of_sleeping_table(
     tmp_path: Path,
 ) -> None:
     async def run() -> None:

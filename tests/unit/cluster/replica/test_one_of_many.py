@@ -1,4 +1,4 @@
-"""What befalls one table alone, and what a node does for tables that nobody leads."""
+"""Failures that affect a single table, and tables without a leader."""
 
 import asyncio
 from pathlib import Path
@@ -32,11 +32,11 @@ OTHER = b"other"
         ("propose_batch", ProposalDropped(), Unavailable),
         ("step", StepError("strange"), None),
         ("ready", DamagedLog("has no entry 3"), Internal),
-        ("ready", RuntimeError("a fault of ours"), Internal),
+        ("ready", RuntimeError("injected bug"), Internal),
     ],
-    ids=["drops a proposal", "refuses a message", "has a damaged log", "is broken"],
+    ids=["drops a proposal", "rejects a message", "has a damaged log", "is broken"],
 )
-def test_an_error_of_one_group_stays_its_own(
+def test_error_in_one_group_does_not_affect_others(
     tmp_path: Path,
     method: str,
     error: Exception,
@@ -71,7 +71,7 @@ def test_an_error_of_one_group_stays_its_own(
     virtual_time.run(run())
 
 
-def test_a_copy_is_given_up_with_its_table(tmp_path: Path) -> None:
+def test_snapshot_install_ends_when_table_is_deleted(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"key"))
@@ -86,14 +86,14 @@ def test_a_copy_is_given_up_with_its_table(tmp_path: Path) -> None:
 
 
 async def lose_the_majority(engine: Engine) -> None:
-    """Make a voter of a node that isn't there: from then on, nothing is committed."""
+    """Add a voter that does not exist, so that nothing can commit any more."""
     group = await engine.tables.for_write(TABLE)
     group.core.propose_conf_change(ConfChange(((ChangeKind.ADD_NODE, 2),)))
     engine._driver.schedule(group)
     await wait_until_async(lambda: not group.is_alone)
 
 
-def test_stop_and_start_do_not_wait_for_a_leader(
+def test_stop_and_start_do_not_wait_for_leader(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "close_timeout_s", 0.3)
@@ -120,9 +120,7 @@ def test_stop_and_start_do_not_wait_for_a_leader(
         virtual_time.run(work())
 
 
-def test_a_linearizable_read_asks_the_other_voters(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_linearizable_read_needs_quorum(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "close_timeout_s", 0.1)
 
     async def run() -> None:
@@ -142,8 +140,8 @@ def test_a_linearizable_read_asks_the_other_voters(
     virtual_time.run(run())
 
 
-def test_a_table_is_open_once_the_catalogue_has_it(tmp_path: Path) -> None:
-    """Whoever had it made: another node may have."""
+def test_table_is_opened_once_catalogue_has_it(tmp_path: Path) -> None:
+    """Another node may have created the table."""
 
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
@@ -155,12 +153,12 @@ def test_a_table_is_open_once_the_catalogue_has_it(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_a_table_is_opened_later_if_the_catalogue_cannot_be_read_now(
+def test_opening_table_is_retried_if_catalogue_is_unreadable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
-            failures = [ResourceExhausted("too much is being read")] * 2
+            failures = [ResourceExhausted("too many reads")] * 2
 
             def snapshot(data: Environment) -> ReadSnapshot:
                 if failures:

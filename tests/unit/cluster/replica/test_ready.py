@@ -1,4 +1,4 @@
-"""What may leave when, and who is told what, over a real log and with peers that are made up."""
+"""ReadyHandler with a real log and fake peers: when messages are sent and callers notified."""
 
 import asyncio
 from collections import deque
@@ -21,12 +21,12 @@ from regatta.storage.opening import open_stores
 from regatta.storage.threads import StorageThreads
 from testing.waiting import wait_until
 
-GROUP = 1000  # the catalogue's: there without a table
+GROUP = 1000  # the catalogue's group, which exists without a table
 MEMBERS = encode_conf_state(ConfState(voters=(1, 2, 3)))
 
 
 class Read(PendingRead):
-    """Remembers how much was applied when it began."""
+    """Records the applied index at which it began."""
 
     is_wanted = True
 
@@ -39,7 +39,7 @@ class Read(PendingRead):
 
 
 class Write(PendingWrite):
-    """Remembers what it was told."""
+    """Records its outcome."""
 
     def __init__(self, command: bytes = b"command") -> None:
         super().__init__(command, 1)
@@ -58,7 +58,7 @@ class Write(PendingWrite):
 
 
 class Member:
-    """Node 1 of three. Its storage threads run once they are asked to."""
+    """Node 1 of three. Its storage threads run only once the test starts them."""
 
     def __init__(self, directory: Path, members: bytes = MEMBERS) -> None:
         self.stores = open_stores(directory / "log", directory / "data")
@@ -87,12 +87,12 @@ class Member:
         self.handler.run()
 
     def kinds_sent(self) -> list[MessageType]:
-        """Return what was sent since the last call."""
+        """Return the types of the messages sent since the last call."""
         sent, self.sent = self.sent, []
         return [MessageType(message.type) for message in sent]
 
     def finish(self) -> None:
-        """Let the storage threads do all they were given."""
+        """Wait until the storage threads have finished all queued work."""
 
         def is_finished() -> bool:
             if not (self.handler.is_busy or self.handler.is_scheduled):
@@ -104,7 +104,7 @@ class Member:
         wait_until(is_finished)
 
     def lead(self) -> None:
-        """Be elected by node 2, in term 1."""
+        """Win the election of term 1 with node 2's vote."""
         self.storage.start()
         self.replica.core.campaign()
         self.handler.schedule(self.replica)
@@ -133,12 +133,12 @@ def member_in(directory: Path, members: bytes = MEMBERS) -> Iterator[Member]:
         member.stores.close()
 
 
-def test_requests_for_votes_wait_for_the_sync_of_the_term(tmp_path: Path) -> None:
+def test_vote_requests_wait_for_term_sync(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         member.replica.core.campaign()
         member.handler.schedule(member.replica)
         member.handler.run()
-        assert member.kinds_sent() == [MessageType.PRE_VOTE] * 2  # about a term that may never be
+        assert member.kinds_sent() == [MessageType.PRE_VOTE] * 2  # pre-votes need no sync
         member.hear(MessageType.PRE_VOTE_RESP, 2, 1)
         assert member.replica.core.term == 1
         member.handler.take_finished()
@@ -149,7 +149,7 @@ def test_requests_for_votes_wait_for_the_sync_of_the_term(tmp_path: Path) -> Non
         assert member.kinds_sent() == [MessageType.VOTE] * 2
 
 
-def test_a_leader_sends_its_entries_before_it_has_them_on_disk(tmp_path: Path) -> None:
+def test_leader_sends_entries_before_syncing_them(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         member.lead()
         member.hear(MessageType.APP_RESP, 2, 1, index=1)
@@ -160,9 +160,7 @@ def test_a_leader_sends_its_entries_before_it_has_them_on_disk(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("is_kept", [True, False])
-def test_the_next_leader_decides_on_the_writes_of_the_one_before(
-    tmp_path: Path, is_kept: bool
-) -> None:
+def test_next_leader_decides_outcome_of_writes_in_doubt(tmp_path: Path, is_kept: bool) -> None:
     with member_in(tmp_path) as member:
         member.lead()
         in_the_log, too_late = Write(), Write()
@@ -183,7 +181,7 @@ def test_the_next_leader_decides_on_the_writes_of_the_one_before(
             assert (backlog.count, backlog.bytes, backlog.work_us) == (0, 0, 0)
 
 
-def test_a_write_waits_while_there_is_no_leader(tmp_path: Path) -> None:
+def test_write_waits_while_there_is_no_leader(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         write = Write()
         member.propose(write)
@@ -194,7 +192,7 @@ def test_a_write_waits_while_there_is_no_leader(tmp_path: Path) -> None:
         assert write.told == "done"
 
 
-def test_a_write_that_is_too_late_for_any_leader_is_never_written(tmp_path: Path) -> None:
+def test_write_that_times_out_without_leader_is_dropped(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         write = Write()
         member.propose(write)
@@ -205,7 +203,7 @@ def test_a_write_that_is_too_late_for_any_leader_is_never_written(tmp_path: Path
         assert (member.handler.backlog.count, member.replica.backlog.bytes) == (0, 0)
 
 
-def test_the_only_voter_waits_until_it_has_applied_what_others_may_have_written(
+def test_sole_voter_serves_reads_after_applying_entry_of_own_term(
     tmp_path: Path,
 ) -> None:
     with member_in(tmp_path, encode_conf_state(ConfState(voters=(1,)))) as member:
@@ -220,7 +218,7 @@ def test_the_only_voter_waits_until_it_has_applied_what_others_may_have_written(
         assert second.begun == [1]
 
 
-def test_a_question_without_an_answer_is_asked_again(tmp_path: Path) -> None:
+def test_lost_read_index_request_is_retried(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         member.lead()
         member.hear(MessageType.APP_RESP, 2, 1, index=1)
@@ -235,7 +233,7 @@ def test_a_question_without_an_answer_is_asked_again(tmp_path: Path) -> None:
         assert reads.count == 4
 
 
-def test_a_linearizable_read_begins_once_a_quorum_has_confirmed_the_leader(tmp_path: Path) -> None:
+def test_linearizable_read_begins_after_quorum_confirms_leader(tmp_path: Path) -> None:
     with member_in(tmp_path) as member:
         member.lead()
         member.hear(MessageType.APP_RESP, 2, 1, index=1)
@@ -255,8 +253,8 @@ def test_a_linearizable_read_begins_once_a_quorum_has_confirmed_the_leader(tmp_p
         assert read.begun == [1]
 
 
-REPLACED = "another leader's entry took its place: nothing was written"
-SKIPPED = "a copy of the table took the place of its log: the write may still have taken effect"
+REPLACED = "the log entry was overwritten by another leader: nothing was written"
+SKIPPED = "a snapshot replaced the table's log: the write may still have taken effect"
 
 
 @pytest.mark.parametrize(
@@ -267,9 +265,9 @@ SKIPPED = "a copy of the table took the place of its log: the write may still ha
         (Entry(4, 6, data=b"earlier"), ""),
         (Entry(4, 8, data=b"later"), SKIPPED),
     ],
-    ids=["its own", "of another term", "before it", "behind it"],
+    ids=["own entry", "other term", "earlier index", "later index"],
 )
-def test_a_write_is_answered_by_the_entry_that_it_became(entry: Entry, told: str) -> None:
+def test_write_is_completed_by_its_own_entry(entry: Entry, told: str) -> None:
     write = Write()
     assign_indexes([write], 7, 3)
     pending: deque[PendingWrite] = deque([write])

@@ -1,4 +1,4 @@
-"""Renewals wait for each other only while many arrive by themselves."""
+"""Renewals are batched only while many arrive independently."""
 
 from pathlib import Path
 
@@ -25,7 +25,7 @@ class Table:
         self.batcher = RenewalBatcher(self.scheduled.append)
 
     def renew(self, count: int, gap_s: float) -> list[int]:
-        """Return the numbers of those that are held."""
+        """Send *count* renewals, and return the numbers of those that are held."""
         held = []
         for number in range(count):
             virtual_time.advance(gap_s)
@@ -39,12 +39,12 @@ def table(frozen_time: None) -> Table:
     return Table()
 
 
-def test_a_few_renewals_do_not_wait(table: Table) -> None:
+def test_infrequent_renewals_are_not_held(table: Table) -> None:
     assert table.renew(1000, limits.renewal_hold_s_max) == []
     assert table.renew(stream_count_min - 2, 0.001) == []
 
 
-def test_many_are_proposed_together_in_their_order(table: Table) -> None:
+def test_frequent_renewals_are_proposed_together_in_order(table: Table) -> None:
     async def run() -> None:
         held = table.renew(100, 0.0005)
         assert (len(held), table.proposed) == (101 - stream_count_min, [])
@@ -55,7 +55,7 @@ def test_many_are_proposed_together_in_their_order(table: Table) -> None:
     virtual_time.run(run())
 
 
-def test_clients_that_wait_for_their_answers_are_rarely_held(table: Table) -> None:
+def test_batching_pauses_when_clients_wait_for_responses(table: Table) -> None:
     async def run() -> None:
         assert len(table.renew(stream_count_min, 0.0005)) == 1
         virtual_time.advance(limits.renewal_hold_s_max)
@@ -74,7 +74,7 @@ def touch(made: Peer, ttl_ms: int, *headers: tuple[bytes, bytes]) -> None:
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
-def test_a_node_answers_those_that_it_has_held(
+def test_node_responds_to_held_renewals(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_deleted: bool
 ) -> None:
     monkeypatch.setattr(limits, "renewal_hold_s_max", 3600 if is_deleted else 0.05)

@@ -1,4 +1,4 @@
-"""Which entries a node keeps: the newest by their bytes, and a number of each table's."""
+"""Log retention: the newest entries by size, plus a number of entries per table."""
 
 from types import SimpleNamespace
 from typing import cast
@@ -8,7 +8,7 @@ from regatta.cluster.replica.retention import LogBounds, Retention
 
 
 class Group:
-    """What the retention needs of a replica."""
+    """The parts of a replica that Retention uses."""
 
     def __init__(self) -> None:
         self.done = 0
@@ -16,11 +16,11 @@ class Group:
 
 
 class Node:
-    """Applies entries, and removes what is to leave the logs at once."""
+    """Applies entries, and carries out compactions at once."""
 
     def __init__(self, **bounds: int) -> None:
         self.retention = Retention(LogBounds(**bounds))
-        self.sizes: dict[int, list[int]] = {}  # of the entries of each log
+        self.sizes: dict[int, list[int]] = {}  # entry sizes of each log
 
     def apply(self, replica: Group, size: int, count: int = 1) -> None:
         sizes = self.sizes.setdefault(id(replica), [])
@@ -32,22 +32,22 @@ class Node:
                 old.log.compacted_index = target
 
     def kept(self, replica: Group) -> int:
-        """Return the bytes that are left of a log."""
+        """Return the bytes that remain in a log."""
         return sum(self.sizes.get(id(replica), [])[replica.log.compacted_index :])
 
 
-def test_the_newest_of_all_tables_stay_by_their_bytes() -> None:
+def test_newest_entries_of_all_tables_are_retained_by_size() -> None:
     node = Node(kept_bytes=16_000, bytes_max=64_000, entries_min=1, entries_kept=0)
     quiet, busy = Group(), Group()
     node.apply(quiet, 100, 50)
     node.apply(busy, 100, 100)
-    assert node.kept(quiet) == 5_000  # so far, all fits
+    assert node.kept(quiet) == 5_000  # everything still fits
     node.apply(busy, 100, 1000)
     assert node.kept(quiet) == 0
     assert 16_000 <= node.kept(busy) <= 18_000
 
 
-def test_a_number_of_each_tables_entries_stays_up_to_a_bound() -> None:
+def test_entries_per_table_are_retained_up_to_byte_limit() -> None:
     node = Node(kept_bytes=1_600, bytes_max=10_000, entries_min=20, entries_kept=10)
     small = [Group() for _ in range(5)]
     for replica in small:
@@ -66,7 +66,7 @@ def test_a_number_of_each_tables_entries_stays_up_to_a_bound() -> None:
     assert node.kept(busy) >= 1_600
 
 
-def test_a_log_that_is_gone_counts_no_more() -> None:
+def test_removed_log_no_longer_counts() -> None:
     node = Node(kept_bytes=1_600, bytes_max=10_000, entries_min=20, entries_kept=10)
     gone, busy = Group(), Group()
     node.apply(gone, 100, 15)

@@ -1,4 +1,4 @@
-"""Deadlines go with their pairs: into copies that are taken meanwhile, and through restarts."""
+"""Expiry times survive snapshot transfers during writes, and restarts."""
 
 from pathlib import Path
 from random import Random
@@ -15,10 +15,10 @@ from tests.unit.cluster.replica.wire import Ask, Wire
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_a_copy_has_the_deadlines_of_the_others(
+def test_snapshot_transfer_preserves_expiry_times(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
-    monkeypatch.setattr(limits, "backup_piece_bytes", 1)  # one pair in each piece
+    monkeypatch.setattr(limits, "backup_piece_bytes", 1)  # one key per chunk
     random = Random(seed)
 
     async def run() -> None:
@@ -29,7 +29,7 @@ def test_a_copy_has_the_deadlines_of_the_others(
 
         async def answer(node: int, question: bytes, ask: Ask) -> bytes:
             request = PieceRequest.FromString(question)
-            request.for_backup = True  # whose pieces are small
+            request.for_backup = True  # to get the small chunks
             found = await ask(node, request.SerializeToString())
             await write_at_random(nodes.engines[1], random, 20)
             return found
@@ -45,7 +45,7 @@ def test_a_copy_has_the_deadlines_of_the_others(
     virtual_time.run(run())
 
 
-def test_deadlines_outlast_a_restart_and_go_with_a_reset(tmp_path: Path) -> None:
+def test_expiry_times_survive_restart_and_are_cleared_by_reset(tmp_path: Path) -> None:
     random = Random(1)
 
     async def run() -> None:

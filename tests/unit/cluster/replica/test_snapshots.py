@@ -1,4 +1,4 @@
-"""Tables that are copied between nodes in one process, over connections that fail."""
+"""Snapshot transfers between in-process nodes over unreliable connections."""
 
 import asyncio
 from pathlib import Path
@@ -18,12 +18,12 @@ async def write_all(engine: Engine, first: int, end: int) -> None:
     await write(engine, *[put(b"%03d" % number) for number in range(first, end)])
 
 
-def test_a_copy_goes_on_after_entries_were_held_for_too_long(
+def test_transfer_resumes_after_entries_were_held_too_long(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """As where much is written to a large table: from its first key on would take for ever."""
+    """On a large, busy table, restarting from the first key would never finish."""
     monkeypatch.setattr(limits, "copy_hold_s_max", 0.3)
-    monkeypatch.setattr(limits, "copy_entries_bytes_max", 1)  # one entry in each piece
+    monkeypatch.setattr(limits, "copy_entries_bytes_max", 1)  # one entry per chunk
 
     async def run() -> None:
         nodes = Wire(tmp_path)
@@ -49,7 +49,7 @@ def test_a_copy_goes_on_after_entries_were_held_for_too_long(
     virtual_time.run(run())
 
 
-def test_pieces_that_do_not_fit_are_asked_for_ever_more_seldom(tmp_path: Path) -> None:
+def test_invalid_chunks_are_retried_with_backoff(tmp_path: Path) -> None:
     async def run() -> None:
         nodes = Wire(tmp_path)
         await nodes.start(1, 2)
@@ -70,8 +70,8 @@ def test_pieces_that_do_not_fit_are_asked_for_ever_more_seldom(tmp_path: Path) -
     virtual_time.run(run())
 
 
-def test_all_nodes_know_how_far_a_copy_is(tmp_path: Path) -> None:
-    value, count = bytes(100_000), 120  # three pieces
+def test_all_nodes_see_snapshot_progress(tmp_path: Path) -> None:
+    value, count = bytes(100_000), 120  # three chunks
 
     async def run() -> None:
         nodes = Wire(tmp_path)
@@ -100,8 +100,8 @@ def test_all_nodes_know_how_far_a_copy_is(tmp_path: Path) -> None:
     virtual_time.run(run())
 
 
-def test_tables_that_nobody_gives_are_in_no_others_way(tmp_path: Path) -> None:
-    """As while they are being restored, or if they are damaged everywhere."""
+def test_unavailable_tables_do_not_block_other_transfers(tmp_path: Path) -> None:
+    """Tables are unavailable while they are being restored, or if all replicas are damaged."""
 
     async def run() -> None:
         nodes = Wire(tmp_path)

@@ -1,4 +1,4 @@
-"""Which nodes try to lead a group that has no leader, and what calls hear of it."""
+"""The Ticker: who campaigns in a leaderless group, how requests fail, and the age of data."""
 
 from typing import cast
 
@@ -18,7 +18,7 @@ NODES = (1, 2, 3)
 
 
 class Core:
-    """Knows no leader, and counts how often it was to become one."""
+    """A fake core without a leader that counts its campaigns."""
 
     leader, leads, term, last_index, committed = 0, False, 1, 2, 1
     conf_state, role = ConfState(NODES), Role.FOLLOWER
@@ -51,7 +51,7 @@ class Group:
 
 
 class Handler:
-    """Does what it is asked to at once, and sends nothing."""
+    """A fake ReadyHandler that runs each step at once and sends nothing."""
 
     def __init__(self, group: Group) -> None:
         self.replicas, self.woken = [group], list[Group]()
@@ -77,7 +77,7 @@ class Handler:
 
 @pytest.mark.parametrize("node", NODES)
 @pytest.mark.parametrize(("term", "campaign_count"), [(1, 1), (2, 0)])
-def test_who_has_voted_for_another_node_is_no_candidate(
+def test_node_that_voted_for_another_does_not_campaign(
     node: int, term: int, campaign_count: int
 ) -> None:
     group, cluster = Group(), ClusterConfig(NODES)
@@ -90,13 +90,13 @@ def test_who_has_voted_for_another_node_is_no_candidate(
     )
     watch.begin(cast("Replica", group))
     watch.note_alive(1 + node % 3)
-    group.core.term = term  # of the candidate that it has voted for
-    for _ in range(cluster.election_ticks - 1):  # then it would miss the others
+    group.core.term = term  # the term of the candidate that it voted for
+    for _ in range(cluster.election_ticks - 1):  # one more tick would mark its peers as down
         watch.tick(1, 1)
     assert group.core.campaign_count == campaign_count
 
 
-def test_calls_are_refused_once_elections_bring_no_leader() -> None:
+def test_requests_fail_when_elections_yield_no_leader() -> None:
     group, cluster = Group(), ClusterConfig(NODES)
     handler = Handler(group)
     group.proposed.append("a write")
@@ -109,7 +109,7 @@ def test_calls_are_refused_once_elections_bring_no_leader() -> None:
     assert handler.refusals == []
     for _ in range(5):
         watch.tick(1, 1)
-    assert set(handler.refusals) == {"no node leads the table: nodes 2, 3 don't answer"}
+    assert set(handler.refusals) == {"no node leads the table: no response from nodes 2, 3"}
     group.core.leader = 2
     handler.refusals.clear()
     watch.tick(1, 1)
@@ -118,7 +118,7 @@ def test_calls_are_refused_once_elections_bring_no_leader() -> None:
     assert handler.refusals == []
 
 
-def test_a_node_that_is_late_takes_nobody_for_gone() -> None:
+def test_busy_node_does_not_mark_peers_down() -> None:
     cluster = ClusterConfig(NODES)
     watch = Ticker(
         cast("ReadyHandler", Handler(Group())),
@@ -135,7 +135,7 @@ def test_a_node_that_is_late_takes_nobody_for_gone() -> None:
     assert not watch.is_reachable(2)
 
 
-def test_data_grows_old_without_a_leader_and_while_entries_wait() -> None:
+def test_data_ages_without_leader_and_while_entries_are_unapplied() -> None:
     group, cluster = Group(), ClusterConfig(NODES)
     watch = Ticker(
         cast("ReadyHandler", Handler(group)),
@@ -160,19 +160,19 @@ def test_data_grows_old_without_a_leader_and_while_entries_wait() -> None:
     assert age_after(5) == 9
     group.applied = 2
     assert age_after(1) == 0
-    for _ in range(5):  # some entry waits at each look, and never one for long
+    for _ in range(5):  # an entry is pending at every check, but none for long
         group.core.committed += 1
         assert age_after(1) < 2
         group.applied += 1
     group.applied += 1
     assert age_after(1) == 0
-    group.failure = "it can't go on"
+    group.failure = "the replica has stopped"
     assert age_after(5) == 4
     watch.remove(cast("Replica", group))
     assert age_after(1) == 0
 
 
-def test_data_is_as_old_as_the_last_word_of_a_leader_that_is_gone() -> None:
+def test_data_age_counts_from_last_message_of_failed_leader() -> None:
     group, cluster = Group(), ClusterConfig(NODES)
     watch = Ticker(
         cast("ReadyHandler", Handler(group)),
@@ -190,7 +190,7 @@ def test_data_is_as_old_as_the_last_word_of_a_leader_that_is_gone() -> None:
     assert watch.age_s == cluster.election_ticks * cluster.tick_s
 
 
-def test_a_node_that_hears_others_again_keeps_the_groups_that_it_still_leads() -> None:
+def test_reconnected_node_keeps_groups_it_still_leads() -> None:
     group, cluster = Group(), ClusterConfig(NODES)
     group.leads = True
     handler = Handler(group)

@@ -1,4 +1,4 @@
-"""Tables whose pairs have deadlines, written at random, and read with all that belongs to them."""
+"""Writes random keys with expiry times, and reads tables along with their expiry index."""
 
 import asyncio
 from random import Random
@@ -13,20 +13,20 @@ from tests.unit.cluster.replica.nodes import TABLE, propose
 from tests.unit.storage.random_commands import random_command
 
 LATEST = 1 << 62
-FUTURE_MS = 1 << 50  # so that no deadline has passed, and only the tests let pairs expire
+FUTURE_MS = 1 << 50  # far in the future, so that keys expire only when a test expires them
 
 
 class Content(NamedTuple):
-    """What a node has of a table."""
+    """A node's replica of a table."""
 
     pairs: list[KeyValue]
-    deadlines: list[tuple[int, bytes]]  # as they are recorded beside the pairs
+    deadlines: list[tuple[int, bytes]]  # the expiry index
     index: int
     digest: int
 
 
 def content_of(engine: Engine, table: bytes = TABLE) -> Content:
-    """Return what a node has; its records of deadlines must be those of the pairs."""
+    """Return a table's content, and check that its expiry index matches its keys."""
     with engine.snapshot() as snapshot:
         state = snapshot.find(table)
         assert state is not None
@@ -43,7 +43,7 @@ def content_of(engine: Engine, table: bytes = TABLE) -> Content:
 
 
 def moved(command: Command, later_ms: int) -> Command:
-    """Return a command whose times are later."""
+    """Shift all times in a command by *later_ms*, and return it."""
     for pair in (command.kv, *command.batch):
         if pair.deadline_ms > 0:
             pair.deadline_ms += later_ms
@@ -55,7 +55,7 @@ def moved(command: Command, later_ms: int) -> Command:
 
 
 async def write_at_random(engine: Engine, random: Random, count: int) -> None:
-    """Put, renew, count, delete and let expire, as some of these may be refused."""
+    """Put, renew, increment, delete and expire keys at random, ignoring rejected commands."""
     group = await engine.tables.for_write(TABLE)
     commands = [moved(random_command(random), FUTURE_MS) for _ in range(count)]
     applied = [propose(engine, group, command) for command in commands]

@@ -10,7 +10,7 @@ Ask = Callable[[int, bytes], Awaitable[bytes]]
 
 
 class Wire(Neighbours):
-    """Two nodes, and what *on_question* makes of questions between them."""
+    """Two nodes whose requests to each other can be intercepted with *on_question*."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root, (1, 2))

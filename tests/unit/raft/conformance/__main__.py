@@ -1,4 +1,4 @@
-"""Runs all scenario files below a folder: python -m tests.unit.raft.conformance FOLDER
+"""Runs all scenario files in a directory tree: python -m tests.unit.raft.conformance DIR
 
 Prints a diff for each file whose output differs, and fails if there is one.
 """
@@ -14,7 +14,7 @@ from tests.unit.raft.conformance.scenarios import run_file, scenario_files
 def main(arguments: list[str] | None = None) -> int:
     """Return 0 if all files passed."""
     parser = argparse.ArgumentParser(prog="python -m tests.unit.raft.conformance")
-    parser.add_argument("folder", type=Path, help="runs all *.txt below it; or one file")
+    parser.add_argument("folder", type=Path, help="a directory of *.txt scenarios, or one file")
     paths = scenario_files(folder := parser.parse_args(arguments).folder)
     if not paths:
         print(f"There is no scenario in {folder}.", file=sys.stderr)

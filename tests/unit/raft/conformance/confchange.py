@@ -1,4 +1,4 @@
-"""Scenarios about memberships alone: what changes make of configuration and progress."""
+"""Membership scenarios: how changes affect the configuration and progress."""
 
 from collections.abc import Callable
 
@@ -10,10 +10,10 @@ window_count_max = 10
 
 
 class ConfChangeSuite:
-    """One membership, at first without members, and an index that each directive moves by one."""
+    """An initially empty membership, and an index that each directive increments."""
 
     def __init__(self) -> None:
-        """Begin without members."""
+        """Start with no members."""
         self.commands: dict[str, Callable[[Directive], Membership]] = {
             "simple": self._simple,
             "enter-joint": self._enter_joint,
@@ -51,7 +51,7 @@ class ConfChangeSuite:
 
 
 def accept_options(directive: Directive, *names: str) -> None:
-    """Raise BadScenario for any argument but options of these names."""
+    """Raise BadScenario for any argument other than the options in *names*."""
     for argument in directive.arguments:
         if argument.values is None or argument.key not in names:
             raise BadScenario(f"{directive.command} has no argument {argument.key}")

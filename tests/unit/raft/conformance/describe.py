@@ -43,7 +43,7 @@ def camel(name: str) -> str:
 
 
 def message_name(kind: MessageType) -> str:
-    """Return how a type of message is written."""
+    """Return the name of a message type."""
     return f"Msg{camel(kind.name)}"
 
 
@@ -51,7 +51,7 @@ MESSAGE_TYPES = {message_name(kind): kind for kind in MessageType}
 
 
 def role_name(role: Role) -> str:
-    """Return how a role is written."""
+    """Return the name of a role."""
     return f"State{camel(role.name)}"
 
 
@@ -66,18 +66,18 @@ def plain_list(values: Iterable[object]) -> str:
 
 
 def quoted(data: bytes) -> str:
-    """Return *data* as text in double quotes, with escapes for what doesn't print."""
+    """Return *data* as double-quoted text, with unprintable characters escaped."""
     return f'"{"".join(map(escaped, data.decode("utf-8", "surrogateescape")))}"'
 
 
 def escaped(character: str) -> str:
-    """Return one character as it stands between double quotes."""
+    """Escape one character for use between double quotes."""
     code = ord(character)
     if character in ESCAPES:
         return f"\\{ESCAPES[character]}"
     if character.isprintable():
         return character
-    if 0xDC80 <= code <= 0xDCFF:  # a byte that is no UTF-8
+    if 0xDC80 <= code <= 0xDCFF:  # a byte that is not valid UTF-8
         return f"\\x{code - 0xDC00:02x}"
     if code < 0x80:
         return f"\\x{code:02x}"
@@ -85,7 +85,7 @@ def escaped(character: str) -> str:
 
 
 def describe_entry(entry: Entry) -> str:
-    """Return one entry on one line."""
+    """Format an entry on one line."""
     kind = EntryKind(entry.kind)
     if kind == EntryKind.NORMAL:
         payload = quoted(entry.data)
@@ -96,17 +96,17 @@ def describe_entry(entry: Entry) -> str:
 
 
 def describe_entries(entries: Iterable[Entry]) -> str:
-    """Return entries, each with its line's end."""
+    """Format entries, each followed by a newline."""
     return "".join(f"{describe_entry(entry)}\n" for entry in entries)
 
 
 def address(node: int) -> str:
-    """Return how a sender or receiver is written."""
+    """Format a sender or recipient."""
     return ADDRESSES.get(node, f"{node:x}")
 
 
 def describe_message(message: Message, indent: str = "", with_responses: bool = True) -> str:
-    """Return a message, without its last line's end; *indent* goes before each line."""
+    """Format a message without a trailing newline, prefixing each line with *indent*."""
     text = (
         f"{indent}{address(message.sender)}->{address(message.to)} "
         f"{message_name(MessageType(message.type))} Term:{message.term} "
@@ -132,18 +132,18 @@ def describe_message(message: Message, indent: str = "", with_responses: bool = 
 
 
 def describe_hard_state(state: HardState) -> str:
-    """Return a hard state."""
+    """Format a hard state."""
     vote = f" Vote:{state.vote}" if state.vote else ""
     return f"Term:{state.term}{vote} Commit:{state.commit}"
 
 
 def describe_soft_state(state: SoftState) -> str:
-    """Return a soft state."""
+    """Format a soft state."""
     return f"Lead:{state.leader} State:{role_name(Role(state.role))}"
 
 
 def describe_conf_state(state: ConfState) -> str:
-    """Return the state of a configuration."""
+    """Format a ConfState."""
     return (
         f"Voters:{plain_list(state.voters)} VotersOutgoing:{plain_list(state.voters_outgoing)} "
         f"Learners:{plain_list(state.learners)} LearnersNext:{plain_list(state.learners_next)} "
@@ -152,18 +152,18 @@ def describe_conf_state(state: ConfState) -> str:
 
 
 def describe_snapshot(snapshot: Snapshot) -> str:
-    """Return a snapshot without its data."""
+    """Format a snapshot without its data."""
     conf_state = describe_conf_state(snapshot.conf_state)
     return f"Index:{snapshot.index} Term:{snapshot.term} ConfState:{conf_state}"
 
 
 def describe_progress(progress: Mapping[int, Progress]) -> str:
-    """Return the progress of all members, each on a line."""
+    """Format the progress of all members, one per line."""
     return "".join(f"{node}: {progress[node]}\n" for node in sorted(progress))
 
 
 def describe_ready(ready: Ready) -> str:
-    """Return all that is to be done."""
+    """Format a Ready."""
     text = ""
     if ready.soft_state is not None:
         text += f"{describe_soft_state(ready.soft_state)}\n"
@@ -184,7 +184,7 @@ def describe_ready(ready: Ready) -> str:
 
 
 def parse_changes(text: str) -> list[tuple[ChangeKind, int]]:
-    """Return the operations written like `v1 l2 r3 u4`; raises ValueError."""
+    """Parse operations such as `v1 l2 r3 u4`. Raises ValueError."""
     kinds = {letter: kind for kind, letter in CHANGE_LETTERS.items()}
     changes = []
     for token in text.split():

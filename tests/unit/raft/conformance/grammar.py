@@ -14,7 +14,7 @@ SEPARATOR = "----"
 
 
 class BadScenario(Exception):
-    """The file doesn't follow the grammar, or asks for what the harness can't do."""
+    """The file has a syntax error, or requests something that the harness does not support."""
 
 
 @dataclass(frozen=True)
@@ -68,14 +68,14 @@ class Directive:
 
 
 def integer(text: str) -> int:
-    """Return the number that *text* holds in decimal digits."""
+    """Parse a decimal number."""
     if not (text.isascii() and text.isdigit()):
-        raise BadScenario(f"{text!r} is no number")
+        raise BadScenario(f"{text!r} is not a number")
     return int(text)
 
 
 def boolean(text: str) -> bool:
-    """Return whether *text* says true."""
+    """Parse `true` or `false`."""
     if text not in ("true", "false"):
         raise BadScenario(f"{text!r} is neither true nor false")
     return text == "true"
@@ -96,12 +96,12 @@ def read_directives(path: Path) -> list[Directive]:
             raise BadScenario(f"line {at + 1}: {error}") from None
         directives.append(directive)
     if not directives:
-        raise BadScenario("there is no directive in it")
+        raise BadScenario("the file has no directives")
     return directives
 
 
 def read_directive(lines: list[str], first: int) -> tuple[Directive, int]:
-    """Return the directive at *first*, counted from 0, and where the next may begin."""
+    """Parse the directive at 0-based line *first*. Return it and the line after it."""
     at = first
     text = lines[at]
     while text.endswith("\\"):
@@ -143,7 +143,7 @@ def parse_command(text: str) -> tuple[str, list[Argument]]:
 
 
 def parse_argument(text: str, at: int) -> tuple[Argument, int]:
-    """Return the argument at *at*, and where the next may begin."""
+    """Parse the argument at position *at*. Return it and the position after it."""
     key_end = at
     while key_end < len(text) and not text[key_end].isspace() and text[key_end] != "=":
         key_end += 1
@@ -151,12 +151,12 @@ def parse_argument(text: str, at: int) -> tuple[Argument, int]:
     if text[key_end : key_end + 1] != "=":
         return Argument(key), key_end
     if not key:
-        raise BadScenario(f"nothing is before the = in {text!r}")
+        raise BadScenario(f"missing key before = in {text!r}")
     begin = key_end + 1
     if text[begin : begin + 1] == "(":
         values, end = parse_list(text, begin + 1)
         if end < len(text) and not text[end].isspace():
-            raise BadScenario(f"{text[end:]!r} follows a list at once")
+            raise BadScenario(f"missing space between a list and {text[end:]!r}")
         return Argument(key, values), end
     end = begin
     while end < len(text) and not text[end].isspace():
@@ -165,7 +165,7 @@ def parse_argument(text: str, at: int) -> tuple[Argument, int]:
 
 
 def parse_list(text: str, at: int) -> tuple[tuple[str, ...], int]:
-    """Return the values up to the closing parenthesis, and where the text goes on."""
+    """Return the values up to the closing parenthesis, and the position after it."""
     values: list[str] = []
     begin, depth = at, 1
     for end in range(at, len(text)):

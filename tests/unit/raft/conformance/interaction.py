@@ -1,4 +1,4 @@
-"""Scenarios between nodes: cores with storage in memory, and one list of messages under way."""
+"""Interaction scenarios: cores with in-memory storage, and one list of messages in flight."""
 
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -34,7 +34,7 @@ election_ticks = 3
 heartbeat_ticks = 1
 STORAGE_THREADS = (APPEND_THREAD, APPLY_THREAD)
 
-# What each option of add-nodes is called in the core's configuration, and how to read it.
+# Maps each add-nodes option to its Config field and its parser.
 NODE_OPTIONS: dict[str, tuple[str, Callable[[str], Any]]] = {
     "async-storage-writes": ("async_storage_writes", boolean),
     "prevote": ("pre_vote", boolean),
@@ -53,16 +53,16 @@ TRANSITIONS = {
 
 
 class Refused(Exception):
-    """The directive can't be carried out, and says so in its output."""
+    """The directive cannot be carried out. The message becomes its output."""
 
 
-# Errors that a scenario expects by their text; all others are the harness's or the core's faults.
+# Errors whose text a scenario may expect. Any other error is a bug in the harness or the core.
 EXPECTED = (Refused, ProposalDropped, StepError, Compacted, SnapshotTooOld, UnknownLevel)
 
 
 @dataclass
 class Node:
-    """A core, what it keeps, and the work of its storage threads."""
+    """A core, its storage, and the queues of its storage threads."""
 
     core: Core
     storage: MemoryStorage
@@ -73,7 +73,7 @@ class Node:
     def persist(
         self, hard_state: HardState | None, entries: list[Entry], snapshot: Snapshot | None
     ) -> None:
-        """Store what is given; raises Refused for entries beside a snapshot."""
+        """Store the given state. Raises Refused if there are both entries and a snapshot."""
         if hard_state:
             self.storage.hard_state = hard_state
         if snapshot is not None and snapshot.index:
@@ -95,10 +95,10 @@ class Node:
 
 
 class InteractionSuite:
-    """All nodes, numbered from 1, and the messages between them in one order."""
+    """All nodes, numbered from 1, and one ordered list of the messages between them."""
 
     def __init__(self) -> None:
-        """Begin without nodes."""
+        """Start with no nodes."""
         self.commands: dict[str, Callable[[Directive], None]] = {
             "_breakpoint": lambda directive: None,
             "add-nodes": self._add_nodes,
@@ -187,7 +187,7 @@ class InteractionSuite:
         core = Core(config, storage, self._output.log)
         self._nodes[number] = Node(core, storage, config.async_storage_writes)
 
-    # --- What is asked of a core -----------------------------------------------------------------
+    # --- Calls to a core -------------------------------------------------------------------------
 
     def _campaign(self, directive: Directive) -> None:
         self._one_node(directive).core.campaign()
@@ -238,7 +238,7 @@ class InteractionSuite:
         number, peer = directive.numbers()
         self._node(number).core.report_unreachable(peer)
 
-    # --- What is under way -----------------------------------------------------------------------
+    # --- Messages in flight ----------------------------------------------------------------------
 
     def _send_snapshot(self, directive: Directive) -> None:
         sender, to = directive.numbers()
@@ -270,7 +270,7 @@ class InteractionSuite:
             self._output.write("no messages\n")
 
     def _deliver(self, to: int, kind: MessageType | None = None, drop: bool = False) -> int:
-        """Hand all messages for one receiver over, or drop them; return their number."""
+        """Deliver or drop all messages for one recipient. Return their number."""
         taken = [
             message
             for message in self._in_flight
@@ -278,7 +278,7 @@ class InteractionSuite:
             and kind in (None, message.type)
             and not (drop and is_local(message))
         ]
-        # The messages are told apart by what they are, not by what they hold.
+        # Compare messages by identity, not by value.
         gone = set(map(id, taken))
         self._in_flight = [message for message in self._in_flight if id(message) not in gone]
         for message in taken:
@@ -301,7 +301,7 @@ class InteractionSuite:
                 pass
 
     def _stabilize_once(self, numbers: list[int]) -> bool:
-        """Let each node do all it can do now; return whether there was anything."""
+        """Let each node do all its pending work. Return whether there was any."""
         busy = False
         for number in numbers:
             if self._node(number).core.has_ready():
@@ -327,7 +327,7 @@ class InteractionSuite:
                         self._apply_one(number)
         return busy
 
-    # --- What cores have decided -----------------------------------------------------------------
+    # --- Ready processing ------------------------------------------------------------------------
 
     def _for_each(self, directive: Directive, heading: str, act: Callable[[int], None]) -> None:
         numbers = directive.numbers()
@@ -388,7 +388,7 @@ class InteractionSuite:
             self._output.write(f"{describe.describe_message(response)}\n")
         self._in_flight += work.responses
 
-    # --- What is there to see --------------------------------------------------------------------
+    # --- Inspection ------------------------------------------------------------------------------
 
     def _log_level(self, directive: Directive) -> None:
         (name,) = directive.words()
@@ -425,7 +425,7 @@ class InteractionSuite:
 
 
 def is_local(message: Message) -> bool:
-    """Tell whether a message stays within its node, so that no network can lose it."""
+    """Return whether a message stays within its node, so that the network cannot lose it."""
     return (
         message.sender == message.to
         or message.sender in STORAGE_THREADS

@@ -1,10 +1,10 @@
-"""What a scenario prints: lines of the harness and, from a level on, of the core's log."""
+"""A scenario's output: the harness's lines, and the core's log lines above a chosen level."""
 
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-# From the level itself and upwards.
+# Each level also shows all higher levels.
 LEVELS = {
     "DEBUG": logging.DEBUG,
     "INFO": logging.INFO,
@@ -24,25 +24,25 @@ class UnknownLevel(Exception):
 
 
 class Output:
-    """Collects text. At level NONE nothing gets in."""
+    """Collects text. At level NONE, all text is discarded."""
 
     def __init__(self) -> None:
-        """Begin with everything shown."""
+        """Start at level DEBUG."""
         self._level = LEVELS["DEBUG"]
         self._text = ""
 
     @property
     def silent(self) -> bool:
-        """Whether nothing gets in."""
+        """Whether all text is discarded."""
         return self._level == LEVELS["NONE"]
 
     def take(self) -> str:
-        """Return what was collected, and begin anew."""
+        """Return the collected text and clear it."""
         text, self._text = self._text, ""
         return text
 
     def write(self, text: str) -> None:
-        """Add a piece of text."""
+        """Append text."""
         if not self.silent:
             self._text += text
 
@@ -52,14 +52,14 @@ class Output:
             self.write(f"{NAMES[level]} {text}\n")
 
     def set_level(self, name: str) -> None:
-        """Show what is of this level or above; raises UnknownLevel."""
+        """Show lines of this level or above. Raises UnknownLevel."""
         if name.upper() not in LEVELS:
             raise UnknownLevel
         self._level = LEVELS[name.upper()]
 
     @contextmanager
     def at_level(self, name: str | None) -> Iterator[None]:
-        """Change the level for a while, unless *name* is None."""
+        """Change the level temporarily, unless *name* is None."""
         before = self._level
         if name is not None:
             self.set_level(name)
@@ -70,7 +70,7 @@ class Output:
 
     @contextmanager
     def indented(self) -> Iterator[None]:
-        """Put two spaces before each line that is added in the meantime."""
+        """Indent the lines added in this context by two spaces."""
         outer = self.take()
         try:
             yield

@@ -1,4 +1,4 @@
-"""Scenarios about majorities: what is committed, and how a vote stands."""
+"""Quorum scenarios: committed indexes and vote results."""
 
 from collections.abc import Callable, Iterable
 
@@ -11,10 +11,10 @@ ANSWERS = {"y": True, "n": False}
 
 
 class QuorumSuite:
-    """Knows two commands and keeps nothing between them."""
+    """A stateless suite with two commands."""
 
     def __init__(self) -> None:
-        """There is nothing to set up."""
+        """Register the commands."""
         self.commands: dict[str, Callable[[Directive], str]] = {
             "committed": committed,
             "vote": vote,
@@ -42,7 +42,7 @@ class Halves:
         self.voters = list(dict.fromkeys([*self.first, *self.second]))
 
     def mismatch(self, numbers: Iterable[int]) -> str:
-        """Return the complaint that there is not one value for each voter; "" if there is."""
+        """Return an error message, or an empty string if there is one value per voter."""
         if len(self.values) == len(self.voters):
             return ""
         voters = " ".join(f"{voter}:{{}}" for voter in sorted(self.voters))
@@ -51,7 +51,7 @@ class Halves:
 
 
 def vote(directive: Directive) -> str:
-    """Return how a vote stands."""
+    """Return the result of a vote."""
     halves = Halves(directive, "votes")
     if set(halves.values) - {"y", "n", "_"}:
         raise BadScenario("a vote is y, n or _")
@@ -67,7 +67,7 @@ def vote(directive: Directive) -> str:
 
 
 def committed(directive: Directive) -> str:
-    """Return a table of what each voter has, and what is committed by that."""
+    """Return a table of each voter's index, followed by the committed index."""
     halves = Halves(directive, "idx")
     if complaint := halves.mismatch(
         0 if value == "_" else integer(value) for value in halves.values
@@ -85,12 +85,12 @@ def committed(directive: Directive) -> str:
 
 
 def shown(index: int) -> str:
-    """Return a committed index."""
+    """Format a committed index."""
     return "∞" if index == UNBOUNDED else str(index)
 
 
 def table(voters: list[int], known: dict[int, int]) -> str:
-    """Draw how far each voter is in comparison with the others."""
+    """Draw a bar chart that ranks the voters by index."""
     if not voters:
         return "<empty majority quorum>"
     order = sorted((known.get(voter, 0), voter) for voter in voters)
@@ -106,7 +106,7 @@ def table(voters: list[int], known: dict[int, int]) -> str:
 
 
 def other_ways(halves: Halves, known: dict[int, int]) -> list[tuple[str, int]]:
-    """Return the committed index as it must come out in other ways, too."""
+    """Compute the committed index in other ways, which must all give the same result."""
     first, second = halves.first, halves.second
     index = committed_index(first, second, known)
     ways = [
@@ -125,7 +125,7 @@ def other_ways(halves: Halves, known: dict[int, int]) -> list[tuple[str, int]]:
 
 
 def by_sorting(voters: list[int], known: dict[int, int]) -> int:
-    """Compute what a majority of one half has in a way of our own."""
+    """Compute one half's committed index independently, by sorting."""
     if not voters:
         return UNBOUNDED
     indexes = sorted(known.get(voter, 0) for voter in set(voters))

@@ -1,4 +1,4 @@
-"""Runs scenario files and says where what they print differs from what they expect."""
+"""Runs scenario files, and reports where their output differs from the expected output."""
 
 import difflib
 import traceback
@@ -18,10 +18,10 @@ class Suite(Protocol):
 
     @property
     def commands(self) -> Mapping[str, Callable[..., object]]:
-        """What each known command does."""
+        """The handler of each known command."""
 
     def run(self, directive: Directive) -> str:
-        """Return what a directive prints; raises BadScenario if it can't be carried out."""
+        """Return a directive's output. Raises BadScenario if it cannot be carried out."""
 
 
 SUITES: dict[str, Callable[[], Suite]] = {
@@ -34,23 +34,23 @@ SUITES: dict[str, Callable[[], Suite]] = {
 
 @dataclass(frozen=True)
 class Outcome:
-    """What came of one file."""
+    """The result of running one file."""
 
     path: Path
     directive_count: int
     failed_count: int
-    """Directives that printed something else, or could not be carried out."""
+    """Number of directives that had the wrong output or could not be carried out."""
     report: str
-    """Says what is wrong; empty if nothing is."""
+    """A description of the failures; empty if there are none."""
 
 
 def scenario_files(folder: Path) -> list[Path]:
-    """Return all scenario files below *folder* in order; a file stands for itself."""
+    """Return the sorted scenario files under *folder*, or *folder* itself if it is a file."""
     return [folder] if folder.is_file() else sorted(folder.rglob("*.txt"))
 
 
 def suite_for(path: Path, directives: list[Directive]) -> Suite:
-    """Return a new suite: by the file's folder, or else by the first command in it."""
+    """Return a new suite, chosen by the file's directory or else by its first command."""
     if path.parent.name in SUITES:
         return SUITES[path.parent.name]()
     for make in SUITES.values():
@@ -61,7 +61,7 @@ def suite_for(path: Path, directives: list[Directive]) -> Suite:
 
 
 def run_file(path: Path) -> Outcome:
-    """Run one file from a fresh start; never raises for what is wrong with it."""
+    """Run one file from a fresh state. Failures are reported in the outcome, never raised."""
     try:
         directives = read_directives(path)
         suite = suite_for(path, directives)
@@ -75,7 +75,7 @@ def run_file(path: Path) -> Outcome:
     for directive in directives:
         try:
             printed.append(lines_of(suite.run(directive)))
-        # Whatever the core raises is told with the place, and the other files still run.
+        # Report any exception with its location, so that the other files still run.
         except Exception:
             fault = f"{path}: line {directive.line}: {directive.command} raised\n"
             fault += traceback.format_exc()
@@ -86,12 +86,12 @@ def run_file(path: Path) -> Outcome:
 
 
 def lines_of(output: str) -> list[str]:
-    """Return the lines of what a directive printed; the last one's end may be missing."""
+    """Split a directive's output into lines. The final newline is optional."""
     return output.removesuffix("\n").split("\n") if output else []
 
 
 def difference(path: Path, directives: list[Directive], printed: list[list[str]]) -> Iterator[str]:
-    """Return a unified diff between the file and what it should say."""
+    """Yield a unified diff between the expected and the actual output."""
     expected_lines: list[str] = []
     printed_lines: list[str] = []
     for directive, lines in zip(directives, printed, strict=True):

@@ -1,4 +1,4 @@
-"""Random scenarios between nodes, held to what another implementation printed, byte for byte."""
+"""Random interaction scenarios, compared byte for byte with another implementation's output."""
 
 from pathlib import Path
 
@@ -9,11 +9,11 @@ from tests.unit.raft.conformance.scenarios import run_file, scenario_files
 SCENARIOS = scenario_files(Path(__file__).parent / "generated")
 
 
-def test_all_scenarios_are_there():
+def test_all_scenarios_are_present():
     assert len(SCENARIOS) == 20
 
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
-def test_the_cores_say_and_do_what_is_recorded(path):
+def test_output_matches_recording(path):
     outcome = run_file(path)
     assert not outcome.report, f"{outcome.failed_count} directives differ\n{outcome.report}"

@@ -1,4 +1,4 @@
-"""The harness itself: what is wrong fails, and says where."""
+"""Tests of the harness itself: mismatches fail, and their location is reported."""
 
 import textwrap
 from pathlib import Path
@@ -47,7 +47,7 @@ def scenario(tmp_path):
     return write
 
 
-def test_what_is_expected_passes(scenario, capsys):
+def test_matching_output_passes(scenario, capsys):
     path = scenario(RIGHT)
     outcome = run_file(path)
     assert (outcome.report, outcome.directive_count, outcome.failed_count) == ("", 2, 0)
@@ -55,7 +55,7 @@ def test_what_is_expected_passes(scenario, capsys):
     assert capsys.readouterr().out.endswith("1 passed, 0 failed\n")
 
 
-def test_a_wrong_expectation_fails_with_a_difference(scenario, capsys):
+def test_wrong_expectation_fails_with_diff(scenario, capsys):
     scenario(RIGHT, "right.txt")
     path = scenario(WRONG, "wrong.txt")
     assert main([str(path.parent)]) == 1
@@ -65,7 +65,7 @@ def test_a_wrong_expectation_fails_with_a_difference(scenario, capsys):
 
 
 @pytest.mark.parametrize("expected", ["", "VoteWon\nVoteWon", "voteWon", "VoteWon ", " VoteWon"])
-def test_not_a_byte_may_differ(scenario, expected):
+def test_output_is_compared_byte_for_byte(scenario, expected):
     path = scenario("vote cfg=(1) votes=(y)\n----\n")
     path.write_text(path.read_text() + expected)
     assert "VoteWon" in run_file(path).report
@@ -79,13 +79,13 @@ def test_not_a_byte_may_differ(scenario, expected):
         ("fly 1\n----\nok\n", "line 1: unknown command fly"),
         ("campaign 1\n----\nok\n\nvote\n----\nVoteWon\n", "unknown command vote"),
         ("vote cfg=(1\n----\n", "line 1: a parenthesis is not closed"),
-        ("vote cfg=(1)2\n----\n", "follows a list at once"),
-        ("\n\nvote =1\n----\n", "line 3: nothing is before the ="),
+        ("vote cfg=(1)2\n----\n", "missing space between a list and"),
+        ("\n\nvote =1\n----\n", "line 3: missing key before ="),
         ("vote=1\n----\n", "does not begin with a command"),
         ("vote cfg=(1)\n", "no ---- follows"),
         ("vote \\", "ends in a continued line"),
         ("# nothing\n", "no directive"),
-        ("vote cfg=(a) votes=(y)\n----\nVoteWon\n", "'a' is no number"),
+        ("vote cfg=(a) votes=(y)\n----\nVoteWon\n", "'a' is not a number"),
         ("vote cfg=(1) cfg=(2) votes=(y)\n----\nVoteWon\n", "cfg is given twice"),
         ("vote fig=(1) votes=(y)\n----\nVoteWon\n", "only cfg, cfgj and votes are known"),
         ("campaign 1\n----\nok\n", "there is no node 1"),
@@ -94,18 +94,18 @@ def test_not_a_byte_may_differ(scenario, expected):
         ("simple sideways=true\n----\n", "simple has no argument sideways"),
     ],
 )
-def test_a_file_that_asks_for_the_impossible_fails(scenario, text, complaint):
+def test_invalid_scenario_fails(scenario, text, complaint):
     outcome = run_file(scenario(text))
     assert outcome.failed_count
     assert complaint in outcome.report
 
 
-def test_a_folder_without_scenarios_fails(tmp_path, capsys):
+def test_directory_without_scenarios_fails(tmp_path, capsys):
     assert main([str(tmp_path)]) == 1
     assert "no scenario" in capsys.readouterr().err
 
 
-def test_the_suite_is_chosen_by_the_folder_or_else_by_the_first_command(scenario):
+def test_suite_is_chosen_by_directory_or_first_command(scenario):
     vote = "vote cfg=(1) votes=(y)\n----\nVoteWon\n"
     assert not run_file(scenario(vote, "quorum/a.txt")).report
     assert not run_file(scenario(vote, "anything/a.txt")).report
@@ -114,13 +114,13 @@ def test_the_suite_is_chosen_by_the_folder_or_else_by_the_first_command(scenario
     assert not run_file(scenario(simple, "anything/b.txt")).report
 
 
-def test_each_file_begins_afresh(scenario):
+def test_each_file_starts_from_fresh_state(scenario):
     path = scenario("simple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n")
     assert not run_file(path).report
     assert not run_file(path).report
 
 
-def test_a_quorum_that_is_computed_wrong_shows_itself(scenario, monkeypatch):
+def test_wrong_quorum_computation_is_reported(scenario, monkeypatch):
     def lopsided(incoming, outgoing, acknowledged):
         return committed_index(incoming, [], acknowledged)
 
@@ -131,7 +131,7 @@ def test_a_quorum_that_is_computed_wrong_shows_itself(scenario, monkeypatch):
     assert "+3 <-- via alternative computation\n" in report
 
 
-def test_input_and_output_end_where_they_should(scenario):
+def test_input_and_output_boundaries_are_parsed(scenario):
     path = scenario(
         "one a\n  first\n  second \n\n----\nout\n# out, too\n \n# comment\ntwo \\\nb\n----\n"
     )
@@ -140,7 +140,7 @@ def test_input_and_output_end_where_they_should(scenario):
     assert (two.line, two.command, two.words(), two.expected) == (10, "two", ["b"], [])
 
 
-def test_arguments_of_every_form_are_understood():
+def test_all_argument_forms_are_parsed():
     assert parse_command('a b "c" d=e f= g=(h, i j,(k,l)) m=()') == (
         "a",
         [
@@ -154,7 +154,7 @@ def test_arguments_of_every_form_are_understood():
     )
 
 
-def test_a_list_where_one_value_is_due_is_refused():
+def test_list_is_rejected_where_one_value_is_required():
     with pytest.raises(BadScenario, match="takes one value"):
         Argument("index", ("1", "2")).value  # noqa: B018
 
@@ -169,5 +169,5 @@ def test_a_list_where_one_value_is_due_is_refused():
         ("\u0085\U000e0001".encode(), '"\\u0085\\U000e0001"'),
     ],
 )
-def test_data_is_quoted_so_that_it_prints(data, text):
+def test_quoting_escapes_unprintable_data(data, text):
     assert quoted(data) == text
