@@ -54,7 +54,7 @@ def reads(method: str) -> list[Case]:
     both = "keys_only and count_only must not be set at the same time"
     later = case("a future revision", ("UNAVAILABLE", "this node has revision"))
     recent = case("a maximum age of 5 s")
-    no_age = case("an invalid maximum age", (BAD, "regatta-max-age must be seconds"))
+    no_age = case("a bad maximum age", (BAD, "regatta-max-age must be a number of seconds"))
     return [
         case("a key"),
         case("no such key", key=b"none"),
