@@ -19,7 +19,7 @@ http:
           - url: https://kv1.example.com:8443
           - url: https://kv2.example.com:8443
           - url: https://kv3.example.com:8443
-        # A node answers this GET with 405, whoever asks.
+        # A node responds to this GET with 405, even without credentials.
         healthCheck: {path: /v1/kv/range, status: 405, interval: 2s, timeout: 2s}
   serversTransports:
     regatta:
