@@ -1,4 +1,4 @@
-"""Fixtures of the tests that need a whole server."""
+"""Fixtures for the tests that need a running server."""
 
 from testing import fixtures
 

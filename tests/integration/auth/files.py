@@ -1,4 +1,4 @@
-"""Files of rights, and the header by which a subject is known."""
+"""ACL files for tests, and the header that authenticates a subject."""
 
 from hashlib import sha256
 from pathlib import Path
@@ -8,7 +8,7 @@ import yaml
 Headers = list[tuple[bytes, bytes]]
 TOKENS = ("reader", "writer", "keeper", "operator")
 
-# By subject: each is known by a token that is its own name.
+# Grants by subject. Each subject's token is its own name.
 GRANTS: dict[str, list[dict[str, object]]] = {
     "reader": [{"rights": "read", "table": "orders", "key-prefix": "eu/"}],
     "writer": [{"rights": ["write"], "table-prefix": "ord"}],
@@ -18,7 +18,7 @@ GRANTS: dict[str, list[dict[str, object]]] = {
 
 
 def subject(grants: list[dict[str, object]], token: str = "", cn: str = "") -> dict[str, object]:
-    """Return a subject as the file has it."""
+    """Return a subject's entry for an ACL file."""
     found: dict[str, object] = {"grants": grants}
     if token:
         found["token-sha256"] = sha256(token.encode()).hexdigest()
@@ -28,17 +28,17 @@ def subject(grants: list[dict[str, object]], token: str = "", cn: str = "") -> d
 
 
 def write(path: Path, subjects: dict[str, dict[str, object]]) -> Path:
-    """Write a file of rights, in one step."""
+    """Write an ACL file atomically."""
     new = path.with_suffix(".new")
     new.write_text(yaml.safe_dump(subjects))
     return new.replace(path)
 
 
 def write_all(path: Path) -> Path:
-    """Write one with the subjects above."""
+    """Write an ACL file with the subjects in GRANTS."""
     return write(path, {name: subject(grants, name) for name, grants in GRANTS.items()})
 
 
 def bearer(token: str) -> Headers:
-    """Return the headers of who has a token; none for an empty one."""
+    """Return the authorization header for *token*, or no headers if it is empty."""
     return [(b"authorization", b"Bearer " + token.encode())] if token else []

@@ -1,4 +1,4 @@
-"""Who may call what: each method by each subject, in every way that leads to it."""
+"""Authorization of each method for each subject, over every transport."""
 
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -26,7 +26,7 @@ ORDERS = {"table": b"orders"}
 
 
 class Row(NamedTuple):
-    """A call, and who may make it; the other subjects are denied, and strangers are unknown."""
+    """A request and the subjects that may make it. Others are denied, or unauthenticated."""
 
     path: str
     request: Message
@@ -41,7 +41,7 @@ read = RequestOp(request_range=RequestOp.Range(key=b"eu/1"))
 put = RequestOp(request_put=RequestOp.Put(key=b"eu/1"))
 put_and_read = RequestOp(request_put=RequestOp.Put(key=b"eu/1", prev_kv=True))
 
-# What would do harm is wrong in another way as well, which is found after that.
+# Destructive requests are also invalid, which the node only notices after authorizing them.
 ROWS = [
     Row(KV + "Range", pb.RangeRequest(**ORDERS, key=b"eu/1"), ("reader", "operator")),
     Row(KV + "Range", pb.RangeRequest(**ORDERS, key=b"us/1"), ("operator",)),
@@ -135,7 +135,7 @@ def nodes(
 
 @pytest.fixture(scope="module")
 def ways(nodes: list[Node]) -> dict[str, Way]:
-    """Every way; one of the nodes does not lead the table."""
+    """Every transport to every process; one of the two nodes is not the table's leader."""
     found: dict[str, Way] = {}
     for number, node in enumerate(nodes, 1):
         for process, connection in node.connections().items():
@@ -149,7 +149,7 @@ def ways(nodes: list[Node]) -> dict[str, Way]:
     return found
 
 
-def test_each_subject_may_do_what_it_is_granted_and_no_more(ways: dict[str, Way]) -> None:
+def test_each_subject_has_exactly_its_granted_permissions(ways: dict[str, Way]) -> None:
     wrong = []
     for path, request, allowed in ROWS:
         for who in ("", "stranger", *EVERYBODY):

@@ -1,4 +1,4 @@
-"""Subjects that are known by their certificates."""
+"""Subjects that are identified by their certificates."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.integration.auth.files import subject
 from tests.integration.workers.processes import Node
 
 pytestmark = pytest.mark.long
-CONNECTIONS = 12  # so that node and reader process have some of them
+CONNECTIONS = 12  # enough for both the node and its reader process to get some
 OK = grpc.StatusCode.OK
 DENIED = grpc.StatusCode.PERMISSION_DENIED
 UNKNOWN = grpc.StatusCode.UNAUTHENTICATED
@@ -25,7 +25,7 @@ RANGE = pb.RangeRequest(table=b"orders", key=b"k")
 
 @pytest.fixture(scope="module")
 def clients(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """The directories of a node's and of some clients' certificates."""
+    """The certificate directories of a node and of several clients."""
     authority = Authority(tmp_path_factory.mktemp("authority"))
     found = {name: authority.client(name) for name in ("alice", "bob", "carol")}
     return found | {"node": authority.node("localhost", "127.0.0.1")}
@@ -33,7 +33,7 @@ def clients(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, clients: dict[str, Path]) -> Iterator[Node]:
-    """A node that asks for certificates, with a reader process; alice may read, and bob write."""
+    """A node with a reader process that requires certificates; alice may read, bob also write."""
     directory, own = tmp_path_factory.mktemp("node"), clients["node"]
     subjects = {
         "reader": subject([{"rights": "read", "table": "orders"}], cn="alice"),
@@ -61,7 +61,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, clients: dict[str, Path]) -> 
         ("alice", "token", OK, OK),
     ],
 )
-def test_a_certificate_has_rights_by_its_name(
+def test_certificate_gets_permissions_of_its_common_name(
     node: Node,
     clients: dict[str, Path],
     name: str,

@@ -1,4 +1,4 @@
-"""A node that asks who calls: how it takes up a changed file, what it logs, and its tokens."""
+"""A node with authorization: ACL reloads, audit logging, and service tokens."""
 
 import json
 import os
@@ -33,7 +33,7 @@ def file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def guarded(tmp_path: Path, file: Path, certificate: Certificate) -> Iterator[Node]:
-    """A node with a file of rights and a reader process."""
+    """A node with an ACL file and a reader process."""
     node = Node(tmp_path, certificate, f"--api.access-filename={file}", "--api.workers=1")
     node.start()
     node.wait_for_workers(1)
@@ -45,7 +45,7 @@ def metadata(token: str) -> list[tuple[str, str]]:
     return [("authorization", f"Bearer {token}")]
 
 
-def test_a_changed_file_holds_at_once_and_a_broken_one_never(guarded: Node, file: Path) -> None:
+def test_changed_acl_file_is_reloaded_and_invalid_one_is_ignored(guarded: Node, file: Path) -> None:
     asked = [by_grpc(connection) for connection in guarded.connections().values()]
 
     def outcomes(token: str) -> set[str]:
@@ -54,11 +54,11 @@ def test_a_changed_file_holds_at_once_and_a_broken_one_never(guarded: Node, file
     assert asked[0]("/regatta.v1.KV/Put", PUT, bearer("operator"))[0] == "allowed"
     assert (outcomes("reader"), outcomes("new")) == ({"denied"}, {"unknown"})
     files.write(file, {"new": subject(READ_ONE, "new")})
-    wait_until(lambda: outcomes("new") == {"allowed"}, "the new rights")
-    wait_until(lambda: outcomes("operator") == {"unknown"}, "the end of the old ones")
+    wait_until(lambda: outcomes("new") == {"allowed"}, "the new permissions")
+    wait_until(lambda: outcomes("operator") == {"unknown"}, "the old permissions to be revoked")
     file.write_text("new: {grants: []}")
-    guarded.wait_for_line("the old rights stay: the file of rights")
-    # A process that finds no good file leaves all to the node, which has the old rights.
+    guarded.wait_for_line("keeping the previous permissions: invalid ACL file")
+    # A process that finds no valid file forwards everything to the node, which has the old ACL.
     [old] = guarded.worker_pids
     os.kill(old, 9)
     guarded.wait_for_workers(1, other_than=(old,))
@@ -68,10 +68,10 @@ def test_a_changed_file_holds_at_once_and_a_broken_one_never(guarded: Node, file
     time.sleep(1.5)
     assert outcomes("new") == {"allowed"}
     files.write(file, {"other": subject(READ_ONE, "other")})
-    wait_until(lambda: outcomes("other") == {"allowed"}, "the file when it is there again")
+    wait_until(lambda: outcomes("other") == {"allowed"}, "the recreated file to be loaded")
 
 
-def test_only_what_may_be_seen_is_listed(guarded: Node) -> None:
+def test_listings_show_only_permitted_tables(guarded: Node) -> None:
     with guarded.channel() as channel:
         kv = KV(channel)
         for table in (b"orders", b"users"):
@@ -92,17 +92,17 @@ def test_only_what_may_be_seen_is_listed(guarded: Node) -> None:
             "operator": (["orders", "users"], True),
         }
         check = unary(channel, "grpc.health.v1.Health", "Check", health_pb2.HealthCheckResponse)
-        assert check(health_pb2.HealthCheckRequest()).status == 1  # whoever asks
+        assert check(health_pb2.HealthCheckRequest()).status == 1  # without a token
 
 
-def test_denied_calls_and_administrative_ones_are_logged_without_keys(guarded: Node) -> None:
+def test_denied_and_administrative_requests_are_logged_without_keys(guarded: Node) -> None:
     ask = by_grpc(H2(guarded))
     secret = pb.PutRequest(table=b"orders", key=b"secret", value=b"secret")
     for _ in range(100):
         code, text = ask("/regatta.v1.KV/Put", secret, bearer("reader"))
         assert code == "denied"
         assert text == (
-            "reader may not write this key, or not with prev_kv: the node's file of rights doesn't "
+            "reader may not write this key, or read it with prev_kv: the node's ACL file does not "
             "grant it"
         )
     ask("/regatta.v1.Tables/Create", pb.CreateTableRequest(name="tmp 1"), bearer("keeper"))
@@ -129,7 +129,7 @@ def call_errors(daemon: Daemon, service: str, method: str, request: object) -> d
     return found
 
 
-def test_tokens_guard_whole_services_as_clients_know_it(
+def test_service_tokens_guard_services_with_compatible_errors(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     (tmp_path / "token").write_text("s e\n")
@@ -158,7 +158,7 @@ def test_tokens_guard_whole_services_as_clients_know_it(
             told = status(pb.StatusRequest(config=True)).config
             assert told["tables.token"] == "*" * 10
         assert "s e" not in daemon.stderr
-        # Both have to let a call by; and a command brings its token.
+        # A command sends its token, and fails without one.
         environment = os.environ | {"REGATTA_CLIENT_TOKEN": "s e"}
         for variables, code in ((environment, 0), (os.environ, 6)):
             done = subprocess.run(
@@ -172,12 +172,12 @@ def test_tokens_guard_whole_services_as_clients_know_it(
         assert "Request unauthenticated with bearer" in done.stderr
 
 
-def test_a_file_that_is_no_good_stops_the_start(stopped_daemon: Daemon, tmp_path: Path) -> None:
+def test_invalid_acl_file_prevents_startup(stopped_daemon: Daemon, tmp_path: Path) -> None:
     file = tmp_path / "access.yaml"
     for content, mode, problem in (
-        (None, 0, "can't read the file of rights"),
-        ("a: {cn: a}", 0o600, "is wrong: a: grants must be a list"),
-        (json.dumps({"a": subject(READ_ONE, "a")}), 0o666, "another user can write to the file"),
+        (None, 0, "cannot read the ACL file"),
+        ("a: {cn: a}", 0o600, f"invalid ACL file {file}: a: grants must be a list"),
+        (json.dumps({"a": subject(READ_ONE, "a")}), 0o666, "another user can write to the ACL"),
         ("#" * (1 << 20) + "\n", 0o600, "is larger than 1 MiB"),
     ):
         if content is not None:
@@ -185,7 +185,7 @@ def test_a_file_that_is_no_good_stops_the_start(stopped_daemon: Daemon, tmp_path
             file.chmod(mode)
         stopped_daemon.flags = (f"--api.access-filename={file}",)
         stopped_daemon.launch()
-        wait_until(lambda: not stopped_daemon.is_running(), "the end")
+        wait_until(lambda: not stopped_daemon.is_running(), "the node to exit")
         first, second = stopped_daemon.stderr.splitlines()[-2:]
         assert first.startswith("regatta: ")
         assert problem in first
@@ -193,13 +193,13 @@ def test_a_file_that_is_no_good_stops_the_start(stopped_daemon: Daemon, tmp_path
         stopped_daemon.kill_9()
 
 
-def test_who_is_unknown_over_http_is_told_how_to_be_known(guarded: Node) -> None:
+def test_unauthenticated_http_request_gets_www_authenticate_header(guarded: Node) -> None:
     for connection in guarded.connections().values():
         headers, _ = connection.ask("/v1/kv/range", b'{"table_text":"t","key_text":"k"}', None)
         assert (headers[":status"], headers["www-authenticate"]) == ("401", "Bearer")
 
 
-def test_a_stranger_hears_the_same_whatever_tables_there_are(guarded: Node) -> None:
+def test_denial_does_not_reveal_whether_table_exists(guarded: Node) -> None:
     with guarded.channel() as channel:
         kv = KV(channel)
         kv.put(PUT, metadata=metadata("operator"))
@@ -211,8 +211,8 @@ def test_a_stranger_hears_the_same_whatever_tables_there_are(guarded: Node) -> N
         assert len(texts) == 1
 
 
-def test_a_token_from_a_pipe_serves_a_whole_measurement(guarded: Node) -> None:
-    """A pipe can be read only once; without the token, the calls that are measured are refused."""
+def test_bench_reuses_token_read_from_pipe(guarded: Node) -> None:
+    """A pipe can be read only once; without the token, the measured requests would be rejected."""
     command = guarded.asking("bench", "read", "--duration=300ms", "--keys=100", "-o", "json")
     done = subprocess.run(
         [*command, "--token-file=/dev/stdin"],

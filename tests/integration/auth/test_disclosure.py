@@ -32,7 +32,7 @@ KEYS = "eu/1", "eu/2", "us/1", "us/2"
 
 
 class Pair(NamedTuple):
-    """A leader and its follower, with the same ACL."""
+    """A leader cluster and its follower cluster, of one node each, with the same ACL."""
 
     site: Site
     leader: Daemon
@@ -56,7 +56,7 @@ def pair(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 
 @pytest.fixture(params=["leader", "follower"])
 def node(request: pytest.FixtureRequest, pair: Pair) -> Daemon:
-    """The node that is called; the table has all KEYS."""
+    """The node that receives the requests; the table has all KEYS."""
     called = getattr(pair, request.param)
     for key in KEYS:
         orders(pair, called, "operator").put(key, "1", ttl_s=1000)
@@ -67,7 +67,7 @@ def orders(pair: Pair, node: Daemon, token: str) -> Table:
     return pair.site.client(node, token=token).table("orders")
 
 
-def test_a_range_is_renewed_and_counted_only_if_it_is_readable(pair: Pair, node: Daemon) -> None:
+def test_range_touch_reports_count_only_if_range_is_readable(pair: Pair, node: Daemon) -> None:
     mixed, operator = (orders(pair, node, token) for token in ("mixed", "operator"))
     before = {one.key: one.deadline_ms for one in operator.scan(prefix="us/")}
     assert mixed.touch_range(prefix="eu/", ttl_s=5000) == 2
@@ -77,7 +77,7 @@ def test_a_range_is_renewed_and_counted_only_if_it_is_readable(pair: Pair, node:
     assert renewed == [b"us/1", b"us/2"]
 
 
-def test_a_write_only_subject_can_renew_and_delete_single_keys(pair: Pair, node: Daemon) -> None:
+def test_write_only_subject_can_renew_and_delete_single_keys(pair: Pair, node: Daemon) -> None:
     writer = orders(pair, node, "writer")
     created = next(orders(pair, node, "operator").scan(prefix="us/1")).create_revision
     assert writer.touch("us/1", 5000)
@@ -87,7 +87,7 @@ def test_a_write_only_subject_can_renew_and_delete_single_keys(pair: Pair, node:
     assert not writer.touch("us/1", 5000)
 
 
-def test_a_range_is_deleted_and_counted_only_if_it_is_readable(pair: Pair, node: Daemon) -> None:
+def test_range_delete_reports_count_only_if_range_is_readable(pair: Pair, node: Daemon) -> None:
     mixed, operator = (orders(pair, node, token) for token in ("mixed", "operator"))
     assert mixed.delete_range(prefix="us/") == 0
     assert operator.count(prefix="us/") == 0
@@ -96,7 +96,7 @@ def test_a_range_is_deleted_and_counted_only_if_it_is_readable(pair: Pair, node:
     assert operator.count() == 0
 
 
-def test_a_transaction_counts_only_readable_ranges(pair: Pair, node: Daemon) -> None:
+def test_transaction_counts_only_readable_ranges(pair: Pair, node: Daemon) -> None:
     done = orders(pair, node, "mixed").txn(
         then=[DeleteRange(prefix="us/"), DeleteRange(prefix="eu/")]
     )
@@ -125,7 +125,7 @@ def test_commands_succeed_without_printing_a_wrong_count(pair: Pair, words: tupl
         check=True,
     )
     assert done.stdout == ""
-    assert "only counted for callers who may read" in done.stderr
+    assert "the key count is not shown" in done.stderr
 
 
 def test_sizes_need_permission_on_the_whole_table(node: Daemon) -> None:
@@ -145,7 +145,7 @@ def follow(node: Daemon, token: str, origin: bytes = b"") -> FollowResponse:
         return FollowResponse.FromString(next(responses))
 
 
-def test_only_a_subject_that_reads_all_tables_can_announce_a_promotion(pair: Pair) -> None:
+def test_announcing_promotion_needs_read_on_all_tables(pair: Pair) -> None:
     leader, operator = pair.leader, pair.site.client(pair.leader, token="operator")
     successor = next_id(follow(leader, "one-table").path[0])
     for token, code in {
@@ -159,10 +159,10 @@ def test_only_a_subject_that_reads_all_tables_can_announce_a_promotion(pair: Pai
         assert caught.value.code() == code
         assert ("promoted" in operator.replication().problem) == (token == "all-tables")
     leader.wait_for_line("(reported by all-tables (")
-    assert "\tone-table (" in leader.stderr
+    assert "ignoring the claim of one-table (" in leader.stderr
 
 
-def test_a_subject_with_some_tables_leaves_a_copy_slot_to_others() -> None:
+def test_subject_with_some_tables_leaves_one_copy_slot_free() -> None:
     offers = Offers(None, None, 0)
     with ExitStack() as stack:
         for _ in range(limits.follower_copies_max - 1):

@@ -113,7 +113,7 @@ def test_every_method_is_listed_once(requests: dict[str, Message]) -> None:
 
 
 @pytest.mark.parametrize(("path", "needs"), DOCUMENTED)
-def test_a_method_needs_the_listed_permission(
+def test_method_needs_documented_permission(
     channel: grpc.Channel, requests: dict[str, Message], path: str, needs: str
 ) -> None:
     callers = "", *SUBJECTS

@@ -1,4 +1,4 @@
-"""The ways in which a method can be called, and whether a call was let by."""
+"""The transports over which a method can be called, and whether a request was authorized."""
 
 import json
 from collections.abc import Callable
@@ -15,12 +15,12 @@ from tests.integration.workers.processes import Node
 
 REST_PATHS = {route.grpc_path: path for path, route in ROUTES.items()}
 REFUSALS = {Code.UNAUTHENTICATED: "unknown", Code.PERMISSION_DENIED: "denied"}
-# Calls a method by its gRPC path; tells "unknown", "denied" or "allowed", and the error's text.
+# Calls a method by its gRPC path; returns "unknown", "denied" or "allowed", and the error message.
 Way = Callable[[str, Message, Headers], tuple[str, str]]
 
 
 def outcome(code: int) -> str:
-    """Return what a gRPC code means here; what else may be wrong is found after that."""
+    """Map a gRPC code to an outcome; other errors arise after authorization, so are "allowed"."""
     return REFUSALS.get(Code(code), "allowed")
 
 
@@ -33,7 +33,7 @@ def by_grpc(connection: H2) -> Way:
 
 
 def read_rest(status: int, body: bytes) -> tuple[str, str]:
-    """Return what an answer over REST means; its status goes with its code."""
+    """Return the outcome of a REST response, and check that its status matches its gRPC code."""
     if status == 200:
         return "allowed", ""
     told = json.loads(body)
@@ -51,7 +51,7 @@ def by_http2(connection: H2) -> Way:
 
 
 def by_http1(node: Node, process: int) -> Way:
-    """Return the way over an HTTP/1.1 connection that a certain process has."""
+    """Return a transport over an HTTP/1.1 connection that *process* has accepted."""
     connection = connected(node, "http/1.1")
     while node.process_of(connection.getsockname()[1]) != process:
         connection.close()

@@ -12,20 +12,20 @@ LONG = (b"grpc-timeout", b"99999999H")
 
 
 def by_the_process(node: Node) -> H2:
-    """Return a new connection that the reader process has."""
+    """Return a new connection that the reader process has accepted."""
     found = node.connections()
     found.pop(node.process_id).socket.close()
     return found.popitem()[1]
 
 
 def put(connection: H2, *more: tuple[bytes, bytes], value: bytes = b"v") -> str:
-    """Write by a connection; return the status."""
+    """Write a key over *connection*; return the gRPC status."""
     request = PutRequest(table=TABLE, key=b"k", value=value).SerializeToString()
     return connection.ask("/regatta.v1.KV/Put", frame(request), more=more)[0]["grpc-status"]
 
 
 def begin(connection: H2, path: bytes, body: bytes, *, end: bool) -> int:
-    """Send a request with a very long time limit, and don't wait for its answer."""
+    """Send a request with a very long timeout, without waiting for its response."""
     headers = [(b":method", b"POST"), (b":scheme", b"https"), (b":authority", b"localhost")]
     headers += [(b":path", path), (b"content-type", b"application/grpc"), LONG]
     stream: int = connection.client.send_request(headers)
@@ -34,7 +34,7 @@ def begin(connection: H2, path: bytes, body: bytes, *, end: bool) -> int:
 
 
 def flush(connection: H2) -> None:
-    """Send what is due."""
+    """Send the connection's pending output."""
     if data := connection.client.data_to_send():
         connection.socket.sendall(data)
 

@@ -1,4 +1,4 @@
-"""A daemon with reader processes, and which of them has which connection."""
+"""A daemon with reader processes, and helpers to find the process that owns a connection."""
 
 import os
 import re
@@ -16,7 +16,7 @@ class Node(Daemon):
 
     @property
     def worker_pids(self) -> list[int]:
-        """The ids of the reader processes that run, in no order."""
+        """The ids of the running reader processes, in no particular order."""
         return [
             int(entry.name)
             for entry in Path("/proc").iterdir()
@@ -24,7 +24,7 @@ class Node(Daemon):
         ]
 
     def wait_for_workers(self, count: int, other_than: tuple[int, ...] = ()) -> list[int]:
-        """Return the ids of *count* processes that serve, none of them *other_than*."""
+        """Wait for *count* serving processes that are not in *other_than*; return their ids."""
         found: list[int] = []
 
         def all_serve() -> bool:
@@ -35,7 +35,7 @@ class Node(Daemon):
         return found
 
     def _is_listening(self, pid: int) -> bool:
-        # It opens the data before it accepts connections.
+        # A process opens the data before it accepts connections.
         try:
             maps = Path(f"/proc/{pid}/maps").read_text()
             status = Path(f"/proc/{pid}/status").read_text()
@@ -55,7 +55,7 @@ class Node(Daemon):
                 for pid in (self.process_id, *self.worker_pids):
                     if link in links_of(pid):
                         return pid
-        raise AssertionError(f"nobody has the connection from port {client_port}")
+        raise AssertionError(f"no process owns the connection from port {client_port}")
 
     def connections(self) -> dict[int, H2]:
         """Return a connection to the node and to each of its processes, by their ids."""
@@ -74,7 +74,7 @@ class Node(Daemon):
 
 
 def links_of(pid: int) -> set[str]:
-    """Return what a process has open."""
+    """Return the targets of a process's open file descriptors."""
     found = set()
     for entry in Path(f"/proc/{pid}/fd").iterdir():
         try:
@@ -85,7 +85,7 @@ def links_of(pid: int) -> set[str]:
 
 
 def is_worker_of(entry: Path, node: int) -> bool:
-    """Tell whether a folder of /proc is that of a reader process of *node*."""
+    """Return whether a directory in /proc belongs to a reader process of *node*."""
     try:
         command = (entry / "cmdline").read_bytes()
         parent = (entry / "stat").read_text().rpartition(")")[2].split()[1]

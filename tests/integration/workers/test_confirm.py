@@ -21,7 +21,7 @@ TABLE, KEY = b"table", b"key"
 
 
 class Read:
-    """Somebody who waits."""
+    """A fake read that waits for confirmation."""
 
     is_wanted = True
 
@@ -37,14 +37,14 @@ class Read:
 
 
 def reads_of(node: Daemon) -> int:
-    """Return how many reads a node has answered."""
+    """Return how many reads a node has served."""
     with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         lines = answer.read().decode().splitlines()
     begin = 'grpc_server_started_total{grpc_method="Range"'
     return sum(int(float(line.rpartition(" ")[2])) for line in lines if line.startswith(begin))
 
 
-def test_reads_see_what_was_written_through_another_node(tmp_path: Path) -> None:
+def test_reads_see_writes_made_through_another_node(tmp_path: Path) -> None:
     with cluster(tmp_path, 3, "--api.workers=1") as nodes, nodes[0].channel() as first:
         channels = [nodes[2].channel() for _ in range(8)]
         for number in range(200):
@@ -58,7 +58,7 @@ def test_reads_see_what_was_written_through_another_node(tmp_path: Path) -> None
             channel.close()
 
 
-def test_the_node_is_asked_once_for_all_reads_of_a_turn(tmp_path: Path) -> None:
+def test_one_request_confirms_all_reads_of_one_loop_iteration(tmp_path: Path) -> None:
     async def confirm(node: Daemon) -> list[Read]:
         (place,) = node.directory.rglob("workers.sock")
         confirmer = ReadConfirmer(place)
@@ -79,5 +79,5 @@ def test_the_node_is_asked_once_for_all_reads_of_a_turn(tmp_path: Path) -> None:
             node.kill_9()
         told = [error for read in asyncio.run(confirm(nodes[1])) for error in read.told]
         assert {error.code for error in told if error is not None} == {
-            grpc.StatusCode.UNAVAILABLE.value[0]  # nobody leads the table
+            grpc.StatusCode.UNAVAILABLE.value[0]  # the table has no leader
         }

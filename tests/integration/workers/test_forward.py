@@ -1,4 +1,4 @@
-"""What is handed on: each client for itself, with bounds, and as bytes."""
+"""Forwarding from a reader process to its node: per client, within limits, and byte for byte."""
 
 import asyncio
 import json
@@ -47,12 +47,12 @@ def one(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> I
 
 
 @pytest.mark.long
-def test_calls_that_do_not_end_are_in_nobody_elses_way(one: Node) -> None:
+def test_unfinished_calls_do_not_block_other_clients(one: Node) -> None:
     put_beside_open_calls(one)
 
 
 @pytest.mark.long
-def test_answers_that_nobody_reads_are_in_nobody_elses_way(one: Node) -> None:
+def test_unread_responses_do_not_block_other_clients(one: Node) -> None:
     other = by_the_process(one)
     for _ in range(8):
         assert put(other, value=b"v" * 1_000_000) == "0"
@@ -70,13 +70,13 @@ def test_answers_that_nobody_reads_are_in_nobody_elses_way(one: Node) -> None:
 
 
 def resident_mib(pid: int) -> float:
-    """Return the memory that a process has taken for itself."""
+    """Return the anonymous resident memory of a process, in MiB."""
     rows = dict(line.split(":", 1) for line in Path(f"/proc/{pid}/status").read_text().splitlines())
     return int(rows["RssAnon"].split()[0]) / 1024
 
 
 @pytest.mark.long
-def test_a_very_long_time_limit_is_one(one: Node) -> None:
+def test_very_long_timeout_is_accepted(one: Node) -> None:
     connection = by_the_process(one)
     assert put(connection, LONG) == "0"
     rest = connection.ask("/v1/kv/range", b'{"table":"dGFibGU=","key":"aw=="}', None, more=[LONG])
@@ -101,7 +101,7 @@ def test_large_messages_pass_both_ways(one: Node) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("coding", ["gzip", "snappy", "zstd"])
-def test_answers_are_packed_by_the_node(one: Node, coding: str) -> None:
+def test_node_compresses_forwarded_responses(one: Node, coding: str) -> None:
     connection = by_the_process(one)
     assert put(connection, value=b"v" * 500_000) == "0"
     read = RangeRequest(table=TABLE, key=b"k", linearizable=True, range_end=b"l")
@@ -113,7 +113,7 @@ def test_answers_are_packed_by_the_node(one: Node, coding: str) -> None:
 
 
 @pytest.mark.long
-def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) -> None:
+def test_client_disconnect_closes_its_relay_connection(one: Node) -> None:
     (worker,) = one.worker_pids
     connection = by_the_process(one)
     before = sockets_of(worker)
@@ -121,7 +121,7 @@ def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) ->
     for made in connections:
         begin(made, b"/regatta.v1.KV/Put", frame(PUT), end=False)
         assert put(made) == "0"
-    new = sockets_of(worker) - before  # of clients before them, some may be on their way out
+    new = sockets_of(worker) - before  # sockets of earlier clients may still be closing
     assert len(new) == 6
     for made in connections:
         made.socket.close()
@@ -130,7 +130,7 @@ def test_a_client_that_goes_takes_its_connection_to_the_node_along(one: Node) ->
 
 
 def sockets_of(pid: int) -> set[str]:
-    """Return the sockets that a process has open, each with its number."""
+    """Return the sockets that a process has open, each with its inode number."""
     found = set()
     for entry in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(OSError):
@@ -139,7 +139,7 @@ def sockets_of(pid: int) -> set[str]:
 
 
 @pytest.mark.long
-def test_what_a_client_resets_is_reset(one: Node) -> None:
+def test_stream_reset_is_forwarded(one: Node) -> None:
     connection = by_the_process(one)
     streams = [begin(connection, b"/regatta.v1.KV/Put", frame(PUT), end=False) for _ in range(900)]
     flush(connection)
@@ -153,7 +153,7 @@ def test_what_a_client_resets_is_reset(one: Node) -> None:
 
 
 @pytest.mark.long
-def test_the_node_answers_what_is_wrong_as_if_asked_itself(one: Node) -> None:
+def test_forwarded_invalid_request_gets_same_error_as_direct_one(one: Node) -> None:
     connections = one.connections()
     for body in (b"", frame(PUT) + frame(PUT), frame(PUT, flag=1), frame(b"\xff")):
         answers = [made.ask("/regatta.v1.KV/Put", body) for made in connections.values()]
@@ -164,7 +164,7 @@ def test_the_node_answers_what_is_wrong_as_if_asked_itself(one: Node) -> None:
         assert answers[0] == answers[1]
 
 
-def test_nobody_hands_on_more_than_he_leaves_to_others(tmp_path: Path) -> None:
+def test_client_may_forward_at_most_as_many_calls_as_remain_free(tmp_path: Path) -> None:
     forwarder = CallForwarder(tmp_path / "socket", set())
     mine = 0
     while forwarder.has_room(mine):
@@ -183,7 +183,7 @@ def test_nobody_hands_on_more_than_he_leaves_to_others(tmp_path: Path) -> None:
     "peer",
     [Peer(), Peer("10.0.0.1:4711"), Peer("[fe80::1%eth0]:1", 'a "b"\n\x00\u20ac' + "c" * 200)],
 )
-def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer) -> None:
+def test_node_receives_identity_of_forwarded_client(tmp_path: Path, peer: Peer) -> None:
     async def scenario() -> tuple[Peer, ...]:
         heard: list[Peer] = []
 
@@ -192,7 +192,7 @@ def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer)
             return lambda call: call.respond(200, [], b"")
 
         async def rest(*_: object, peer: Peer) -> RestAnswer:
-            raise AssertionError("this is no HTTP/1.1")
+            raise AssertionError("unexpected HTTP/1.1 request")
 
         node = await listen(tmp_path / "socket", 0, None, None, connect, rest)
         node.is_relayed = True
@@ -209,7 +209,7 @@ def test_the_node_hears_in_whose_name_a_process_asks(tmp_path: Path, peer: Peer)
 
 
 @pytest.mark.long
-def test_pages_of_other_sites_are_refused_by_a_process_as_well(one: Node) -> None:
+def test_reader_process_rejects_cross_site_requests(one: Node) -> None:
     connection = by_the_process(one)
     read = frame(RangeRequest(table=TABLE, key=b"k").SerializeToString())
     assert put(connection) == "0"
@@ -221,7 +221,7 @@ def test_pages_of_other_sites_are_refused_by_a_process_as_well(one: Node) -> Non
 
 
 def http1_by_the_process(node: Node) -> ssl.SSLSocket:
-    """Return a new connection for HTTP/1.1 that the reader process has."""
+    """Return a new HTTP/1.1 connection that the reader process has accepted."""
     while True:
         connection = connected(node, "http/1.1")
         if node.process_of(connection.getsockname()[1]) != node.process_id:
@@ -230,7 +230,7 @@ def http1_by_the_process(node: Node) -> ssl.SSLSocket:
 
 
 @pytest.mark.long
-def test_a_process_asks_for_the_body_that_a_client_has_announced(one: Node) -> None:
+def test_reader_process_sends_100_continue(one: Node) -> None:
     body = json.dumps({"table": "dGFibGU=", "key": "aw==", "value": "dg=="}).encode()
     connection = http1_by_the_process(one)
     connection.sendall(
@@ -249,10 +249,10 @@ def test_a_process_asks_for_the_body_that_a_client_has_announced(one: Node) -> N
 
 
 @pytest.mark.long
-def test_the_log_tells_who_has_made_and_emptied_tables(one: Node) -> None:
+def test_log_names_client_that_created_or_emptied_table(one: Node) -> None:
     for number, connection in enumerate(one.connections().values()):
         client = f"127.0.0.1:{connection.socket.getsockname()[1]}"
-        table = b"new \xff\xc2\x9b%d" % number  # no text, and something that terminals obey
+        table = b"new \xff\xc2\x9b%d" % number  # invalid UTF-8, and a terminal control character
         whole = DeleteRangeRequest(table=table, key=ZERO, range_end=ZERO).SerializeToString()
         made = PutRequest(table=table, key=b"k", value=b"v").SerializeToString()
         for path, request in (
@@ -263,8 +263,8 @@ def test_the_log_tells_who_has_made_and_emptied_tables(one: Node) -> None:
             assert connection.ask(path, frame(request))[0]["grpc-status"] == "0"
         connection.socket.close()
         shown = rf"new \xff\u009b{number}"
-        one.wait_for_line(f"{client} resets the node, tables to empty: ")
-        assert f"{client} empties table {shown}\n" in one.stderr
+        one.wait_for_line(f"{client} requested a reset, tables to empty: ")
+        assert f"{client} is emptying table {shown}\n" in one.stderr
         (created,) = re.findall(rf"created table {re.escape(shown)} .*\n", one.stderr)
         assert created.endswith(f" for {client}\n")
     over_http1 = http1_by_the_process(one)
@@ -272,4 +272,4 @@ def test_the_log_tells_who_has_made_and_emptied_tables(one: Node) -> None:
     over_http1.sendall(b"POST /v1/maintenance/reset HTTP/1.1\r\nHost: localhost\r\n\r\n")
     assert over_http1.recv(100).startswith(b"HTTP/1.1 200 OK\r\n")
     over_http1.close()
-    one.wait_for_line(f"{client} resets the node")
+    one.wait_for_line(f"{client} requested a reset")

@@ -1,4 +1,4 @@
-"""Reader processes: fresh reads, the node's own answers, deaths, and the end of the node."""
+"""Reader processes: fresh reads, the same responses as the node, crashes, and shutdown."""
 
 import json
 import os
@@ -44,7 +44,7 @@ def range_request(key: bytes, **options: object) -> bytes:
 
 
 def put(connection: H2, key: bytes, value: bytes) -> int:
-    """Write by a connection; return the revision."""
+    """Write a key over *connection*; return the revision."""
     request = PutRequest(table=TABLE, key=key, value=value).SerializeToString()
     headers, body = connection.ask("/regatta.v1.KV/Put", frame(request))
     assert headers["grpc-status"] == "0", headers
@@ -52,7 +52,7 @@ def put(connection: H2, key: bytes, value: bytes) -> int:
 
 
 def get(connection: H2, key: bytes) -> bytes | None:
-    """Read by a connection, as the official clients do."""
+    """Read a key over *connection*, linearizably as the official clients do."""
     headers, body = connection.ask(
         "/regatta.v1.KV/Range", frame(range_request(key, linearizable=True))
     )
@@ -64,19 +64,19 @@ def get(connection: H2, key: bytes) -> bytes | None:
 def drop(connection: H2) -> None:
     """Close a connection that has failed.
 
-    With OpenSSL 3.5, Python leaves the error of a broken pipe where the next connection finds it.
-    Any error that is OpenSSL's own takes it out.
+    With OpenSSL 3.5, Python leaves a broken pipe in the error queue, where the next connection
+    finds it. Provoking any OpenSSL error clears the queue.
     """
     connection.socket.close()
     with suppress(ssl.SSLError):
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=b"no certificate")
 
 
-def test_connections_are_spread_over_the_node_and_its_processes(node: Node) -> None:
+def test_connections_are_spread_over_node_and_reader_processes(node: Node) -> None:
     assert len(node.connections()) == 3
 
 
-def test_the_bounds_on_connections_hold_for_the_node_and_its_processes(
+def test_stream_limit_applies_to_node_and_reader_processes(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     node = Node(tmp_path, certificate, "--api.workers=1", "--api.max-concurrent-streams=7")
@@ -90,7 +90,7 @@ def test_the_bounds_on_connections_hold_for_the_node_and_its_processes(
         node.kill_9()
 
 
-def test_a_write_by_one_process_is_read_at_once_by_all(node: Node) -> None:
+def test_write_through_one_process_is_immediately_visible_to_all(node: Node) -> None:
     connections = list(node.connections().values())
     chance = random.Random(1)
     for number in range(WRITES):
@@ -100,7 +100,7 @@ def test_a_write_by_one_process_is_read_at_once_by_all(node: Node) -> None:
         assert get(reader, b"key") == value
 
 
-def test_a_table_is_there_and_empty_at_once(node: Node) -> None:
+def test_table_creation_and_reset_are_immediately_visible(node: Node) -> None:
     connections = list(node.connections().values())
     chance = random.Random(2)
     for number in range(WRITES // 20):
@@ -151,12 +151,12 @@ def test_reads_are_fresh_while_processes_are_killed(node: Node) -> None:
     assert (stale, read) == (0, WRITES)
     assert killed == 5
     node.wait_for_workers(2)
-    assert node.stderr.count("has died (signal 9)") == 5
+    assert node.stderr.count("died (signal 9)") == 5
 
 
 REQUESTS: dict[str, tuple[str, bytes]] = {
-    "a pair": ("KV/Range", range_request(b"k05")),
-    "a missing one": ("KV/Range", range_request(b"none")),
+    "a key": ("KV/Range", range_request(b"k05")),
+    "a missing key": ("KV/Range", range_request(b"none")),
     "a range": ("KV/Range", range_request(b"k", range_end=b"l")),
     "a large range": ("KV/Range", range_request(b"k", range_end=b"m")),
     "a count": ("KV/Range", range_request(ZERO, range_end=ZERO, count_only=True)),
@@ -165,9 +165,9 @@ REQUESTS: dict[str, tuple[str, bytes]] = {
     "no key": ("KV/Range", RangeRequest(table=TABLE).SerializeToString()),
     "a negative limit": ("KV/Range", range_request(b"k", limit=-1)),
     "a long key": ("KV/Range", range_request(b"k" * 1025)),
-    "no message": ("KV/Range", b"\xff"),
-    "a put of nothing": ("KV/Put", PutRequest(table=TABLE).SerializeToString()),
-    "a delete of nothing": (
+    "a malformed message": ("KV/Range", b"\xff"),
+    "a put without a key": ("KV/Put", PutRequest(table=TABLE).SerializeToString()),
+    "a truncated delete": (
         "KV/DeleteRange",
         DeleteRangeRequest(table=TABLE, key=b"none").SerializeToString()[:-1],
     ),
@@ -180,7 +180,7 @@ REQUESTS: dict[str, tuple[str, bytes]] = {
 }
 
 
-def test_all_processes_answer_alike(node: Node) -> None:
+def test_all_processes_return_identical_responses(node: Node) -> None:
     connections = node.connections()
     own = connections[node.process_id]
     for number in range(20):
@@ -205,7 +205,7 @@ def test_all_processes_answer_alike(node: Node) -> None:
         (b"user-agent", b"grpc-go/1.0"),
     ],
 )
-def test_headers_of_all_kinds_are_no_obstacle(node: Node, more: tuple[bytes, bytes]) -> None:
+def test_unusual_headers_are_accepted(node: Node, more: tuple[bytes, bytes]) -> None:
     for connection in node.connections().values():
         request = PutRequest(table=TABLE, key=b"k", value=b"v").SerializeToString()
         headers, _ = connection.ask("/regatta.v1.KV/Put", frame(request), more=[more])
@@ -215,7 +215,7 @@ def test_headers_of_all_kinds_are_no_obstacle(node: Node, more: tuple[bytes, byt
 
 
 @needs_curl
-def test_rest_is_answered_alike_over_both_versions_of_http(
+def test_all_processes_return_identical_rest_responses_over_http1_and_http2(
     node: Node, certificate: Certificate
 ) -> None:
     Table(KV(node.channel()), TABLE).put(b"k", b"v")
@@ -238,7 +238,7 @@ def test_rest_is_answered_alike_over_both_versions_of_http(
             json.loads(found.pop().rpartition(b"\n")[0])
 
 
-def test_what_is_handed_on_keeps_its_deadline_and_may_be_cancelled(node: Node) -> None:
+def test_forwarded_call_keeps_deadline_and_can_be_cancelled(node: Node) -> None:
     connections = node.connections()
     del connections[node.process_id]
     channels = []
@@ -263,7 +263,7 @@ def test_what_is_handed_on_keeps_its_deadline_and_may_be_cancelled(node: Node) -
         channel.close()
 
 
-def test_a_process_that_dies_is_started_again_and_its_counts_stay(node: Node) -> None:
+def test_dead_process_is_restarted_and_keeps_its_counters(node: Node) -> None:
     connections = node.connections()
     own = connections.pop(node.process_id)
     put(own, b"k", b"v")
@@ -285,14 +285,14 @@ def test_a_process_that_dies_is_started_again_and_its_counts_stay(node: Node) ->
 
 
 @pytest.mark.parametrize("end", [Node.kill_9, Node.stop])
-def test_processes_end_with_the_node(node: Node, end: Callable[[Node], object]) -> None:
+def test_reader_processes_exit_with_node(node: Node, end: Callable[[Node], object]) -> None:
     end_all_processes(node, end)
-    assert "has died" not in node.stderr
+    assert " died (" not in node.stderr
     node.start()
     assert len(node.wait_for_workers(2)) == 2
 
 
-def test_calls_in_flight_are_finished_at_a_stop(node: Node) -> None:
+def test_calls_in_flight_finish_during_shutdown(node: Node) -> None:
     connections = node.connections()
     put(connections[node.process_id], b"k", b"v" * 1_000_000)
     connection = next(made for pid, made in connections.items() if pid != node.process_id)
@@ -323,7 +323,7 @@ def test_calls_in_flight_are_finished_at_a_stop(node: Node) -> None:
     node._process = None
 
 
-def test_a_port_that_others_have_is_not_shared_with_them(
+def test_port_is_not_shared_with_another_node(
     node: Node, tmp_path: Path, certificate: Certificate
 ) -> None:
     (tmp_path / "other").mkdir()
@@ -332,13 +332,15 @@ def test_a_port_that_others_have_is_not_shared_with_them(
     other.launch()
     assert other._process is not None
     assert other._process.wait(TIMEOUT_S) == 1
-    assert f"regatta: can't listen on 127.0.0.1:{node.port}" in other.stderr
+    assert f"regatta: cannot listen on 127.0.0.1:{node.port}" in other.stderr
     other._process = None
 
 
 @needs_curl
 @pytest.mark.parametrize("scheme", ["unix", "unixs"])
-def test_a_unix_socket_is_shared_too(tmp_path: Path, certificate: Certificate, scheme: str) -> None:
+def test_unix_socket_is_shared_with_reader_processes(
+    tmp_path: Path, certificate: Certificate, scheme: str
+) -> None:
     path = tmp_path / "api.sock"
     node = Node(tmp_path, certificate, "--api.workers=2", f"--api.address={scheme}://{path}")
     node.launch()
@@ -361,7 +363,7 @@ def test_a_unix_socket_is_shared_too(tmp_path: Path, certificate: Certificate, s
 
 
 @pytest.mark.parametrize("value", ["-1", "257", "two"])
-def test_a_number_of_processes_that_makes_no_sense_is_refused(
+def test_invalid_worker_count_is_rejected(
     tmp_path: Path, certificate: Certificate, value: str
 ) -> None:
     node = Node(tmp_path, certificate, f"--api.workers={value}")
@@ -373,8 +375,8 @@ def test_a_number_of_processes_that_makes_no_sense_is_refused(
     node._process = None
 
 
-def test_processes_sleep_that_nobody_asks(node: Node) -> None:
-    # The harness has asked for the health of the node; gRPC's threads never sleep quite after that.
+def test_idle_reader_processes_sleep(node: Node) -> None:
+    # The harness has checked the node's health; gRPC's threads never fully sleep after that.
     asked = tuple(node.worker_pids)
     for pid in asked:
         os.kill(pid, signal.SIGKILL)

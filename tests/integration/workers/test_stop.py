@@ -1,4 +1,4 @@
-"""A graceful stop of a node with reader processes: everybody is told, and the grace is one."""
+"""Graceful shutdown with reader processes: all clients are notified, in one grace period."""
 
 import os
 import signal
@@ -39,7 +39,7 @@ class Client:
         self.connection = connection
         self.put = self.begin(b"/regatta.v1.KV/Put", PUT[:-1], end=False)
         self.watch = self.begin(b"/grpc.health.v1.Health/Watch", WATCH, end=True)
-        self.told = b""  # of the health
+        self.told = b""  # received by the health watch
         self.is_sent_away = False
         self.ended: dict[int, bytes] = {}  # statuses by stream
 
@@ -51,7 +51,7 @@ class Client:
         return stream
 
     def exchange(self) -> None:
-        """Send what is due, and take in what comes next."""
+        """Send pending output, and process the next received data."""
         client = self.connection.client
         if data := client.data_to_send():
             self.connection.socket.sendall(data)
@@ -78,7 +78,7 @@ def clients(node: Node) -> list[Client]:
     return found
 
 
-def test_everybody_is_told_at_once_and_calls_finish(node: Node) -> None:
+def test_all_clients_are_notified_immediately_and_calls_finish(node: Node) -> None:
     found = clients(node)
     os.kill(node.process_id, signal.SIGTERM)
     for client in found:
@@ -98,11 +98,11 @@ def test_everybody_is_told_at_once_and_calls_finish(node: Node) -> None:
         assert client.ended[client.put] == b"0"
         client.connection.socket.close()
     assert ended(node) == 0
-    assert "cut off" not in node.stderr
+    assert "aborting connections" not in node.stderr
 
 
 def ended(node: Node) -> int:
-    """Wait for a node's end, and return its exit code."""
+    """Wait for a node to exit, and return its exit code."""
     assert node._process is not None
     code = node._process.wait(TIMEOUT_S)
     node._process = None
@@ -120,14 +120,14 @@ class Hasty(Node):
 @pytest.fixture
 def hasty(tmp_path: Path, certificate: Certificate) -> Iterator[Node]:
     made = Hasty(tmp_path, certificate, "--api.workers=1")
-    override_limits(made, stop_grace_s=3600)  # SHORT_GRACE shortens only that of the node
+    override_limits(made, stop_grace_s=3600)  # SHORT_GRACE shortens only the node's grace period
     made.start()
     made.wait_for_workers(1)
     yield made
     made.kill_9()
 
 
-def test_all_processes_have_one_grace(hasty: Node) -> None:
+def test_node_grace_period_also_limits_reader_processes(hasty: Node) -> None:
     found = clients(hasty)
     os.kill(hasty.process_id, signal.SIGTERM)
     assert ended(hasty) == 0

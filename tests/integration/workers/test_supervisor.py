@@ -1,4 +1,4 @@
-"""Reader processes that can't start, or take their time: nobody waits for them."""
+"""Reader processes that fail to start, or start slowly, delay no client."""
 
 import os
 import re
@@ -17,7 +17,7 @@ from tests.integration.workers.processes import Node
 
 pytestmark = pytest.mark.long
 
-# What every Python process runs first: only reader processes do as *what* says.
+# Every Python process runs this at startup, but only reader processes execute *what*.
 AT_START = """
 import os, sys, time, signal
 if "regatta.server.workers.process" in sys.orig_argv:
@@ -28,7 +28,7 @@ STATES = "regatta_reader_processes"
 
 @pytest.fixture
 def meddle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], None]:
-    """Return what has reader processes do something as they start."""
+    """Return a function that sets the code which reader processes run at startup."""
     folder = tmp_path / "meddling"
     folder.mkdir()
     monkeypatch.setenv("PYTHONPATH", str(folder))
@@ -40,7 +40,7 @@ def meddle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[[str], N
 
 
 def all_are_answered(node: Node, count: int) -> None:
-    """See that every new connection is served, whosever share it comes to."""
+    """Check that every new connection is served, whichever process's socket receives it."""
     for _ in range(count):
         connection = H2(node)
         connection.socket.settimeout(TIMEOUT_S)
@@ -49,7 +49,7 @@ def all_are_answered(node: Node, count: int) -> None:
         connection.socket.close()
 
 
-# Has the node look at a process only when that has ended.
+# Makes the node see a process only after it has exited.
 LOOKS_LATE = """
 elif "-m" in sys.orig_argv:
     import subprocess
@@ -69,9 +69,9 @@ elif "-m" in sys.orig_argv:
         "sys.exit('no data')",
         f"os._exit(7){LOOKS_LATE}",
     ],
-    ids=["exits", "is killed", "says why", "exits before it is looked at"],
+    ids=["exits", "is killed", "exits with a message", "exits before it is monitored"],
 )
-def test_one_that_can_not_start_is_given_up(
+def test_process_that_fails_to_start_is_abandoned(
     tmp_path: Path, certificate: Certificate, meddle: Callable[[str], None], what: str
 ) -> None:
     meddle(what)
@@ -80,10 +80,10 @@ def test_one_that_can_not_start_is_given_up(
         wait_until(lambda: scrape(node)(STATES, state="given_up") == 2, lambda: node.stderr)
         ready = fetch(node, "/readyz")
         assert ready.status == 200
-        assert ready.text == "2 of 2 reader processes were given up: see the log\n"
-        again = re.findall(r"starting it again in \d", node.stderr)
+        assert ready.text == "2 of 2 reader processes failed to start: see the log\n"
+        again = re.findall(r"restarting it in \d", node.stderr)
         assert len(again) == 2 * (worker_start_failures_max - 1)
-        assert node.stderr.count(f"given up after {worker_start_failures_max} starts") == 2
+        assert node.stderr.count(f"giving up after {worker_start_failures_max} failed starts") == 2
         assert listening_sockets(node) == 1
         all_are_answered(node, 30)
         assert node.stop() == 0
@@ -91,12 +91,12 @@ def test_one_that_can_not_start_is_given_up(
 
 
 def listening_sockets(node: Node) -> int:
-    """Return how many sockets listen on the clients' port."""
+    """Return how many sockets listen on the API port."""
     rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
     return sum(row[1].endswith(f":{node.port:04X}") and row[3] == "0A" for row in rows)
 
 
-def test_while_one_starts_the_node_serves_its_share(
+def test_node_accepts_connections_for_starting_process(
     tmp_path: Path, certificate: Certificate, meddle: Callable[[str], None]
 ) -> None:
     gate = tmp_path / "gate"
@@ -112,7 +112,7 @@ def test_while_one_starts_the_node_serves_its_share(
         wait_until(lambda: scrape(node)(STATES, state="serving") == 2, lambda: node.stderr)
         assert fetch(node, "/readyz").text == ""
         assert len(node.connections()) == 3
-        # And again, when one has died.
+        # The node also stands in for processes that have died.
         gate.unlink()
         for pid in node.worker_pids:
             os.kill(pid, signal.SIGKILL)
@@ -120,7 +120,7 @@ def test_while_one_starts_the_node_serves_its_share(
         all_are_answered(node, 40)
 
 
-def test_one_that_starts_at_last_is_not_given_up(
+def test_process_that_starts_on_last_attempt_is_kept(
     tmp_path: Path, certificate: Certificate, meddle: Callable[[str], None]
 ) -> None:
     tries = tmp_path / "tries"
@@ -134,7 +134,7 @@ def test_one_that_starts_at_last_is_not_given_up(
         assert len(node.connections()) == 2
 
 
-def test_one_that_stands_still_is_replaced(
+def test_hung_process_is_replaced(
     tmp_path: Path, certificate: Certificate, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     folder = tmp_path / "meddling"
@@ -147,6 +147,6 @@ def test_one_that_stands_still_is_replaced(
         wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
         os.kill(still, signal.SIGSTOP)
         node.wait_for_workers(1, other_than=(still,))
-        assert "stood still and was ended" in node.stderr
+        assert "stopped sending heartbeats and was killed" in node.stderr
         wait_until(lambda: scrape(node)(STATES, state="serving") == 1, lambda: node.stderr)
         all_are_answered(node, 20)

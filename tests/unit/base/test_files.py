@@ -1,4 +1,4 @@
-"""Directories and files that others have a hand on are refused, and what is ours alone is not."""
+"""Directories and files that other users can change are rejected; private ones are accepted."""
 
 import logging
 import os
@@ -22,24 +22,24 @@ from regatta.server.net.unix_socket import bind_unix
 from regatta.storage.opening import open_stores
 
 STRANGER = 54321
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root may give files away")
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="changing file owners needs root")
 
 
 @pytest.fixture
 def place(tmp_path: Path) -> Path:
-    """A directory in which nobody else has a hand."""
+    """A directory that no other user can access."""
     made = tmp_path / "place"
     made.mkdir(0o700)
     return made
 
 
 def start(place: Path) -> None:
-    """Open a node's storage as a start does, and close it."""
+    """Open a node's storage as startup does, and close it."""
     open_stores(place / "raft", place / "data").close()
 
 
 def start_is_refused(place: Path, name: str, remedy: str = "") -> None:
-    """See that a start is refused with one line that names *name*, and a remedy."""
+    """Check that startup fails with a one-line error that contains *name*, and a remedy."""
     with pytest.raises(StartError) as caught:
         start(place)
     text = str(caught.value)
@@ -50,7 +50,7 @@ def start_is_refused(place: Path, name: str, remedy: str = "") -> None:
     assert not caught.value.remedy.lower().startswith(("remove", "delete", "rm "))
 
 
-def test_what_is_made_is_for_us_alone(place: Path) -> None:
+def test_created_files_are_private(place: Path) -> None:
     before = os.umask(0)
     try:
         start(place)
@@ -63,7 +63,7 @@ def test_what_is_made_is_for_us_alone(place: Path) -> None:
             assert stat.S_IMODE(file.stat().st_mode) == 0o600, file
 
 
-def test_directories_of_our_own_that_others_may_read_are_fine(place: Path) -> None:
+def test_own_world_readable_directories_are_accepted(place: Path) -> None:
     for name in ("raft", "data"):
         (place / name).mkdir(0o755)
     start(place)
@@ -73,17 +73,17 @@ def test_directories_of_our_own_that_others_may_read_are_fine(place: Path) -> No
 
 
 @pytest.mark.parametrize("mode", [0o777, 0o1777, 0o702])
-def test_a_directory_that_all_may_write_to_is_refused(place: Path, mode: int) -> None:
+def test_world_writable_directory_is_rejected(place: Path, mode: int) -> None:
     (place / "data").mkdir()
     (place / "data").chmod(mode)
-    start_is_refused(place, "data can be written by other users", "chmod go-w")
+    start_is_refused(place, "data is writable by other users", "chmod go-w")
 
 
 @needs_root
-def test_directories_that_an_administrator_has_given_to_others_are_warned_of(
+def test_directories_assigned_to_others_by_administrator_cause_warning(
     place: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """A volume of the service's user, under a node that is root; a directory of a group."""
+    """Two cases: a root node on a volume of the service user, and a group's directory."""
     start(place)
     for path in (place / "raft", *(place / "raft").iterdir()):
         os.chown(path, STRANGER, -1)
@@ -93,19 +93,21 @@ def test_directories_that_an_administrator_has_given_to_others_are_warned_of(
         os.chown(path, -1, STRANGER)
         path.chmod(0o775)
     start(place)
-    assert f"other users can replace what is in {place}/data" in caplog.text
+    assert f"other users can replace the contents of {place}/data" in caplog.text
 
 
 @needs_root
-def test_a_directory_that_somebody_else_made_where_all_may_is_refused(place: Path) -> None:
+def test_foreign_directory_in_world_writable_parent_is_rejected(place: Path) -> None:
     place.chmod(0o1777)
     (place / "raft").mkdir(0o700)
     os.chown(place / "raft", STRANGER, -1)
-    start_is_refused(place, f"raft belongs to user {STRANGER}", "Name another directory")
+    start_is_refused(place, f"raft belongs to user {STRANGER}", "Use another directory")
 
 
 @needs_root
-def test_a_group_may_write_if_it_is_ours(place: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_directory_writable_by_own_group_is_accepted(
+    place: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     (place / "raft").mkdir()
     (place / "raft").chmod(0o2775)
     start(place)
@@ -125,47 +127,47 @@ PLANTS: dict[str, Plant] = {
 @needs_root
 @pytest.mark.parametrize("plant", PLANTS)
 @pytest.mark.parametrize("name", FILES)
-def test_a_file_that_others_have_a_hand_on_is_refused(place: Path, name: str, plant: str) -> None:
+def test_file_that_others_can_change_is_rejected(place: Path, name: str, plant: str) -> None:
     victim = place / "victim"
     victim.write_text("precious")
     (place / "data").mkdir(0o700)
     PLANTS[plant](place / "data" / name, victim)
     start_is_refused(place, f"data/{name}")
     assert victim.read_text() == "precious"
-    with pytest.raises(OSError, match=r"link|no file|belongs|written|symbolic"):
+    with pytest.raises(OSError, match=r"link|not a regular file|belongs|writable|symbolic"):
         open_own(place / "data" / name, os.O_RDWR | os.O_CREAT | os.O_TRUNC)
     assert victim.read_text() == "precious"
 
 
-def test_a_directory_may_be_a_link_to_another_disk(place: Path) -> None:
+def test_directory_may_be_symlink_to_another_disk(place: Path) -> None:
     start(place)
     (place / "disk").mkdir(0o700)
     (place / "data").rename(place / "disk" / "data")
     (place / "data").symlink_to("disk/data")
     start(place)
     (place / "disk").chmod(0o777)
-    start_is_refused(place, "disk can be written by everybody")
+    start_is_refused(place, "disk is world-writable")
     (place / "disk").rename(place / "elsewhere")
-    start_is_refused(place, "can't write to", "a link to disk/data, which is missing: bring that")
+    start_is_refused(place, "cannot write to", "a link to disk/data, which is missing: restore")
 
 
 @needs_root
-def test_a_link_of_somebody_else_is_no_directory_of_ours(place: Path) -> None:
+def test_foreign_symlink_as_directory_is_rejected(place: Path) -> None:
     (place / "elsewhere").mkdir(0o700)
     (place / "raft").symlink_to(place / "elsewhere")
     os.chown(place / "raft", STRANGER, -1, follow_symlinks=False)
     start_is_refused(place, f"raft belongs to user {STRANGER}")
 
 
-def test_a_way_that_all_may_change_is_refused_unless_it_is_sticky(place: Path) -> None:
+def test_world_writable_parent_is_rejected_unless_sticky(place: Path) -> None:
     place.chmod(0o777)
-    start_is_refused(place, "place can be written by everybody")
+    start_is_refused(place, "place is world-writable")
     place.chmod(0o1777)
     start(place)
 
 
 @needs_root
-def test_a_directory_that_somebody_else_made_where_all_may_is_no_way(place: Path) -> None:
+def test_foreign_ancestor_in_world_writable_directory_is_rejected(place: Path) -> None:
     place.chmod(0o1777)
     inner = place / "regatta"
     inner.mkdir(0o777)
@@ -175,7 +177,7 @@ def test_a_directory_that_somebody_else_made_where_all_may_is_no_way(place: Path
 
 
 @needs_root
-def test_a_home_of_somebody_else_is_only_warned_of(
+def test_parent_owned_by_another_user_only_causes_warning(
     place: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     os.chown(place, STRANGER, -1)
@@ -185,7 +187,7 @@ def test_a_home_of_somebody_else_is_only_warned_of(
 
 
 @needs_root
-def test_a_link_of_somebody_else_is_no_way(place: Path) -> None:
+def test_foreign_symlink_in_path_is_rejected(place: Path) -> None:
     (place / "real").mkdir(0o700)
     (place / "link").symlink_to("real")
     check_parents(place / "link" / "raft")
@@ -194,7 +196,7 @@ def test_a_link_of_somebody_else_is_no_way(place: Path) -> None:
         check_parents(place / "link" / "raft")
 
 
-def test_links_in_a_circle_end(place: Path) -> None:
+def test_symlink_cycle_fails_without_hanging(place: Path) -> None:
     (place / "a").symlink_to("b")
     (place / "b").symlink_to("a")
     with pytest.raises((OSError, StartError)):
@@ -202,29 +204,29 @@ def test_links_in_a_circle_end(place: Path) -> None:
 
 
 @needs_root
-def test_the_way_to_a_socket_is_looked_at(place: Path) -> None:
+def test_parents_of_socket_are_checked(place: Path) -> None:
     place.chmod(0o777)
-    with pytest.raises(StartError, match="can be written by everybody"):
+    with pytest.raises(StartError, match="is world-writable"):
         bind_unix(place / "socket")
     place.chmod(0o1777)
     bind_unix(place / "socket").close()
     assert stat.S_IMODE((place / "socket").stat().st_mode) == 0o660
 
 
-def test_missing_files_are_fine_and_directories_are_not_files(place: Path) -> None:
+def test_missing_file_is_accepted_and_file_as_directory_is_rejected(place: Path) -> None:
     check_file(place / "none")
     check_directory(place)
     (place / "file").touch()
-    with pytest.raises(StartError, match="is no directory"):
+    with pytest.raises(StartError, match="is not a directory"):
         check_directory(place / "file")
 
 
 def start_as_ordinary_user(place: Path) -> str:
-    """Open a node's storage as a user with two groups, and return what is wrong."""
+    """Open a node's storage as a user with two groups, and return the error, if any."""
     for directory in (place, *place.parents[:-1]):
         if not directory.stat().st_mode & stat.S_IXOTH:
             directory.chmod(directory.stat().st_mode | stat.S_IXOTH)
-    # Imported before, as that user may not get at the code.
+    # Import before switching users, since that user may not be able to read the code.
     script = (
         "import os, sys; from pathlib import Path\n"
         "from regatta.base.errors import StartError\n"
@@ -241,7 +243,7 @@ def start_as_ordinary_user(place: Path) -> str:
 
 
 @needs_root
-def test_an_ordinary_user_may_use_what_root_has_made_for_its_group(place: Path) -> None:
+def test_ordinary_user_may_use_directories_that_root_created_for_its_group(place: Path) -> None:
     for name in ("raft", "data"):
         (place / name).mkdir()
         os.chown(place / name, 0, 54322)
@@ -250,16 +252,16 @@ def test_an_ordinary_user_may_use_what_root_has_made_for_its_group(place: Path) 
 
 
 @needs_root
-def test_who_first_started_as_root_is_not_sent_to_an_empty_directory(place: Path) -> None:
+def test_error_after_first_start_as_root_suggests_chown_not_new_directory(place: Path) -> None:
     start(place)
     said = start_as_ordinary_user(place)
     assert "Permission denied" in said
-    assert f"It belongs to user 0, and this is user {STRANGER}." in said
+    assert f"It belongs to user 0, but this process runs as user {STRANGER}." in said
     assert f"chown -R {STRANGER} {place}/" in said
     assert "such as" not in said
 
 
-def test_a_network_disk_is_warned_of(
+def test_network_file_system_causes_warning(
     place: Path, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     device, mounts = place.stat().st_dev, tmp_path / "mountinfo"
@@ -269,6 +271,6 @@ def test_a_network_disk_is_warned_of(
             f"40 28 {os.major(device)}:{os.minor(device)} / /a rw shared:1 - {kind} host:/a rw\n"
         )
         warn_if_network_disk(place, mounts)
-        assert (f"{place} is on a network disk ({kind})" in caplog.text) is is_warned_of
+        assert (f"{place} is on a network file system ({kind})" in caplog.text) is is_warned_of
     warn_if_network_disk(place, tmp_path / "none")
     assert len(caplog.records) == 1

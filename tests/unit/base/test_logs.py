@@ -1,4 +1,4 @@
-"""What a log line looks like, how many are written, and that writing never stops the daemon."""
+"""The format and sampling of log lines, and that logging never blocks the daemon."""
 
 import json
 import logging
@@ -16,7 +16,7 @@ TIMESTAMP = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}[+-]\d{4}"
 
 
 def run(script: str, *, dev_mode: bool = False, level: str = "DEBUG") -> list[str]:
-    """Run *script* in a process of its own and return the lines of its standard error."""
+    """Run *script* in a separate process and return the lines of its standard error."""
     process = subprocess.run(
         [sys.executable, "-c", prelude(dev_mode=dev_mode, level=level) + script],
         stderr=subprocess.PIPE,
@@ -38,13 +38,13 @@ def prelude(*, dev_mode: bool = False, level: str = "DEBUG") -> str:
 
 
 def record(message: str, *, at_s: float, level: int = logging.INFO) -> logging.LogRecord:
-    """Return a record made at a given time."""
+    """Return a record with the given creation time."""
     made = logging.LogRecord("regatta", level, "a.py", 1, message, (), None)
     made.created = at_s
     return made
 
 
-def test_a_line_is_one_json_object() -> None:
+def test_line_is_one_json_object() -> None:
     (line,) = run('log.info("tables: %d, \\"quoted\\"\\n, \u00e9", 3)')
     fields = json.loads(line)
     assert list(fields) == ["level", "ts", "logger", "caller", "msg"]
@@ -56,7 +56,7 @@ def test_a_line_is_one_json_object() -> None:
     assert fields["msg"] == 'tables: 3, "quoted"\n, \u00e9'
 
 
-def test_loggers_below_ours_lose_the_prefix_and_levels_are_named() -> None:
+def test_logger_prefix_is_stripped_and_levels_are_named() -> None:
     lines = [
         json.loads(line)
         for line in run(
@@ -68,17 +68,17 @@ def test_loggers_below_ours_lose_the_prefix_and_levels_are_named() -> None:
     assert {line["logger"] for line in lines} == {"server.api"}
 
 
-def test_json_has_a_trace_from_error_up() -> None:
+def test_json_has_stack_trace_for_errors() -> None:
     script = 'def outer():\n  log.warning("a")\n  log.error("b")\nouter()\n'
     script += 'try:\n  1 / 0\nexcept ZeroDivisionError:\n  log.exception("c")\n'
     warning, error, exception = map(json.loads, run(script))
     assert "stacktrace" not in warning
-    # Newer versions of Python know the line, too.
+    # Newer versions of Python also print the source line.
     assert any(line.endswith("in outer") for line in error["stacktrace"].splitlines()[-2:])
     assert exception["stacktrace"].endswith("ZeroDivisionError: division by zero")
 
 
-def test_dev_mode_is_tab_separated_with_a_trace_from_error_up() -> None:
+def test_dev_mode_is_tab_separated_with_stack_trace_for_errors() -> None:
     script = 'log.info("a")\ntry:\n  1 / 0\nexcept ZeroDivisionError:\n'
     script += '  log.warning("b", exc_info=True)\n  log.exception("c")'
     lines = run(script, dev_mode=True)
@@ -91,13 +91,13 @@ def test_dev_mode_is_tab_separated_with_a_trace_from_error_up() -> None:
 
 
 @pytest.mark.parametrize("dev_mode", [False, True])
-def test_the_level_holds_in_both_modes(dev_mode: bool) -> None:
+def test_level_applies_in_both_modes(dev_mode: bool) -> None:
     lines = run('log.info("a")\nlog.error("b")', dev_mode=dev_mode, level="ERROR")
     assert not any("INFO" in line or '"a"' in line for line in lines)
     assert "b" in lines[0]
 
 
-def test_libraries_do_not_chat_at_debug() -> None:
+def test_libraries_log_only_warnings_and_errors() -> None:
     script = (
         'logging.getLogger("asyncio").debug("a")\nlogging.getLogger("aiohttp.access").info("b")'
     )
@@ -106,12 +106,12 @@ def test_libraries_do_not_chat_at_debug() -> None:
     assert [line["logger"] for line in lines] == ["asyncio", "py.warnings"]
 
 
-def test_half_a_surrogate_pair_is_still_json() -> None:
+def test_lone_surrogate_is_still_valid_json() -> None:
     (line,) = run('log.info("a\\udc80b")')
     assert json.loads(line)["msg"] == "a\udc80b"
 
 
-def test_equal_lines_are_thinned_within_a_second() -> None:
+def test_identical_lines_are_sampled_within_one_second() -> None:
     sampler = Sampler()
     passed = [number for number in range(1, 1001) if sampler.passes(record("same", at_s=5.5))]
     assert passed == [*range(1, 101), *range(200, 1001, 100)]
@@ -120,7 +120,7 @@ def test_equal_lines_are_thinned_within_a_second() -> None:
     assert sampler.passes(record("same", at_s=6.0))
 
 
-def test_a_closed_reader_of_standard_error_does_no_harm() -> None:
+def test_closed_standard_error_is_harmless() -> None:
     script = (
         'import time\nfor i in range(20):\n  log.info("%d", i); time.sleep(0.01)\nprint("done")'
     )
@@ -135,12 +135,12 @@ def test_a_closed_reader_of_standard_error_does_no_harm() -> None:
     assert process.wait(TIMEOUT_S) == 0
 
 
-def test_a_stalled_reader_costs_lines_and_no_time() -> None:
+def test_stalled_reader_does_not_block_logging() -> None:
     reading, writing = os.pipe()
     handler = LineHandler(logging.Formatter("%(message)s"), writing)
     # Nothing reads the pipe yet, so a handler that waits for it would hang here.
     for number in range(2000):
         handler.handle(record(f"{number} " + 1000 * "x", at_s=0.0))
-    # The pipe holds 64 KiB, the queue the rest; a reader that comes back gets all of them.
+    # The pipe holds 64 KiB, the queue the rest; a reader that resumes gets all lines.
     with open(reading, "rb") as lines:
         assert [int(lines.readline().split()[0]) for _ in range(2000)] == list(range(2000))

@@ -1,4 +1,4 @@
-"""Text of others is escaped where a terminal would obey it, or a person be deceived."""
+"""Characters in untrusted text that could control a terminal or mislead a reader are escaped."""
 
 import json
 import unicodedata
@@ -8,7 +8,7 @@ import pytest
 from regatta.base.printable import printable
 
 
-def test_all_that_unicode_calls_control_or_format_is_escaped() -> None:
+def test_all_unicode_control_and_format_characters_are_escaped() -> None:
     for number in range(0x110000):
         char = chr(number)
         is_unsafe = unicodedata.category(char) in ("Cc", "Cf", "Zl", "Zp", "Cs")
@@ -28,10 +28,10 @@ def test_all_that_unicode_calls_control_or_format_is_escaped() -> None:
         ("grün 表 🙂", "grün 表 🙂"),
     ],
 )
-def test_escapes_are_those_of_json(text: str, shown: str) -> None:
+def test_escapes_are_valid_json(text: str, shown: str) -> None:
     assert printable(text) == shown
     assert json.loads(f'"{shown}"') == text
 
 
-def test_text_of_several_lines_keeps_them() -> None:
+def test_multiline_text_keeps_newlines_and_tabs() -> None:
     assert printable("a\n\tb\r\x1b", lines=True) == "a\n\tb\\u000d\\u001b"

@@ -20,7 +20,9 @@ TEXT = "grüße: ünicode 漢字\nnext\n"
         ("\ufeff", "utf-32-be"),
     ],
 )
-def test_text_is_the_same_however_it_was_saved(mark: str, encoding: str, end: str) -> None:
+def test_text_decodes_identically_for_any_encoding_and_line_ending(
+    mark: str, encoding: str, end: str
+) -> None:
     assert decode((mark + TEXT.replace("\n", end)).encode(encoding)) == TEXT
 
 
@@ -28,16 +30,16 @@ def test_text_is_the_same_however_it_was_saved(mark: str, encoding: str, end: st
     ("data", "cause"),
     [
         ("one\ngrüße".encode("cp1252"), r"it is not UTF-8 \(line 2\): save it as UTF-8"),
-        ("key".encode("utf-16-le"), "as UTF-16 without a mark does: save it as UTF-8"),
+        ("key".encode("utf-16-le"), "like UTF-16 without a byte-order mark: save it as UTF-8"),
         (b"\xff\xfek", "it is not UTF-8"),
     ],
 )
-def test_what_is_no_text_is_refused_by_its_cause(data: bytes, cause: str) -> None:
+def test_undecodable_data_is_rejected_with_cause(data: bytes, cause: str) -> None:
     with pytest.raises(NotText, match=cause):
         decode(data)
 
 
 @given(st.binary(max_size=20))
-def test_any_bytes_are_text_or_refused(data: bytes) -> None:
+def test_arbitrary_bytes_are_decoded_or_rejected(data: bytes) -> None:
     with contextlib.suppress(NotText):
         assert "\r" not in decode(data)

@@ -15,7 +15,7 @@ CODINGS = ["gzip", "snappy", "zstd"]
 KNOWN = b"identity,gzip,snappy,zstd"
 
 MAGIC, SKIPPED = b"\x28\xb5\x2f\xfd", b"\x50\x2a\x4d\x18"
-EMPTY = MAGIC + b"\0\x58\1\0\0"  # a window of 2 MiB, and a last block of nothing
+EMPTY = MAGIC + b"\0\x58\1\0\0"  # a window of 2 MiB, and an empty last block
 SLOW_ZSTD = [
     EMPTY * 17,
     EMPTY * 100_000,
@@ -43,7 +43,7 @@ def encoded_by(coding: str | bytes, path: bytes = b"/test/Echo") -> list[tuple[b
 
 
 def reflect(call: Call) -> None:
-    """Answer each message of a call with itself, in the manner of a handler in Python."""
+    """Echo each message of a call, as a Python handler."""
 
     def go_on() -> None:
         try:
@@ -66,7 +66,7 @@ def wide_peer(echo: ModuleType) -> Peer:
 
 
 def settle(both: Peer) -> None:
-    """Run iterations of the event loop until the session asks for no more."""
+    """Run iterations of the event loop until the session has no more output."""
     asked = -1
     while both.output_asks != asked:
         asked = both.output_asks

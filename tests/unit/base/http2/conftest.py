@@ -1,4 +1,4 @@
-"""The tests' NativeHandler; and each test ends by counting what is left over."""
+"""Fixtures: the tests' NativeHandler, and a check for leaked streams after each test."""
 
 import gc
 from collections.abc import Iterator
@@ -19,6 +19,6 @@ def echo() -> ModuleType:
 def no_stream_is_left() -> Iterator[None]:
     before = live_streams()
     yield
-    if live_streams() != before:  # a collection takes longer than most tests
+    if live_streams() != before:  # a garbage collection takes longer than most tests
         gc.collect()
     assert live_streams() == before

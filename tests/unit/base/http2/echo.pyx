@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""A NativeHandler for the tests: the message says what to do with the call. And libnghttp2's memory."""
+"""A NativeHandler that tests control by messages, and wrappers for libnghttp2's allocator."""
 from cpython.ref cimport Py_DECREF, Py_INCREF
 from libc.stdint cimport uint8_t, uint32_t
 from libc.string cimport memcmp, memcpy, memset
@@ -15,7 +15,7 @@ from regatta.base.http2._streams cimport Streams
 
 
 cdef class Pending:
-    """A call that waits for the test to answer it."""
+    """A call that waits for the test to send its response."""
 
     cdef Streams streams
     cdef Stream *stream
@@ -35,17 +35,18 @@ cdef class Pending:
 
 
 cdef class Echo(NativeHandler):
-    """Takes calls of /test/Echo.
+    """Handles calls of /test/Echo, and echoes all messages except these commands:
 
-    !decline, !error, !raise and !pending are orders; !r and four bytes, the lowest first: answer so many
-    bytes. !later and a further message: do that at the end of the batch. Any other message is the
-    answer itself, but for !who, which is answered with the authorization header.
+    !decline, !error, !raise, !pending: end the call with this outcome.
+    !r and a 32-bit little-endian size: respond with that many bytes.
+    !later and another message: handle that message at the end of the batch.
+    !who: respond with the authorization header.
     """
 
     cdef public int call_count, batch_count
     cdef readonly list pending
-    cdef readonly list batched        # what is to be done then
-    cdef readonly list asked_again      # for which of these
+    cdef readonly list batched          # the messages postponed with !later
+    cdef readonly list asked_again      # those for which on_batched was called
 
     def __cinit__(self):
         self.pending, self.batched, self.asked_again = [], [], []
@@ -75,7 +76,7 @@ cdef class Echo(NativeHandler):
             return FALLBACK
         if message_size == 6 and memcmp(message, b"!raise", 6) == 0:
             with gil:
-                raise RuntimeError("asked to")
+                raise RuntimeError("requested failure")
         if message_size == 4 and memcmp(message, b"!who", 4) == 0:
             if reply_reserve(reply, reply.authorization_size) < 0:
                 return FALLBACK
@@ -114,7 +115,7 @@ cdef class Echo(NativeHandler):
 
 
 cdef class Blocks:
-    """Memory as libnghttp2 takes it: numbered blocks, each filled with a byte of its own."""
+    """Numbered blocks from libnghttp2's allocator, each filled with its own byte value."""
 
     cdef nghttp2_mem *memory
     cdef dict taken             # number to (address, size)
@@ -124,7 +125,7 @@ cdef class Blocks:
         self.memory, self.taken = block_memory(), {}
 
     def take(self, size_t size, bint zeroed=False):
-        """Take a block, and return its number."""
+        """Allocate a block, and return its number."""
         cdef uint8_t *at
         if zeroed:
             at = <uint8_t *>self.memory.calloc(size, 1, NULL)
@@ -141,12 +142,12 @@ cdef class Blocks:
         self.taken[number] = (<size_t>at, size)
 
     def is_whole(self, int number):
-        """Say whether a block is as it was filled."""
+        """Return whether a block's content is intact."""
         address, size = self.taken[number]
         return (<uint8_t *><size_t>address)[:size] == bytes([number & 255]) * size
 
     def resize(self, int number, size_t size):
-        """Change a block's size; say whether what it held is still there."""
+        """Resize a block; return whether its content was preserved."""
         address, before = self.taken[number]
         cdef uint8_t *at = <uint8_t *>self.memory.realloc(<void *><size_t>address, size, NULL)
         cdef size_t kept = min(before, size)
@@ -156,12 +157,12 @@ cdef class Blocks:
         return is_whole
 
     def give_back(self, int number):
-        """Give a block back."""
+        """Free a block."""
         address, _ = self.taken.pop(number)
         self.memory.free(<void *><size_t>address, NULL)
 
     def refuses(self, size_t size):
-        """Say whether so much is refused, by each of the ways to take it."""
+        """Return whether malloc, calloc and realloc all fail for *size*."""
         return (self.memory.malloc(size, NULL) == NULL and self.memory.calloc(size, 2, NULL) == NULL
                 and self.memory.realloc(NULL, size, NULL) == NULL)
 

@@ -2,10 +2,9 @@
 
     python -m tests.unit.base.http2.h2spec
 
-Prints each group of cases with what both pass, over TLS and without, then each case in which they
-differ or fail. Exits with 1 if there is a case that nghttpd passes and the daemon does not; where
-there is no nghttpd, it is known which those are. Exits with 0 and a loud word if h2spec is not
-here.
+Prints how many cases of each group both servers pass, with and without TLS, then each case that
+either fails. Exits with 1 if the daemon fails a case that nghttpd passes; without nghttpd, its
+known results are used. Exits with 0 and prints SKIPPED if h2spec is not installed.
 """
 
 import re
@@ -26,22 +25,22 @@ from testing.daemon import CHANNEL_OPTIONS, Certificate, Daemon, free_port
 
 ROOT = Path(__file__).parents[4]
 TIMEOUT_S = 240  # for one run over all cases
-CASE_TIMEOUT_S = 2  # for a server that says nothing where it should
-# What nghttpd 1.52 doesn't pass either, for where it is not there to be compared with. A stream
-# that was left out is taken for one that is over: to tell them, all would have to be remembered.
+CASE_TIMEOUT_S = 2  # for a server that does not respond when it should
+# Cases that nghttpd 1.52 also fails, used if it is not installed. A skipped stream id is treated as
+# a closed stream: to distinguish the two, a server would have to remember all streams.
 NGHTTPD_FAILS = frozenset({"http2/5.1.1 #2"})
 
-Case = tuple[str, str]  # section and number, what is done
+Case = tuple[str, str]  # section and number, description
 Outcomes = dict[Case, bool]
 
 
 def find(name: str) -> str | None:
-    """Return the path of a program: made in build/bin, or on the search path."""
+    """Return the path of a program, in build/bin or on the search path."""
     return which(name, path=str(ROOT / "build/bin")) or which(name) or which(f"/usr/sbin/{name}")
 
 
 def run_h2spec(port: int, *, tls: bool, path: str) -> Outcomes:
-    """Run every case, the strict ones too; return which passed."""
+    """Run every case, including the strict ones; return which passed."""
     program = find("h2spec")
     assert program is not None
     with tempfile.TemporaryDirectory() as folder:
@@ -57,14 +56,14 @@ def run_h2spec(port: int, *, tls: bool, path: str) -> Outcomes:
             timeout=TIMEOUT_S,
         )
         if not report.exists():
-            raise SystemExit(f"h2spec made no report:\n{finished.stdout}{finished.stderr}")
+            raise SystemExit(f"h2spec wrote no report:\n{finished.stdout}{finished.stderr}")
         return read_report(report)
 
 
 def read_report(report: Path) -> Outcomes:
     """Return the outcomes in h2spec's JUnit file."""
     outcomes: Outcomes = {}
-    # What a failed case has received is in the report as it came, be it text or not.
+    # The report contains the raw bytes that a failed case received, which may not be valid text.
     text = re.sub(r"[^\t\n\x20-\x7e]", "?", report.read_text(errors="replace"))
     for suite in ElementTree.fromstring(text).iter("testsuite"):
         for number, case in enumerate(suite.iter("testcase"), 1):
@@ -144,18 +143,18 @@ def print_table(outcomes: dict[str, Outcomes]) -> list[Case]:
 
 
 def group_of(case: Case) -> str:
-    """Return what the table calls the case's group: generic, http2 or hpack, with its chapter."""
+    """Return the name of the case's group: generic, http2 or hpack, with its chapter."""
     specification, _, section = case[0].partition("/")
     return f"{specification} {section.partition('.')[0].partition(' ')[0]}"
 
 
 def main() -> int:
-    """Run all, print the tables, and return the exit code."""
+    """Run all cases, print the tables, and return the exit code."""
     if not find("h2spec"):
-        print("SKIPPED: h2spec is not here. `make h2spec` builds it where Go is.", file=sys.stderr)
+        print("SKIPPED: h2spec is not installed. `make h2spec` builds it with Go.", file=sys.stderr)
         return 0
     if not find("nghttpd"):
-        print("nghttpd is not here: nothing to compare with.", file=sys.stderr)
+        print("nghttpd is not installed: skipping the comparison.", file=sys.stderr)
     worse: list[Case] = []
     for tls in (True, False):
         print(f"\nh2spec, {'TLS' if tls else 'plain'}")

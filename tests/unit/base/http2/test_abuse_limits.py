@@ -8,7 +8,7 @@ from testing.h2peer import Peer, frame, peer
 
 
 def ping(p: Peer, now: float, count: int = 1) -> None:
-    """Have the client send PINGs, and the session count them, at a moment."""
+    """Send *count* PINGs from the client, and let the session count them at the time *now*."""
     for _ in range(count):
         p.client.ping(bytes(8))
     p.exchange()
@@ -18,12 +18,12 @@ def ping(p: Peer, now: float, count: int = 1) -> None:
 
 
 def goaways(p: Peer) -> list[tuple[int, bytes]]:
-    """Return the code and the text of each GOAWAY that has come."""
+    """Return the code and the text of each received GOAWAY."""
     events = [event for event in p.events if isinstance(event, ngh2.GoAwayReceived)]
     return [(event.error_code, event.debug_data) for event in events]
 
 
-def test_an_idle_client_may_ping_every_30_seconds() -> None:
+def test_idle_client_may_ping_every_30_seconds() -> None:
     with peer() as p:
         for number in range(1, 100):
             ping(p, 30.0 * number)
@@ -32,7 +32,7 @@ def test_an_idle_client_may_ping_every_30_seconds() -> None:
 
 
 @pytest.mark.parametrize("together", [True, False])
-def test_a_client_that_pings_faster_is_disconnected(together: bool) -> None:
+def test_client_that_pings_too_often_is_disconnected(together: bool) -> None:
     with peer() as p:
         allowed = 1 + early_pings_max
         if together:
@@ -46,7 +46,7 @@ def test_a_client_that_pings_faster_is_disconnected(together: bool) -> None:
         assert p.session.finished
 
 
-def test_a_client_may_ping_after_each_answer() -> None:
+def test_client_may_ping_after_each_response() -> None:
     with peer() as p:
         for number in range(20):
             stream = p.send(frame(b"x"))

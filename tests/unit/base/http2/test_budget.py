@@ -1,4 +1,4 @@
-"""The memory of connections is counted, for each and for the process, and bounded."""
+"""Memory is counted and limited, per connection and per process."""
 
 from collections.abc import Iterator
 from types import ModuleType
@@ -29,7 +29,7 @@ def nothing_stays_counted() -> Iterator[None]:
         assert after[kind] == before[kind], kind
 
 
-def test_what_is_held_is_counted_by_kind(echo: ModuleType) -> None:
+def test_memory_is_counted_by_kind(echo: ModuleType) -> None:
     before = memory_state()
     with peer(echo.Echo(), settings={initial_window_size: 0}) as p:
         p.send(large_reply(MIB), ECHO)
@@ -42,7 +42,7 @@ def test_what_is_held_is_counted_by_kind(echo: ModuleType) -> None:
 
 
 @pytest.mark.long
-def test_nothing_is_counted_after_any_end(echo: ModuleType) -> None:
+def test_memory_is_released_however_call_ends(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         for order in (b"x", b"!decline", b"!error", b"!pending", b"!r\0\0\2\0"):
             p.send(frame(order), ECHO)
@@ -64,7 +64,7 @@ def test_nothing_is_counted_after_any_end(echo: ModuleType) -> None:
         assert p.session.held_bytes == 0
 
 
-def test_native_call_keeps_few_of_its_headers(echo: ModuleType) -> None:
+def test_native_call_drops_large_headers(echo: ModuleType) -> None:
     many = [(b"x-%d" % number, b"v" * 1000) for number in range(14)]
     short = [(b"x-short", b"kept")]
     with peer(echo.Echo()) as p:
@@ -83,7 +83,7 @@ def test_native_call_keeps_few_of_its_headers(echo: ModuleType) -> None:
         assert p.answers[stream].status == 0
 
 
-def test_too_long_header_list_takes_no_memory() -> None:
+def test_oversized_header_list_uses_no_memory() -> None:
     with peer(reads_by_itself=False) as p:
         large = [(b"x-%d" % n, b"v" * 3000) for n in range(6)]
         streams = [p.send(b"", [*ECHO, *large], end=False) for _ in range(50)]
@@ -92,7 +92,7 @@ def test_too_long_header_list_takes_no_memory() -> None:
         assert p.session.held_bytes < 50 * 4 * KIB
 
 
-def test_peer_that_repeats_too_long_header_lists_is_disconnected() -> None:
+def test_peer_that_repeats_oversized_header_lists_is_disconnected() -> None:
     with peer() as p:
         large = [(b"x-%d" % n, b"v" * 3000) for n in range(6)]
         for _ in range(limits.header_lists_refused_max + 1):
@@ -102,7 +102,7 @@ def test_peer_that_repeats_too_long_header_lists_is_disconnected() -> None:
         assert [event.error_code for event in goaways] == [ngh2.ErrorCode.ENHANCE_YOUR_CALM]
 
 
-def test_unfinished_requests_of_a_connection_are_bounded(echo: ModuleType) -> None:
+def test_unfinished_requests_are_limited_per_connection(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         streams = [p.send(frame(bytes(60_000))[:-1], ECHO, end=False) for _ in range(900)]
         p.exchange()
@@ -110,7 +110,7 @@ def test_unfinished_requests_of_a_connection_are_bounded(echo: ModuleType) -> No
         refused = [stream for stream in streams if p.answers[stream].closed]
         assert 300 < len(refused) < 500
         assert {p.answers[stream].status for stream in refused} == {Code.RESOURCE_EXHAUSTED}
-        # The others can be completed, and then there is room again.
+        # The other requests can be completed, which frees their memory.
         for stream in set(streams) - set(refused):
             p.client.send_data(stream, b"\0", end_stream=True)
         p.exchange()
@@ -118,7 +118,7 @@ def test_unfinished_requests_of_a_connection_are_bounded(echo: ModuleType) -> No
         assert p.ask(frame(bytes(60_000)), ECHO).status == 0
 
 
-def test_body_takes_no_more_memory_than_it_has_bytes(echo: ModuleType) -> None:
+def test_body_buffer_is_not_overallocated(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         p.send(frame(bytes(3 * MIB))[:-1], ECHO, end=False)
         p.send(
@@ -130,7 +130,7 @@ def test_body_takes_no_more_memory_than_it_has_bytes(echo: ModuleType) -> None:
         assert p.session.held_bytes < 2 * 3 * MIB + 100_000
 
 
-def test_connections_that_hold_much_are_refused_while_memory_is_spent(echo: ModuleType) -> None:
+def test_large_memory_users_are_rejected_while_budget_is_exhausted(echo: ModuleType) -> None:
     whole = memory_state()["max"]
     refused_before = memory_state()["refusals"]
     with peer(echo.Echo(), reads_by_itself=False) as holder, peer(echo.Echo()) as other:
@@ -147,8 +147,8 @@ def test_connections_that_hold_much_are_refused_while_memory_is_spent(echo: Modu
         assert memory_state()["refusals"] == refused_before + 2
 
 
-def test_session_that_is_dropped_leaves_nothing_behind(echo: ModuleType) -> None:
-    """Without close(), while one stream holds room for its message and another waits for some."""
+def test_dropped_session_leaks_no_streams(echo: ModuleType) -> None:
+    """Drop it without close(), while some streams have reserved memory and others wait for it."""
     before = live_streams()
     session = Session(echo.Echo(), lambda call: None, lambda: None)
     client = ngh2.Connection(ngh2.Role.CLIENT)

@@ -1,4 +1,4 @@
-"""Calls of all kinds, answered by the handler and by Python."""
+"""Calls of all kinds, served by the native handler and by Python."""
 
 import logging
 from types import ModuleType
@@ -12,7 +12,7 @@ from testing.h2peer import Peer, frame, http_headers, peer, request_headers
 ECHO = request_headers(b"/test/Echo")
 
 
-def test_native_answers_a_unary_call(echo: ModuleType) -> None:
+def test_native_handler_serves_unary_call(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler) as p:
         answer = p.ask(frame(b"hello"), ECHO)
@@ -27,7 +27,7 @@ def test_native_answers_a_unary_call(echo: ModuleType) -> None:
 
 @pytest.mark.parametrize("size", [12, 3000], ids=["short", "long"])
 def test_handler_gets_the_authorization_header(echo: ModuleType, size: int) -> None:
-    """Also where there are so many headers that most are let go."""
+    """The header is kept even if the headers are so large that most are dropped."""
     token = b"Bearer " + b"t" * size
     headers = request_headers(b"/test/Echo", (b"authorization", token), (b"x", bytes(b"y" * 900)))
     with peer(echo.Echo()) as p:
@@ -35,7 +35,7 @@ def test_handler_gets_the_authorization_header(echo: ModuleType, size: int) -> N
         assert p.ask(frame(b"!who"), ECHO).messages == [b""]
 
 
-def test_handler_gets_the_end_of_each_batch_once(echo: ModuleType) -> None:
+def test_handler_is_notified_once_per_batch(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler) as p:
         p.exchange()
@@ -47,12 +47,12 @@ def test_handler_gets_the_end_of_each_batch_once(echo: ModuleType) -> None:
         assert handler.batch_count == 1
 
 
-def test_native_answers_an_empty_message(echo: ModuleType) -> None:
+def test_native_handler_returns_empty_message(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         assert p.ask(frame(b""), ECHO).messages == [b""]
 
 
-def test_native_answers_an_error_without_a_message(echo: ModuleType) -> None:
+def test_native_handler_returns_error_without_body(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(frame(b"!error"), ECHO)
         assert (answer.status, answer.message) == (5, b"100%25 gone")
@@ -60,7 +60,7 @@ def test_native_answers_an_error_without_a_message(echo: ModuleType) -> None:
         assert answer.trailers == {}
 
 
-def test_native_that_raises_costs_one_call(
+def test_native_handler_exception_fails_only_one_call(
     echo: ModuleType, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reported: list[object] = []
@@ -86,7 +86,9 @@ def test_declined_call_reaches_python_complete(echo: ModuleType) -> None:
 
 
 @pytest.mark.parametrize("body", [b"", frame(b"one") + frame(b"two")], ids=["none", "two"])
-def test_native_is_not_asked_without_exactly_one_message(echo: ModuleType, body: bytes) -> None:
+def test_native_handler_is_skipped_without_exactly_one_message(
+    echo: ModuleType, body: bytes
+) -> None:
     handler = echo.Echo()
     with peer(handler) as p:
         p.send(body, ECHO)
@@ -100,7 +102,7 @@ def test_native_is_not_asked_without_exactly_one_message(echo: ModuleType, body:
         p.exchange()
 
 
-def test_call_that_the_handler_does_not_want_begins_with_its_headers(echo: ModuleType) -> None:
+def test_non_native_call_reaches_python_after_its_headers(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         p.send(end=False)
         p.send(end=False, headers=ECHO)
@@ -184,7 +186,7 @@ def test_client_stream_is_read_message_by_message() -> None:
         assert p.answers[stream].messages == [b"done"]
 
 
-def test_bidirectional_stream_answers_before_the_request_ends() -> None:
+def test_bidirectional_stream_responds_before_request_ends() -> None:
     with peer() as p:
         stream = p.send(frame(b"ping 0"), end=False)
         for number in range(1, 4):
@@ -215,7 +217,7 @@ def test_call_finished_early_stops_the_client() -> None:
         assert p.session.call_count == 0
 
 
-def test_cancelled_call_is_notified_and_answers_nothing() -> None:
+def test_cancelled_call_is_notified_and_sends_nothing() -> None:
     notified: list[bool] = []
     with peer() as p:
         stream = p.send(frame(b"go"))
@@ -254,7 +256,7 @@ def test_closing_the_session_cancels_all_calls() -> None:
     p.session.close()
 
 
-def test_session_may_be_closed_by_a_call_that_it_shows() -> None:
+def test_session_may_be_closed_from_call_handler() -> None:
     def vanish(call: Call) -> None:
         p.session.close()
 
@@ -265,7 +267,7 @@ def test_session_may_be_closed_by_a_call_that_it_shows() -> None:
     assert p.session.finished
 
 
-def test_handler_that_raises_costs_one_call(caplog: pytest.LogCaptureFixture) -> None:
+def test_python_handler_exception_fails_only_one_call(caplog: pytest.LogCaptureFixture) -> None:
     def on_call(call: Call) -> None:
         if call.path == b"/test/Call":
             raise RuntimeError("a fault")
@@ -279,7 +281,7 @@ def test_handler_that_raises_costs_one_call(caplog: pytest.LogCaptureFixture) ->
         assert p.answers[plain].headers == {b":status": b"204"}
 
 
-def test_output_is_announced_once_until_it_is_asked_for() -> None:
+def test_on_output_fires_once_until_output_is_taken() -> None:
     with peer() as p:
         p.send(frame(b"go"))
         p.exchange()
@@ -292,7 +294,7 @@ def test_output_is_announced_once_until_it_is_asked_for() -> None:
         assert p.output_asks == 2
 
 
-def test_plain_request_is_answered_whole() -> None:
+def test_plain_request_gets_complete_response() -> None:
     with peer() as p:
         stream = p.send(b'{"a":', http_headers(b"POST", b"/v1/kv/range?x=1"), end=False)
         p.exchange()
@@ -327,7 +329,7 @@ def test_hundreds_of_calls_finish_in_any_order(echo: ModuleType) -> None:
             assert p.answers[stream].status == 0
 
 
-def test_too_many_trailers_are_refused() -> None:
+def test_too_many_trailers_are_rejected() -> None:
     with peer() as p:
         stream = p.send(frame(b"go"))
         p.exchange()
@@ -338,7 +340,7 @@ def test_too_many_trailers_are_refused() -> None:
         assert p.answers[stream].status == 0
 
 
-def test_requests_of_one_batch_are_unpacked_over_several_iterations(echo: ModuleType) -> None:
+def test_large_batch_of_requests_is_processed_over_several_iterations(echo: ModuleType) -> None:
     handler, count = echo.Echo(), 40
     with peer(handler) as p:
         headers = request_headers(b"/test/Echo")
@@ -349,7 +351,7 @@ def test_requests_of_one_batch_are_unpacked_over_several_iterations(echo: Module
         p.session.receive(p.client.data_to_send())
         assert 0 < handler.call_count < count // 4
         asked = -1
-        while p.output_asks != asked:  # for its next iteration
+        while p.output_asks != asked:  # the session requests its next iteration
             asked = p.output_asks
             p.exchange()
         assert [p.answers[stream].status for stream in streams] == [0] * count

@@ -1,4 +1,4 @@
-"""The client side of HTTP/2, joined to a Session without a socket."""
+"""The client side of HTTP/2, connected to a Session without a socket."""
 
 from collections.abc import Callable
 
@@ -26,7 +26,7 @@ class Pair:
         self.woken += 1
 
     def move(self) -> None:
-        """Carry bytes to and fro until there are none."""
+        """Exchange bytes in both directions until neither side has output."""
         exchange(self.client, self.session)
 
     def ask(self, body: bytes = frame(b"hello"), *more: tuple[bytes, bytes]) -> ClientRequest:
@@ -41,7 +41,7 @@ class Pair:
         self.client.close()
 
 
-def test_a_call_and_its_answer_pass_as_bytes() -> None:
+def test_request_and_response_pass_as_raw_bytes() -> None:
     pair = Pair()
     seen: list[str] = []
     asked = pair.client.ask(request_headers(b"/test/Call", (b"x", b"y")), lambda: seen.append("!"))
@@ -73,7 +73,7 @@ def test_a_call_and_its_answer_pass_as_bytes() -> None:
     pair.close()
 
 
-def test_a_packed_message_passes_packed() -> None:
+def test_compressed_message_stays_compressed() -> None:
     pair = Pair()
     headers = (b"grpc-encoding", b"gzip"), (b"grpc-accept-encoding", b"gzip")
     asked = pair.ask(frame(b"packed", 1), *headers)
@@ -86,7 +86,7 @@ def test_a_packed_message_passes_packed() -> None:
     pair.close()
 
 
-def test_a_plain_answer_passes_in_pieces_and_one_that_breaks_off_is_reset() -> None:
+def test_plain_response_is_streamed_and_reset_if_incomplete() -> None:
     for complete in (True, False):
         pair = Pair()
         asked = pair.client.ask(http_headers(b"POST", b"/x"), None)
@@ -105,7 +105,7 @@ def test_a_plain_answer_passes_in_pieces_and_one_that_breaks_off_is_reset() -> N
         pair.close()
 
 
-def test_the_peer_sends_no_more_than_is_allowed() -> None:
+def test_peer_sends_no_more_than_stream_window() -> None:
     pair = Pair()
     asked = pair.ask()
     (call,) = pair.calls
@@ -124,7 +124,7 @@ def test_the_peer_sends_no_more_than_is_allowed() -> None:
     pair.close()
 
 
-def test_all_calls_together_hold_no_more_than_the_connections_window() -> None:
+def test_all_calls_together_buffer_at_most_connection_window() -> None:
     pair = Pair()
     asked = [pair.client.ask(request_headers(), None) for _ in range(40)]
     for one in asked:
@@ -134,7 +134,7 @@ def test_all_calls_together_hold_no_more_than_the_connections_window() -> None:
         call.send_data(bytes(100_000), encoded=False)
     pair.move()
     assert sum(len(one.take()) for one in asked) == CONNECTION_WINDOW_BYTES
-    # Those that are dropped make room for others, whether taken or not.
+    # Dropped calls free the window for others, whether or not their data was taken.
     for one in asked[:20]:
         one.drop()
     pair.move()
@@ -142,7 +142,7 @@ def test_all_calls_together_hold_no_more_than_the_connections_window() -> None:
     pair.close()
 
 
-def test_a_request_waits_for_its_window() -> None:
+def test_request_waits_for_its_window() -> None:
     pair = Pair()
     body = frame(bytes(3_000_000))
     asked = pair.ask(body + frame(b"next"))
@@ -156,7 +156,7 @@ def test_a_request_waits_for_its_window() -> None:
     pair.close()
 
 
-def test_a_dropped_call_is_cancelled_at_the_server() -> None:
+def test_dropped_call_is_cancelled_at_server() -> None:
     pair = Pair()
     asked = pair.client.ask(request_headers(), None)
     asked.send(bytes(1_000_000))
@@ -191,7 +191,7 @@ def test_calls_beyond_the_peers_limit_wait_and_may_be_dropped() -> None:
 
 
 @pytest.mark.parametrize("end", ["session", "client", "nonsense"])
-def test_what_is_under_way_fails_with_the_connection(end: str) -> None:
+def test_calls_in_flight_fail_when_connection_closes(end: str) -> None:
     pair = Pair()
     notified: list[int] = []
     asked = pair.client.ask(request_headers(), lambda: notified.append(1))
@@ -214,7 +214,7 @@ def test_what_is_under_way_fails_with_the_connection(end: str) -> None:
     pair.close()
 
 
-def test_a_client_finishes_its_calls_after_a_goaway() -> None:
+def test_client_finishes_its_calls_after_goaway() -> None:
     pair = Pair()
     asked = pair.ask()
     pair.session.start_drain()
@@ -226,7 +226,7 @@ def test_a_client_finishes_its_calls_after_a_goaway() -> None:
     pair.close()
 
 
-def test_a_call_that_the_peer_resets_fails() -> None:
+def test_call_reset_by_peer_fails() -> None:
     pair = Pair()
     asked = pair.client.ask([*request_headers()[:2], (b":path", b"/x")], None)  # without a host
     pair.move()
@@ -235,7 +235,7 @@ def test_a_call_that_the_peer_resets_fails() -> None:
     pair.close()
 
 
-def test_output_is_announced_once() -> None:
+def test_on_output_fires_once() -> None:
     pair = Pair()
     pair.move()
     before = pair.woken

@@ -1,4 +1,4 @@
-"""Compressed messages: into and out of every encoding, the bounds, and what is refused."""
+"""Compressed messages: round trips in every encoding, limits, and rejected messages."""
 
 import gzip
 import random
@@ -46,7 +46,7 @@ def unpack(coding: str, message: bytes) -> bytes:
 
 @pytest.fixture
 def both(echo: ModuleType) -> Peer:
-    """A session that answers /test/Echo natively and everything else in Python."""
+    """A session that serves /test/Echo natively and everything else in Python."""
     made = wide_peer(echo)
     yield made
     made.session.close()
@@ -60,7 +60,7 @@ messages = st.one_of(
 
 @settings(max_examples=examples(150))
 @given(st.sampled_from(CODINGS), st.sampled_from(PATHS), messages)
-def test_a_message_in_any_encoding_is_what_it_was_before(
+def test_message_round_trips_in_every_encoding(
     echo: ModuleType, coding: str, path: bytes, message: bytes
 ) -> None:
     with peer(echo.Echo(), reflect, **WIDE) as p:
@@ -76,8 +76,8 @@ def test_a_message_in_any_encoding_is_what_it_was_before(
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
-def test_an_answer_is_packed_if_that_pays(both: Peer, path: bytes, coding: str) -> None:
-    noise = bytes(cramjam.zstd.compress(bytes(range(256)) * 99)) * 30  # to no encoding's liking
+def test_response_is_compressed_only_if_worthwhile(both: Peer, path: bytes, coding: str) -> None:
+    noise = bytes(cramjam.zstd.compress(bytes(range(256)) * 99)) * 30  # already compressed
     for message, is_packed in (
         (b"a" * (PACKED_BYTES_MIN - 1), False),
         (b"a" * PACKED_BYTES_MIN, True),
@@ -85,7 +85,7 @@ def test_an_answer_is_packed_if_that_pays(both: Peer, path: bytes, coding: str) 
         (b"a" * (PACKED_BYTES_MAX + 1), False),
         (noise[: PACKED_BYTES_MIN - 1], False),
     ):
-        # A client that could compress need not have.
+        # A client that declares an encoding may still send uncompressed messages.
         for body in (frame(message), frame(pack(coding, message), flags=1)):
             answer = both.ask(body, encoded_by(coding, path))
             ((flag, answered),) = answer.flagged_messages
@@ -95,7 +95,7 @@ def test_an_answer_is_packed_if_that_pays(both: Peer, path: bytes, coding: str) 
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("headers", [[], [(b"grpc-encoding", b"identity")]])
-def test_clients_without_an_encoding_get_nothing_compressed_and_no_word_of_it(
+def test_client_without_encoding_gets_no_compression_or_encoding_headers(
     both: Peer, path: bytes, headers: list[tuple[bytes, bytes]]
 ) -> None:
     headers = [*headers, (b"grpc-accept-encoding", KNOWN)]
@@ -119,7 +119,7 @@ def test_clients_without_an_encoding_get_nothing_compressed_and_no_word_of_it(
         ([b"identity", b"gzip"], True),
     ],
 )
-def test_an_answer_is_packed_only_as_the_client_can_read_it(
+def test_response_is_compressed_only_if_client_accepts_encoding(
     both: Peer, path: bytes, accepted: list[bytes], is_packed: bool
 ) -> None:
     headers = [(b"grpc-encoding", b"gzip"), *((b"grpc-accept-encoding", one) for one in accepted)]
@@ -132,8 +132,10 @@ def test_an_answer_is_packed_only_as_the_client_can_read_it(
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
-def test_who_compresses_is_told_what_is_read(both: Peer, path: bytes, coding: str) -> None:
-    """Also by an error that comes alone."""
+def test_compressing_client_receives_grpc_accept_encoding(
+    both: Peer, path: bytes, coding: str
+) -> None:
+    """The header is also sent with a trailers-only error."""
     for body in (frame(pack(coding, b"x"), 1), frame(b"damaged", 1)):
         answer = both.ask(body, encoded_by(coding, path))
         assert answer.headers[b"grpc-accept-encoding"] == KNOWN
@@ -141,7 +143,7 @@ def test_who_compresses_is_told_what_is_read(both: Peer, path: bytes, coding: st
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("headers", [[], [(b"grpc-encoding", b"identity")]])
-def test_a_compressed_message_without_an_encoding_is_internal(
+def test_compressed_message_without_encoding_is_internal_error(
     both: Peer, path: bytes, headers: list[tuple[bytes, bytes]]
 ) -> None:
     answer = both.ask(frame(b"x", flags=1), request_headers(path, *headers))
@@ -151,7 +153,7 @@ def test_a_compressed_message_without_an_encoding_is_internal(
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("name", [b"deflate", b"Snappy", b"snapp", b"snappyy", b"gzip, snappy"])
-def test_an_unknown_encoding_is_unimplemented_and_the_known_are_named(
+def test_unknown_encoding_is_unimplemented_and_lists_supported_ones(
     both: Peer, path: bytes, name: bytes
 ) -> None:
     for body in (frame(b"x"), frame(b"x", flags=1)):
@@ -161,7 +163,7 @@ def test_an_unknown_encoding_is_unimplemented_and_the_known_are_named(
         assert answer.headers[b"grpc-accept-encoding"] == KNOWN
 
 
-def test_a_long_unknown_encoding_is_shown_in_part(both: Peer) -> None:
+def test_long_unknown_encoding_is_truncated_in_error(both: Peer) -> None:
     answer = both.ask(frame(b"x"), encoded_by(b"a" * 5000))
     assert answer.status == 12
     assert answer.message.endswith(b'"' + b"a" * 60 + b'"')
@@ -169,7 +171,7 @@ def test_a_long_unknown_encoding_is_shown_in_part(both: Peer) -> None:
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
-def test_a_message_of_the_largest_size_arrives(both: Peer, path: bytes, coding: str) -> None:
+def test_message_of_maximum_size_is_accepted(both: Peer, path: bytes, coding: str) -> None:
     message = bytes(range(256)) * (request_bytes_max // 256)
     stream = both.send(frame(pack(coding, message), flags=1), encoded_by(coding, path))
     settle(both)
@@ -181,7 +183,7 @@ def test_a_message_of_the_largest_size_arrives(both: Peer, path: bytes, coding: 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
 @pytest.mark.parametrize("size", mostly_long([request_bytes_max + 1, 64 * MIB]))
-def test_a_bomb_is_refused(both: Peer, path: bytes, coding: str, size: int) -> None:
+def test_decompression_bomb_is_rejected(both: Peer, path: bytes, coding: str, size: int) -> None:
     packed = pack(coding, bytes(size))
     assert len(packed) <= request_bytes_max
     stream = both.send(frame(packed, flags=1), encoded_by(coding, path))
@@ -195,7 +197,9 @@ def test_a_bomb_is_refused(both: Peer, path: bytes, coding: str, size: int) -> N
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("coding", CODINGS)
 @pytest.mark.parametrize("fault", ["cut", "changed", "not it", "more"])
-def test_a_malformed_message_is_internal(both: Peer, path: bytes, coding: str, fault: str) -> None:
+def test_malformed_message_is_internal_error(
+    both: Peer, path: bytes, coding: str, fault: str
+) -> None:
     packed = bytearray(pack(coding, bytes(range(256)) * 20))
     match fault:
         case "cut":
@@ -214,7 +218,7 @@ def test_a_malformed_message_is_internal(both: Peer, path: bytes, coding: str, f
 
 
 @pytest.mark.parametrize("coding", CODINGS)
-def test_a_stream_of_messages_may_mix_what_is_compressed(both: Peer, coding: str) -> None:
+def test_stream_may_mix_compressed_and_uncompressed_messages(both: Peer, coding: str) -> None:
     sent = [b"", b"a", b"b" * 100_000, b"c" * 10_000, b"d" * 2_000_000]
     body = b"".join(
         frame(pack(coding, message), flags=1) if number % 2 else frame(message)
@@ -229,7 +233,7 @@ def test_a_stream_of_messages_may_mix_what_is_compressed(both: Peer, coding: str
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_an_iteration_unpacks_a_limited_amount(both: Peer, path: bytes) -> None:
+def test_decompression_is_limited_per_iteration(both: Peer, path: bytes) -> None:
     message = bytes(request_bytes_max)
     body = frame(pack("zstd", message), flags=1)
     streams = [both.send(body, encoded_by("zstd", path)) for _ in range(20)]
@@ -238,7 +242,7 @@ def test_an_iteration_unpacks_a_limited_amount(both: Peer, path: bytes) -> None:
         both.client.receive_data(output)
     both.note_events()
     assert sum(both.answers[stream].closed for stream in streams) <= 3
-    # It asks for the next iteration by itself, and every call is served in the end.
+    # The session requests the next iteration by itself, and eventually serves every call.
     assert both.output_asks > 0
     settle(both)
     for stream in streams:
@@ -246,7 +250,7 @@ def test_an_iteration_unpacks_a_limited_amount(both: Peer, path: bytes) -> None:
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_calls_that_wait_to_be_unpacked_may_be_reset(both: Peer, path: bytes) -> None:
+def test_calls_waiting_for_decompression_can_be_reset(both: Peer, path: bytes) -> None:
     body = frame(pack("snappy", bytes(request_bytes_max)), flags=1)
     streams = [both.send(body, encoded_by("snappy", path)) for _ in range(12)]
     both.session.receive(both.client.data_to_send())
@@ -259,7 +263,7 @@ def test_calls_that_wait_to_be_unpacked_may_be_reset(both: Peer, path: bytes) ->
     assert both.ask(frame(b"x"), request_headers(path)).messages == [b"x"]
 
 
-def test_a_session_may_be_closed_while_calls_wait_to_be_unpacked(echo: ModuleType) -> None:
+def test_session_can_be_closed_while_calls_wait_for_decompression(echo: ModuleType) -> None:
     for path in PATHS:
         made = wide_peer(echo)
         body = frame(pack("snappy", bytes(request_bytes_max)), flags=1)
@@ -269,12 +273,12 @@ def test_a_session_may_be_closed_while_calls_wait_to_be_unpacked(echo: ModuleTyp
         made.session.close()
 
 
-def test_a_declined_call_is_unpacked_for_python(both: Peer) -> None:
+def test_declined_call_is_decompressed_for_python(both: Peer) -> None:
     packed = frame(pack("snappy", b"!decline"), flags=1)
     assert both.ask(packed, encoded_by("snappy")).messages == [b"!decline"]
 
 
-def test_the_call_tells_its_encodings(echo: ModuleType) -> None:
+def test_call_exposes_request_and_response_encodings(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         for coding in (*CODINGS, "identity"):
             p.ask(frame(b"x"), encoded_by(coding, b"/test/Call"))
@@ -285,7 +289,7 @@ def test_the_call_tells_its_encodings(echo: ModuleType) -> None:
 
 
 @pytest.mark.parametrize("coding", CODINGS)
-def test_a_handler_may_pack_a_large_answer_itself(echo: ModuleType, coding: str) -> None:
+def test_handler_may_compress_large_response_itself(echo: ModuleType, coding: str) -> None:
     message = b"a page of pairs " * 50_000
     packed = compress(coding, message)
     assert packed is not None
@@ -302,14 +306,14 @@ def test_a_handler_may_pack_a_large_answer_itself(echo: ModuleType, coding: str)
         assert answer.headers[b"grpc-encoding"] == coding.encode()
 
 
-def test_nothing_is_packed_that_the_client_may_not_read(echo: ModuleType) -> None:
+def test_compressed_response_is_rejected_unless_client_accepts_encoding(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         p.ask(frame(b"x"), request_headers(b"/test/Call", (b"grpc-encoding", b"gzip")))
-        with pytest.raises(ValueError, match="has not said that it reads"):
+        with pytest.raises(ValueError, match="does not accept this encoding"):
             p.calls[0].send_message(b"packed", compressed=True)
 
 
-def test_compress_leaves_alone_what_does_not_pay() -> None:
+def test_compress_returns_none_if_not_worthwhile() -> None:
     assert compress("identity", b"a" * 100_000) is None
     for coding in CODINGS:
         assert compress(coding, b"a" * (PACKED_BYTES_MIN - 1)) is None
@@ -320,7 +324,7 @@ def test_compress_leaves_alone_what_does_not_pay() -> None:
     ("packed", "error"),
     [(b"not gzip", Internal), (gzip.compress(bytes(8 * MIB)), ResourceExhausted)],
 )
-def test_a_handler_in_python_gets_an_error_with_a_code(
+def test_decompression_error_reaches_python_handler_with_code(
     echo: ModuleType, packed: bytes, error: type[RegattaError]
 ) -> None:
     with peer(echo.Echo()) as p:
@@ -329,12 +333,12 @@ def test_a_handler_in_python_gets_an_error_with_a_code(
             p.calls[0].next_message()
 
 
-# What is unpacked apart from the loop, and what zstd may be made of
+# Decompression outside the event loop, and the limits for zstd
 
 
 @pytest.mark.parametrize("coding", CODINGS)
 @pytest.mark.parametrize("size", [0, 1, 100_000, request_bytes_max])
-def test_messages_are_unpacked_apart(coding: str, size: int) -> None:
+def test_decompress_works_without_session(coding: str, size: int) -> None:
     message = bytes(range(251)) * (size // 251) + bytes(size % 251)
     assert decompress(coding, pack(coding, message)) == message
     with pytest.raises(Internal):
@@ -343,7 +347,7 @@ def test_messages_are_unpacked_apart(coding: str, size: int) -> None:
         decompress(coding, pack(coding, bytes(request_bytes_max + 1)))
 
 
-def test_zstd_that_encoders_make_is_taken() -> None:
+def test_ordinary_zstd_messages_are_accepted() -> None:
     message = bytes(range(256)) * 4096
     for level in (1, 3, 19):
         packed = bytes(cramjam.zstd.compress(message, level))
@@ -352,17 +356,17 @@ def test_zstd_that_encoders_make_is_taken() -> None:
 
 
 @pytest.mark.parametrize("packed", SLOW_ZSTD, ids=range(len(SLOW_ZSTD)))
-def test_zstd_that_takes_long_to_unpack_is_refused(packed: bytes) -> None:
+def test_costly_zstd_message_is_rejected(packed: bytes) -> None:
     with pytest.raises(ResourceExhausted, match="frames or 16384 blocks of zstd"):
         decompress("zstd", packed)
 
 
-def test_sixteen_frames_are_taken() -> None:
+def test_sixteen_zstd_frames_are_accepted() -> None:
     assert decompress("zstd", EMPTY * 16) == b""
 
 
 @pytest.mark.parametrize("coding", CODINGS)
-def test_a_large_message_is_left_to_python_packed(echo: ModuleType, coding: str) -> None:
+def test_large_message_reaches_python_still_compressed(echo: ModuleType, coding: str) -> None:
     message = bytes(1 << 20)
     with peer(echo.Echo()) as p:
         p.ask(frame(pack(coding, message), flags=1), encoded_by(coding))
@@ -374,7 +378,7 @@ def test_a_large_message_is_left_to_python_packed(echo: ModuleType, coding: str)
 
 
 @pytest.mark.parametrize("coding", ["gzip", "zstd"])
-def test_what_may_be_all_tables_is_left_to_python_however_little_it_holds(
+def test_message_with_high_worst_case_cost_goes_to_python_even_if_small(
     echo: ModuleType, coding: str
 ) -> None:
     noise = random.Random(1).randbytes(10_000)

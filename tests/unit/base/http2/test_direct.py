@@ -1,4 +1,4 @@
-"""Messages to idle streams: they come whole, in order, and within the client's windows."""
+"""Messages to idle streams arrive complete, in order, and within the client's windows."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -18,7 +18,7 @@ def made() -> Iterator[Peer]:
 
 
 def open_stream(made: Peer, echo: Any, first: bytes = b"first") -> tuple[int, Any]:
-    """Begin a response, and have a feeder continue it; return the stream's id and the feeder."""
+    """Begin a response, and hand it to a feeder; return the stream's id and the feeder."""
     stream_id = made.send(frame(b"watch"))
     made.exchange()
     made.calls[-1].send_message(first)
@@ -30,7 +30,7 @@ def messages(made: Peer, stream_id: int) -> list[bytes]:
     return made.answers[stream_id].messages
 
 
-def test_a_stream_is_idle_once_all_is_sent(made, echo):
+def test_stream_is_idle_once_everything_is_sent(made, echo):
     stream_id, feeder = open_stream(made, echo)
     assert not feeder.is_idle
     assert messages(made, stream_id) == [b"first"]
@@ -39,7 +39,7 @@ def test_a_stream_is_idle_once_all_is_sent(made, echo):
     assert 0 < made.session.held_bytes < 1024
 
 
-def test_messages_come_in_order(made, echo):
+def test_messages_arrive_in_order(made, echo):
     stream_id, feeder = open_stream(made, echo)
     sent = [b"%d" % number * (number % 50) for number in range(200)]
     feeder.push(frame(sent[0]))  # before the headers are sent
@@ -51,7 +51,7 @@ def test_messages_come_in_order(made, echo):
     assert messages(made, stream_id) == [b"first", *sent]
 
 
-def test_large_messages_come_whole(made, echo):
+def test_large_messages_arrive_complete(made, echo):
     stream_id, feeder = open_stream(made, echo)
     sent = [b"a" * 16_379, b"b" * 16_380, b"c" * 300_000, b"d"]  # a frame has 16,384 bytes
     made.exchange()
@@ -62,7 +62,7 @@ def test_large_messages_come_whole(made, echo):
     assert feeder.sent_count > 0
 
 
-def test_the_windows_of_a_slow_client_are_kept(echo):
+def test_windows_of_slow_client_are_respected(echo):
     # libnghttp2 ends a connection whose peer sends more than the windows allow.
     with peer(settings={INITIAL_WINDOW_SIZE: 1000}, reads_by_itself=False) as made:
         stream_id, feeder = open_stream(made, echo, b"")
@@ -81,7 +81,7 @@ def test_the_windows_of_a_slow_client_are_kept(echo):
         assert made.answers[stream_id].messages[1:] == [b"%03d" % n * 30 for n in range(100)]
 
 
-def test_other_calls_go_on_beside_an_idle_stream(made, echo):
+def test_other_calls_proceed_alongside_idle_stream(made, echo):
     stream_id, feeder = open_stream(made, echo)
     made.exchange()
     other = made.send(frame(b"ask"))
@@ -95,7 +95,7 @@ def test_other_calls_go_on_beside_an_idle_stream(made, echo):
     assert made.answers[other].status == 0
 
 
-def test_a_call_continues_an_idle_stream(made, echo):
+def test_python_call_can_resume_idle_stream(made, echo):
     stream_id, feeder = open_stream(made, echo)
     made.exchange()
     feeder.push(frame(b"second"))
@@ -114,7 +114,7 @@ def test_a_call_continues_an_idle_stream(made, echo):
 
 
 @pytest.mark.parametrize("while_idle", [True, False])
-def test_a_source_is_told_when_its_stream_closes(made, echo, while_idle):
+def test_source_is_notified_when_its_stream_closes(made, echo, while_idle):
     stream_id, feeder = open_stream(made, echo)
     if while_idle:
         made.exchange()
@@ -125,7 +125,7 @@ def test_a_source_is_told_when_its_stream_closes(made, echo, while_idle):
     assert (made.session.call_count, made.session.held_bytes) == (0, 0)
 
 
-def test_sources_are_told_when_the_connection_closes(made, echo):
+def test_sources_are_notified_when_connection_closes(made, echo):
     feeders = [open_stream(made, echo)[1] for _ in range(3)]
     made.exchange()
     feeders[0].push(frame(b"not read"))

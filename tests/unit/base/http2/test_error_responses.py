@@ -1,4 +1,4 @@
-"""Requests that are wrong: each gets the answer that the gRPC or HTTP specification names."""
+"""Each invalid request gets the response that the gRPC or HTTP specification requires."""
 
 import re
 from types import ModuleType
@@ -22,7 +22,7 @@ def with_header(name: bytes, value: bytes, path: bytes = b"/test/Echo") -> Heade
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_message_over_the_limit_is_refused_by_its_prefix(echo: ModuleType, path: bytes) -> None:
+def test_oversized_message_is_rejected_by_its_prefix(echo: ModuleType, path: bytes) -> None:
     with peer(echo.Echo()) as p:
         size = request_bytes_max + 1
         stream = p.send(b"\0" + size.to_bytes(4, "big"), request_headers(path), end=False)
@@ -36,26 +36,25 @@ def test_message_over_the_limit_is_refused_by_its_prefix(echo: ModuleType, path:
 
 @pytest.mark.parametrize("path", PATHS)
 @pytest.mark.parametrize("body", [b"\0", b"\0\0\0\0", frame(b"hello")[:-1], frame(b"a") + b"\0"])
-def test_request_that_ends_inside_a_message_is_internal(
-    echo: ModuleType, path: bytes, body: bytes
-) -> None:
+def test_truncated_message_is_internal_error(echo: ModuleType, path: bytes, body: bytes) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(body, request_headers(path))
         if p.calls and not answer.headers:
             p.calls[0].finish(0)
             p.exchange()
-        assert (answer.status, answer.message) == (13, b"the request ended inside a message")
+        assert answer.status == 13
+        assert answer.message == b"the request ended in the middle of a message"
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_unknown_message_flags_are_internal(echo: ModuleType, path: bytes) -> None:
+def test_unknown_message_flags_are_internal_error(echo: ModuleType, path: bytes) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(frame(b"x", flags=2), request_headers(path))
-        assert (answer.status, answer.message) == (13, b"a message's flags are neither 0 nor 1")
+        assert (answer.status, answer.message) == (13, b"invalid message flags: must be 0 or 1")
 
 
 @pytest.mark.parametrize("timeout", [b"S", b"1", b"1x", b"-1S", b"1.5S", b"123456789S", b"1 S"])
-def test_malformed_timeout_is_internal(echo: ModuleType, timeout: bytes) -> None:
+def test_malformed_timeout_is_internal_error(echo: ModuleType, timeout: bytes) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(frame(b"x"), [*ECHO, (b"grpc-timeout", timeout)])
         assert (answer.status, answer.message) == (13, b"malformed grpc-timeout")
@@ -74,14 +73,14 @@ def test_malformed_timeout_is_internal(echo: ModuleType, timeout: bytes) -> None
         (b"0S", 0),
     ],
 )
-def test_timeout_is_read_in_every_unit(timeout: bytes, timeout_ns: int) -> None:
+def test_timeout_is_parsed_in_every_unit(timeout: bytes, timeout_ns: int) -> None:
     with peer() as p:
         p.send(frame(b"x"), request_headers(b"/test/Call", (b"grpc-timeout", timeout)))
         p.exchange()
         assert p.calls[0].timeout_ns == timeout_ns
 
 
-def test_grpc_is_only_spoken_over_post(echo: ModuleType) -> None:
+def test_grpc_requires_post(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(frame(b"x"), with_header(b":method", b"GET")[-1:] + ECHO[1:])
         assert answer.headers[b":status"] == b"405"
@@ -101,7 +100,9 @@ def test_grpc_is_only_spoken_over_post(echo: ModuleType) -> None:
         (b"application/grpcx", b"415"),
     ],
 )
-def test_content_type_chooses(echo: ModuleType, content_type: bytes, status: bytes) -> None:
+def test_only_supported_grpc_content_types_are_accepted(
+    echo: ModuleType, content_type: bytes, status: bytes
+) -> None:
     with peer(echo.Echo()) as p:
         answer = p.ask(frame(b"x"), with_header(b"content-type", content_type))
         assert answer.headers[b":status"] == status
@@ -123,7 +124,7 @@ def test_headers_over_the_limit_are_431(echo: ModuleType, headers: Headers) -> N
         p.exchange()
         assert p.answers[stream].headers[b":status"] == b"431"
         assert p.calls == []
-        # The connection goes on, and headers under the limit are no matter.
+        # The connection stays open, and headers under the limit are accepted.
         stream = p.send(frame(b"x"), [*ECHO, *large[:15]])
         p.exchange()
         assert p.answers[stream].status == 0
@@ -138,12 +139,12 @@ def test_announced_body_over_the_limit_is_413_at_once() -> None:
         p.exchange()
         assert p.answers[stream].headers[b":status"] == b"413"
         assert p.answers[stream].headers[b"content-type"] == b"application/json"
-        text = "the request body has more than 8 MiB"
+        text = "the request body exceeds 8 MiB"
         assert p.answers[stream].body == as_json(Code.RESOURCE_EXHAUSTED, text)
         assert p.calls == []
 
 
-def test_body_over_the_limit_is_413_when_it_gets_there() -> None:
+def test_unannounced_body_is_413_when_it_exceeds_limit() -> None:
     with peer() as p:
         stream = p.send(b"x" * rest_body_bytes_max, http_headers(b"POST", b"/put"), end=False)
         p.exchange()
@@ -156,8 +157,8 @@ def test_body_over_the_limit_is_413_when_it_gets_there() -> None:
         assert p.answers[stream].closed
 
 
-def test_client_that_ends_its_request_at_an_error_is_woken() -> None:
-    """Without another frame curl goes on to wait for the answer that it has."""
+def test_client_that_ends_request_after_error_gets_ping() -> None:
+    """Without another frame, curl keeps waiting for the response that it already has."""
     with peer() as p:
         body = b"x" * (rest_body_bytes_max + 1)
         stream = p.send(body, http_headers(b"POST", b"/put"), end=False)
@@ -178,7 +179,7 @@ def test_sender_of_an_endless_body_is_reset() -> None:
         assert p.answers[stream].reset_code == ngh2.ErrorCode.NO_ERROR
 
 
-def test_body_that_belies_its_length_is_reset() -> None:
+def test_body_longer_than_content_length_is_reset() -> None:
     with peer() as p:
         stream = p.send(b"1234", http_headers(b"POST", b"/put", (b"content-length", b"3")))
         p.exchange()
@@ -199,7 +200,7 @@ def test_error_after_messages_goes_into_the_trailers() -> None:
         assert call.cancelled
 
 
-def test_bytes_that_are_no_http2_finish_the_session() -> None:
+def test_non_http2_bytes_finish_session() -> None:
     session = Session(None, lambda call: None, lambda: None)
     session.receive(b"GET / HTTP/1.1\r\n\r\n" + b"x" * 100)
     assert session.finished
@@ -217,7 +218,7 @@ def test_malformed_frame_ends_in_goaway() -> None:
         assert p.session.finished
 
 
-def test_streams_over_the_limit_are_refused_and_the_others_served() -> None:
+def test_streams_over_limit_are_refused_and_others_are_served() -> None:
     # A client that has not received the limit yet.
     client = ngh2.Connection(ngh2.Role.CLIENT, ngh2.Configuration(peer_max_concurrent_streams=2000))
     calls: list[Call] = []
@@ -234,7 +235,7 @@ def test_streams_over_the_limit_are_refused_and_the_others_served() -> None:
     session.close()
 
 
-def test_thousands_of_cancelled_calls_are_no_attack(echo: ModuleType) -> None:
+def test_thousands_of_cancelled_calls_are_not_treated_as_abuse(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         for _ in range(50):
             for stream in [p.send(frame(b"x"), end=False) for _ in range(100)]:
@@ -287,7 +288,7 @@ def test_too_many_acknowledgements_at_once_end_the_connection(sent: bytes) -> No
 
 @pytest.mark.parametrize("unit", [b"H", b"M", b"S", b"m", b"u", b"n"])
 @pytest.mark.parametrize("digits", [b"1", b"0", b"00000007", b"12345678", b"99999999"])
-def test_timeout_of_every_length_and_unit_is_read(unit: bytes, digits: bytes) -> None:
+def test_timeout_of_every_length_and_unit_is_parsed(unit: bytes, digits: bytes) -> None:
     units_ns = {b"H": 3600 * 10**9, b"M": 60 * 10**9, b"S": 10**9, b"m": 10**6, b"u": 1000, b"n": 1}
     with peer() as p:
         p.send(frame(b"x"), request_headers(b"/test/Call", (b"grpc-timeout", digits + unit)))
@@ -300,7 +301,7 @@ malformed = [b"1h", b"1s", b"1N", b"1ms", b"+1S", b"0x1S", b"1_0S", b"H", b"1000
 
 @pytest.mark.parametrize("timeout", malformed)
 @pytest.mark.parametrize("path", PATHS)
-def test_malformed_timeout_is_trailers_only_and_reaches_nobody(
+def test_malformed_timeout_is_trailers_only_and_reaches_no_handler(
     echo: ModuleType, path: bytes, timeout: bytes
 ) -> None:
     with peer(echo.Echo()) as p:
@@ -340,14 +341,14 @@ def test_message_of_any_characters_is_percent_encoded(text: str) -> None:
             message = p.answers[stream].message
             assert percent_decoded(message) == text
             assert all(0x20 <= byte <= 0x7E for byte in message)
-            # Only what has to be encoded is, in capitals.
+            # Only bytes that need it are encoded, with upper-case digits.
             assert message.count(b"%") == sum(
                 not 0x20 <= byte <= 0x7E or byte == 0x25 for byte in text.encode()
             )
             assert re.fullmatch(rb"([^%]|%[0-9A-F]{2})*", message)
 
 
-def test_message_that_is_no_unicode_is_still_sent() -> None:
+def test_message_with_lone_surrogate_is_still_sent() -> None:
     with peer() as p:
         stream = p.send(frame(b"x"))
         p.exchange()

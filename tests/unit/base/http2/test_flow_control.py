@@ -1,4 +1,4 @@
-"""Back-pressure in both directions: what a slow or greedy peer may cost."""
+"""Back-pressure in both directions limits the cost of a slow or greedy peer."""
 
 from types import ModuleType
 
@@ -21,10 +21,10 @@ def large_reply(size: int) -> bytes:
     return frame(b"!r" + size.to_bytes(4, "little"))
 
 
-# -- what comes in --------------------------------------------------------------------------------
+# -- inbound --------------------------------------------------------------------------------------
 
 
-def test_message_of_the_largest_size_arrives() -> None:
+def test_message_of_maximum_size_arrives() -> None:
     message = bytes(range(256)) * (request_bytes_max // 256)
     with peer() as p:
         p.send(frame(message))
@@ -33,7 +33,7 @@ def test_message_of_the_largest_size_arrives() -> None:
         assert p.calls[0].next_message() == message
 
 
-def test_native_gets_a_message_of_the_largest_size(echo: ModuleType) -> None:
+def test_native_handler_gets_message_of_maximum_size(echo: ModuleType) -> None:
     message = bytes(range(256)) * (request_bytes_max // 256)
     with peer(echo.Echo(), settings={initial_window_size: 8 * MIB}) as p:
         p.client.set_local_window_size(8 * MIB)
@@ -51,7 +51,7 @@ def test_second_large_message_of_a_unary_call_is_noticed(echo: ModuleType, size:
         assert call.next_message() == bytes(size)
 
 
-def test_stream_that_nobody_reads_may_send_one_window() -> None:
+def test_unread_stream_may_send_only_one_window() -> None:
     with peer() as p:
         stream = p.send(frame(b"x" * 1000) * 200, end=False)
         p.exchange()
@@ -80,14 +80,14 @@ def test_messages_that_fill_the_window_unevenly_never_stall() -> None:
         assert stream == 1
 
 
-def test_padding_uses_no_window_up() -> None:
-    # ngh2 can't pad, so the frames are made by hand.
+def test_padding_does_not_exhaust_window() -> None:
+    # ngh2 cannot pad, so the frames are built by hand.
     with peer() as p:
         stream = p.send(end=False)
         p.exchange()
         padded = bytes([255]) + b"\0" + (0).to_bytes(4, "big") + bytes(255)
         header = len(padded).to_bytes(3, "big") + b"\0\x08" + stream.to_bytes(4, "big")
-        for _ in range(1000):  # 261 bytes each: four windows in all
+        for _ in range(1000):  # 261 bytes each: four windows in total
             p.session.receive(header + padded)
             assert p.calls[0].next_message() == b""
             while output := p.session.output(1 << 16):
@@ -98,13 +98,13 @@ def test_padding_uses_no_window_up() -> None:
         assert granted >= 261_000 - window_bytes
 
 
-def test_thousand_large_uploads_cost_bounded_memory_and_all_arrive() -> None:
+def test_many_large_uploads_use_limited_memory_and_all_arrive() -> None:
     message = b"v" * (1 * MIB)
     with peer() as p:
         p.exchange()
         streams = [p.send(frame(message)[:-1], end=False) for _ in range(150)]
         p.exchange()
-        # There is room for so much beyond each stream's window.
+        # The streams share large_bytes_max, in addition to each stream's own window.
         received = sum(len(message) + 4 - p.client.queued_body_size(stream) for stream in streams)
         assert large_bytes_max - MIB < received <= large_bytes_max + 150 * window_bytes
         done = 0
@@ -122,7 +122,7 @@ def test_thousand_large_uploads_cost_bounded_memory_and_all_arrive() -> None:
         assert all(p.answers[stream].status == 0 for stream in streams)
 
 
-def test_cancelled_upload_frees_its_room() -> None:
+def test_cancelled_upload_frees_its_reservation() -> None:
     body = frame(b"v" * (4 * MIB))[:-1]
     with peer() as p:
         streams = [p.send(body, end=False) for _ in range(5)]
@@ -135,7 +135,7 @@ def test_cancelled_upload_frees_its_room() -> None:
 
 
 @pytest.mark.parametrize("announced", [True, False])
-def test_plain_body_of_the_largest_size_arrives(announced: bool) -> None:
+def test_plain_body_of_maximum_size_arrives(announced: bool) -> None:
     body = bytes(range(256)) * (rest_body_bytes_max // 256)
     more = ((b"content-length", b"%d" % len(body)),) if announced else ()
     with peer() as p:
@@ -145,7 +145,7 @@ def test_plain_body_of_the_largest_size_arrives(announced: bool) -> None:
         assert p.calls[0].take_body() == body
 
 
-def test_many_plain_bodies_without_a_length_never_wait_for_each_other_for_ever() -> None:
+def test_many_plain_bodies_without_length_do_not_deadlock() -> None:
     with peer() as p:
         streams = [p.send(b"x" * MIB, http_headers(b"POST", b"/put")) for _ in range(40)]
         p.exchange()
@@ -162,10 +162,10 @@ def test_many_plain_bodies_without_a_length_never_wait_for_each_other_for_ever()
         assert all(p.answers[stream].headers[b":status"] == b"200" for stream in streams)
 
 
-# -- what goes out --------------------------------------------------------------------------------
+# -- outbound -------------------------------------------------------------------------------------
 
 
-def test_output_comes_in_pieces_of_the_size_asked_for(echo: ModuleType) -> None:
+def test_output_is_returned_in_chunks_of_requested_size(echo: ModuleType) -> None:
     with peer(echo.Echo(), settings={initial_window_size: 8 * MIB}) as p:
         p.client.set_local_window_size(8 * MIB)
         stream = p.send(large_reply(2 * MIB), ECHO)
@@ -187,7 +187,7 @@ def test_native_calls_wait_while_too_much_is_unsent(echo: ModuleType) -> None:
         p.session.receive(p.client.data_to_send())
         assert handler.call_count == limits.connection_unsent_bytes_max // MIB + 1
         assert p.session.reading_paused
-        # One window goes out. The peer takes nothing more now, so that what is there must do.
+        # One window is sent. The peer reads no more for now, so no further calls are served.
         output = p.session.output(1 * MIB) + p.session.output(1 * MIB)
         assert len(output) < window_bytes + 2000
         assert p.session.output(1 * MIB) == b""
@@ -200,7 +200,7 @@ def test_native_calls_wait_while_too_much_is_unsent(echo: ModuleType) -> None:
         assert handler.call_count == 100
 
 
-def test_peer_that_reads_nothing_takes_little_memory(echo: ModuleType) -> None:
+def test_peer_that_reads_nothing_uses_little_memory(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler, reads_by_itself=False, settings={initial_window_size: 0}) as p:
         p.exchange()
@@ -232,7 +232,7 @@ def test_call_is_not_writable_while_its_window_is_closed() -> None:
         assert all(call.writable for call in p.calls)
 
 
-def test_cancelled_calls_that_wait_are_forgotten(echo: ModuleType) -> None:
+def test_cancelled_postponed_calls_are_dropped(echo: ModuleType) -> None:
     handler = echo.Echo()
     with peer(handler, reads_by_itself=False) as p:
         p.exchange()
@@ -250,14 +250,14 @@ def test_cancelled_calls_that_wait_are_forgotten(echo: ModuleType) -> None:
             p.client.reset_stream(stream)
         p.exchange()
         assert handler.call_count == 2
-        # What was unsent is gone with its streams, so the last one is served.
+        # The unsent data was freed with its streams, so the last call is served.
         (call,) = p.calls
         call.finish(0)
         p.exchange()
         assert p.answers[later].status == 0
 
 
-def test_reading_pauses_while_the_transport_takes_nothing(echo: ModuleType) -> None:
+def test_reading_pauses_while_transport_is_blocked(echo: ModuleType) -> None:
     with peer(echo.Echo(), settings={initial_window_size: 16 * MIB}) as p:
         p.client.set_local_window_size(256 * MIB)
         p.exchange()
@@ -272,7 +272,7 @@ def test_reading_pauses_while_the_transport_takes_nothing(echo: ModuleType) -> N
 
 
 def stream_lazily(p: Peer, call: Call, piece: bytes, pieces: int) -> list[int]:
-    """Answer *pieces* messages, each when the last has gone out; return a counter of them."""
+    """Send *pieces* messages, each once the previous one is sent; return a counter of them."""
     sent = [0]
 
     def go_on() -> None:
@@ -288,7 +288,7 @@ def stream_lazily(p: Peer, call: Call, piece: bytes, pieces: int) -> list[int]:
 
 
 @pytest.mark.parametrize("count", mostly_long([20, 200]))
-def test_reader_with_a_tiny_window_gets_a_huge_stream_piece_by_piece(count: int) -> None:
+def test_reader_with_tiny_window_gets_huge_stream_chunk_by_chunk(count: int) -> None:
     piece = bytes(range(256)) * 256
     with peer(settings={initial_window_size: 10_000}) as p:
         stream = p.send(frame(b"go"))
@@ -301,7 +301,7 @@ def test_reader_with_a_tiny_window_gets_a_huge_stream_piece_by_piece(count: int)
         assert p.answers[stream].status == 0
 
 
-def test_reader_that_stops_takes_the_memory_of_one_piece() -> None:
+def test_stalled_reader_costs_memory_of_one_chunk() -> None:
     piece = b"p" * MIB
     with peer(reads_by_itself=False) as p:
         p.send(frame(b"go"))
@@ -331,7 +331,7 @@ def test_call_waits_for_others_that_fill_the_connection() -> None:
         assert p.answers[patient].status == 0
 
 
-def test_empty_messages_and_an_empty_end_go_out() -> None:
+def test_empty_messages_and_empty_end_are_sent() -> None:
     with peer() as p:
         stream = p.send(frame(b"go"))
         p.exchange()

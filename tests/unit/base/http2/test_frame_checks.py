@@ -1,4 +1,4 @@
-"""Frames on streams that the peer has ended, and priorities: what libnghttp2 would let pass."""
+"""Errors that libnghttp2 ignores: frames on streams that the peer has ended, and bad priorities."""
 
 from types import ModuleType
 
@@ -10,7 +10,7 @@ from testing.h2peer import Peer, frame, http_headers, peer, request_headers
 ECHO = request_headers(b"/test/Echo")
 DATA, HEADERS, PRIORITY, RST_STREAM, WINDOW_UPDATE, CONTINUATION = 0, 1, 2, 3, 8, 9
 END_STREAM, END_HEADERS = 1, 4
-headers_block = b"\x82\x87\x84\x41\x01x"  # GET https://x/, with no entry for the table
+headers_block = b"\x82\x87\x84\x41\x01x"  # GET https://x/, using no dynamic table entry
 
 
 def raw(kind: int, stream: int, payload: bytes = b"", flags: int = 0) -> bytes:
@@ -24,7 +24,7 @@ def reset(stream: int) -> bytes:
 
 
 def sent_back(p: Peer, data: bytes, piece_bytes: int = 1 << 20) -> bytes:
-    """Give *data* to the session in pieces; return all that it answers."""
+    """Feed *data* to the session in chunks; return all of its output."""
     for offset in range(0, len(data), piece_bytes):
         p.session.receive(data[offset : offset + piece_bytes])
     output = b""
@@ -47,7 +47,7 @@ late_frames = [
 
 @pytest.mark.parametrize("late", late_frames)
 @pytest.mark.parametrize("piece_bytes", [1, 7, 1 << 20])
-def test_frame_on_a_stream_that_was_complete_ends_the_connection(
+def test_frame_on_completed_stream_ends_connection(
     echo: ModuleType, late: bytes, piece_bytes: int
 ) -> None:
     with peer(echo.Echo()) as p:
@@ -59,9 +59,7 @@ def test_frame_on_a_stream_that_was_complete_ends_the_connection(
 
 @pytest.mark.parametrize("late", late_frames)
 @pytest.mark.parametrize("piece_bytes", [1, 7, 1 << 20])
-def test_frame_on_a_stream_that_the_peer_reset_ends_the_connection(
-    late: bytes, piece_bytes: int
-) -> None:
+def test_frame_on_stream_reset_by_peer_ends_connection(late: bytes, piece_bytes: int) -> None:
     with peer() as p:
         p.send(end=False)
         p.exchange()
@@ -70,7 +68,7 @@ def test_frame_on_a_stream_that_the_peer_reset_ends_the_connection(
         assert p.session.finished
 
 
-def test_what_came_before_the_faulty_frame_counts() -> None:
+def test_frames_before_invalid_frame_are_processed() -> None:
     with peer() as p:
         stream = p.send(frame(b"x"))
         data = p.client.data_to_send() + raw(DATA, stream, b"late")
@@ -79,7 +77,7 @@ def test_what_came_before_the_faulty_frame_counts() -> None:
         assert stream.to_bytes(4, "big") + goaway(ngh2.ErrorCode.STREAM_CLOSED) in output
 
 
-def test_frames_on_a_stream_that_we_reset_are_ignored(echo: ModuleType) -> None:
+def test_frames_on_stream_reset_by_server_are_ignored(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         stream = p.send(b"\2\0\0\0\0", ECHO, end=False)  # unknown flags
         p.session.receive(p.client.data_to_send())
@@ -91,7 +89,7 @@ def test_frames_on_a_stream_that_we_reset_are_ignored(echo: ModuleType) -> None:
 
 
 @pytest.mark.parametrize("kind", [RST_STREAM, WINDOW_UPDATE, PRIORITY])
-def test_frames_that_may_come_late_are_ignored(echo: ModuleType, kind: int) -> None:
+def test_frames_that_may_arrive_late_are_ignored(echo: ModuleType, kind: int) -> None:
     payload = bytes(3) + b"\7" + (b"\x10" if kind == PRIORITY else b"")
     with peer(echo.Echo()) as p:
         p.ask(frame(b"hello"), ECHO)
@@ -99,7 +97,7 @@ def test_frames_that_may_come_late_are_ignored(echo: ModuleType, kind: int) -> N
         assert p.ask(frame(b"hello"), ECHO).messages == [b"hello"]
 
 
-def test_trailers_of_a_request_are_no_fault() -> None:
+def test_request_trailers_are_accepted() -> None:
     with peer() as p:
         stream = p.send(b"body", http_headers(b"POST", b"/x"), end=False)
         p.exchange()
@@ -111,7 +109,7 @@ def test_trailers_of_a_request_are_no_fault() -> None:
         p.exchange()
 
 
-def test_many_streams_ended_out_of_order_are_no_fault(echo: ModuleType) -> None:
+def test_many_streams_may_end_out_of_order(echo: ModuleType) -> None:
     with peer(echo.Echo()) as p:
         streams = [p.send(frame(b"%d" % n)[:3], ECHO, end=False) for n in range(300)]
         p.exchange()
@@ -151,17 +149,17 @@ def test_window_over_its_limit_resets_the_stream_and_ends_the_connection() -> No
         error = goaway(ngh2.ErrorCode.FLOW_CONTROL_ERROR)
         assert output.startswith(raw(RST_STREAM, greedy, error))
         assert output.endswith(last.to_bytes(4, "big") + error)
-        # Whatever comes then is not even looked at.
+        # Any further input is ignored.
         assert sent_back(p, reset(waiting)) == b""
         assert p.session.finished
 
 
-def test_headers_in_pieces_do_not_end_their_stream_too_early() -> None:
+def test_continued_headers_do_not_end_stream_early() -> None:
     with peer() as p:
         p.exchange()
         begin = raw(HEADERS, 1, headers_block[:3], END_STREAM)
         assert sent_back(p, begin + raw(CONTINUATION, 1, headers_block[3:], END_HEADERS)) == b""
         assert [call.ended for call in p.calls] == [True]
-        # libnghttp2's to judge: DATA where a CONTINUATION should be.
+        # libnghttp2 detects this error: DATA where a CONTINUATION should be.
         output = sent_back(p, begin.replace(b"\0\0\0\1", b"\0\0\0\3") + raw(DATA, 3, b"x"))
         assert goaway(ngh2.ErrorCode.PROTOCOL_ERROR) in output

@@ -1,4 +1,4 @@
-"""Any split of the same bytes gives the same answers; no bytes at all do harm."""
+"""Any split of the same bytes gives the same responses, and no input crashes or leaks."""
 
 from types import ModuleType
 
@@ -43,7 +43,7 @@ def answer_with_what_came(call: Call) -> None:
 
 
 def start(p: Peer, request: dict) -> bytes:
-    """Make a request, and cancel it if so ordered; return the client's bytes up to there."""
+    """Send a request, and cancel it if specified; return the client's bytes before the reset."""
     body = b"".join(frame(message, request["flags"]) for message in request["messages"])
     body = body[: len(body) - request["cut"]]
     headers = http_headers(b"POST", b"/v1/kv/put")
@@ -63,7 +63,7 @@ def start_all(p: Peer, requests: list[dict]) -> bytes:
 
 
 def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[int, Answer]:
-    """Send all requests with the client's bytes cut into pieces of the given sizes, in turn."""
+    """Send all requests, splitting the client's bytes into chunks of the given sizes in turn."""
     with peer(handler, answer_with_what_came) as p:
         data = start_all(p, requests)
         turn = 0
@@ -82,10 +82,10 @@ def play(handler: object, requests: list[dict], piece_bytes: list[int]) -> dict[
 
 
 def comparable(answers: dict[int, Answer], requests: list[dict]) -> list[object]:
-    """What must not depend on timing.
+    """Return the parts of the responses that must not depend on timing.
 
-    A cancelled call may or may not have been answered before. One that goes wrong may or may not
-    have had its first messages answered before that.
+    A cancelled call may or may not have got a response first. A failing call may or may not have
+    got responses to its first messages.
     """
     found: list[object] = []
     for answer, request in zip(answers.values(), requests, strict=True):
@@ -101,7 +101,7 @@ def comparable(answers: dict[int, Answer], requests: list[dict]) -> list[object]
     requests=st.lists(request, min_size=1, max_size=6),
     piece_bytes=st.lists(st.integers(1, 300), min_size=1, max_size=8),
 )
-def test_answers_do_not_depend_on_how_the_bytes_come(
+def test_responses_do_not_depend_on_how_input_is_split(
     echo: ModuleType, requests: list[dict], piece_bytes: list[int]
 ) -> None:
     whole = play(echo.Echo(), requests, [1 << 20])
@@ -117,7 +117,7 @@ def recorded(requests: list[dict]) -> bytearray:
 
 
 def survive(handler: object, data: bytes) -> None:
-    """Feed *data*, answer what comes of it, and check that nothing is left."""
+    """Feed *data* to a session, respond to its calls, and check that no stream leaks."""
     before = live_streams()
     session = Session(handler, answer_with_what_came, lambda: None)
     for offset in range(0, len(data), 777):
@@ -134,7 +134,7 @@ def survive(handler: object, data: bytes) -> None:
     changes=st.lists(st.tuples(st.integers(0, 1 << 16), st.integers(0, 255)), max_size=12),
     cut=st.one_of(st.none(), st.integers(24, 3000)),
 )
-def test_changed_bytes_do_no_harm(
+def test_corrupted_input_does_not_crash_or_leak(
     echo: ModuleType, requests: list[dict], changes: list[tuple[int, int]], cut: int | None
 ) -> None:
     data = recorded(requests)
@@ -159,17 +159,17 @@ any_frame = st.builds(
 
 @relaxed
 @given(frames=st.lists(any_frame, max_size=20))
-def test_frames_of_any_kind_do_no_harm(echo: ModuleType, frames: list[bytes]) -> None:
+def test_arbitrary_frames_do_not_crash_or_leak(echo: ModuleType, frames: list[bytes]) -> None:
     survive(echo.Echo(), preface + b"".join(frames))
 
 
 @relaxed
 @given(data=st.binary(max_size=200))
-def test_bytes_of_any_kind_do_no_harm(echo: ModuleType, data: bytes) -> None:
+def test_arbitrary_bytes_do_not_crash_or_leak(echo: ModuleType, data: bytes) -> None:
     survive(echo.Echo(), data)
 
 
-def test_calls_cancelled_at_every_point_leave_nothing(echo: ModuleType) -> None:
+def test_calls_cancelled_at_any_byte_do_not_leak(echo: ModuleType) -> None:
     p = Peer()
     p.send(frame(b"one"), ECHO)
     p.send(frame(b"two") + frame(b"three"))

@@ -1,4 +1,4 @@
-"""The memory that libnghttp2 gets: blocks don't overlap, and keep their contents."""
+"""The allocator for libnghttp2: blocks do not overlap, and keep their contents."""
 
 from types import ModuleType
 
@@ -43,5 +43,5 @@ def test_more_blocks_than_the_pool_holds_can_be_allocated_and_freed(echo: Module
 
 
 @pytest.mark.parametrize("size", [2**64 - 1, 2**64 - 16, 2**64 - 40])
-def test_impossible_sizes_are_refused(echo: ModuleType, size: int) -> None:
+def test_impossible_sizes_are_rejected(echo: ModuleType, size: int) -> None:
     assert echo.Blocks().refuses(size)

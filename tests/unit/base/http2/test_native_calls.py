@@ -1,4 +1,4 @@
-"""Calls that a handler leaves pending, or batches until all of the input is in."""
+"""Calls that a handler leaves pending, or batches until all of the input is processed."""
 
 import cramjam
 import pytest
@@ -23,7 +23,7 @@ def leave_pending(made: Peer, handler, *headers):
     return stream_id, handler.pending[-1]
 
 
-def test_a_pending_call_is_answered_later(handler):
+def test_pending_call_is_completed_later(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
         assert not made.answers[stream_id].headers
@@ -38,7 +38,7 @@ def test_a_pending_call_is_answered_later(handler):
         assert made.session.call_count == 0
 
 
-def test_calls_overtake_a_pending_one(handler):
+def test_other_calls_overtake_pending_call(handler):
     with peer(handler) as made:
         _, pending = leave_pending(made, handler)
         assert made.ask(frame(b"quick"), ECHO).messages == [b"quick"]
@@ -47,7 +47,7 @@ def test_calls_overtake_a_pending_one(handler):
         assert made.answers[1].messages == [b"slow"]
 
 
-def test_several_answers_ask_for_output_once(handler):
+def test_several_responses_fire_on_output_once(handler):
     with peer(handler) as made:
         for _ in range(5):
             made.send(PENDING, ECHO)
@@ -59,7 +59,7 @@ def test_several_answers_ask_for_output_once(handler):
         assert [answer.messages for answer in made.answers.values()] == [[b"now"]] * 5
 
 
-def test_a_pending_call_may_end_in_an_error(handler):
+def test_pending_call_may_end_with_error(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
         pending.answer(code=14, text=b"100% gone")
@@ -68,13 +68,13 @@ def test_a_pending_call_may_end_in_an_error(handler):
         assert (answer.status, answer.message, answer.messages) == (14, b"100%25 gone", [])
 
 
-def test_the_handler_learns_the_timeout(handler):
+def test_handler_receives_timeout(handler):
     with peer(handler) as made:
         assert leave_pending(made, handler, (b"grpc-timeout", b"2S"))[1].timeout_ns == 2_000_000_000
         assert leave_pending(made, handler)[1].timeout_ns == -1
 
 
-def test_a_reset_removes_the_pending_call(handler):
+def test_reset_removes_pending_call(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
         _, other = leave_pending(made, handler)
@@ -95,7 +95,7 @@ def test_closing_the_session_removes_pending_calls(handler):
         assert pending.gone
 
 
-def test_a_handler_may_drop_a_pending_call(handler):
+def test_handler_may_drop_pending_call(handler):
     with peer(handler) as made:
         leave_pending(made, handler)
         handler.pending.clear()
@@ -103,7 +103,7 @@ def test_a_handler_may_drop_a_pending_call(handler):
         assert made.ask(frame(b"quick"), ECHO).messages == [b"quick"]
 
 
-def test_a_drain_waits_for_pending_calls(handler):
+def test_drain_waits_for_pending_calls(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
         made.session.start_drain()
@@ -117,7 +117,7 @@ def test_a_drain_waits_for_pending_calls(handler):
         assert made.session.finished
 
 
-def test_a_large_answer_to_a_pending_call_is_flow_controlled(handler):
+def test_large_response_to_pending_call_is_flow_controlled(handler):
     with peer(handler) as made:
         stream_id, pending = leave_pending(made, handler)
         pending.answer(b"x" * 9_000_000)
@@ -127,7 +127,7 @@ def test_a_large_answer_to_a_pending_call_is_flow_controlled(handler):
         assert not made.session.reading_paused
 
 
-def test_a_compressed_call_can_be_pending(handler):
+def test_compressed_call_can_be_pending(handler):
     with peer(handler) as made:
         packed = bytes(cramjam.snappy.compress(b"!pending"))
         headers = request_headers(b"/test/Echo", (b"grpc-encoding", b"snappy"))
@@ -139,11 +139,11 @@ def test_a_compressed_call_can_be_pending(handler):
 
 
 def send(made: Peer, *orders: bytes) -> list[int]:
-    """Send a call for each order; return their streams' ids."""
+    """Send a call for each command; return their stream ids."""
     return [made.send(frame(order), ECHO) for order in orders]
 
 
-def test_batched_calls_are_answered_when_the_input_is_in(handler):
+def test_batched_calls_are_served_at_end_of_input(handler):
     with peer(handler) as made:
         ids = send(made, b"!laterone", b"!latertwo", b"at once")
         made.session.receive(made.client.data_to_send())
@@ -157,7 +157,7 @@ def test_batched_calls_are_answered_when_the_input_is_in(handler):
         assert made.session.call_count == 0
 
 
-def test_a_batched_call_may_end_as_any_other(handler, monkeypatch):
+def test_batched_call_supports_every_outcome(handler, monkeypatch):
     reported = []
     monkeypatch.setattr("sys.unraisablehook", reported.append)
     with peer(handler) as made:
@@ -165,7 +165,7 @@ def test_a_batched_call_may_end_as_any_other(handler, monkeypatch):
             made, b"!later!error", b"!later!pending", b"!later!decline", b"!later!raise"
         )
         made.exchange()
-        assert [str(report.exc_value) for report in reported] == ["asked to"]
+        assert [str(report.exc_value) for report in reported] == ["requested failure"]
         assert (made.answers[failed].status, made.answers[failed].message) == (5, b"100%25 gone")
         assert made.answers[raised].status == 13
         assert not made.answers[pending].headers
@@ -180,7 +180,7 @@ def test_a_batched_call_may_end_as_any_other(handler, monkeypatch):
         assert made.answers[declined].messages == [b"from Python"]
 
 
-def test_the_handler_is_not_asked_for_a_reset_stream(handler):
+def test_handler_is_not_called_for_reset_stream(handler):
     with peer(handler) as made:
         gone, there = send(made, b"!latergone", b"!laterthere")
         data = made.client.data_to_send()
@@ -192,7 +192,7 @@ def test_the_handler_is_not_asked_for_a_reset_stream(handler):
         assert made.session.call_count == 0
 
 
-def test_a_batched_call_over_the_output_limit_is_asked_for_anew(handler):
+def test_batched_call_over_output_limit_is_passed_to_handler_again(handler):
     with peer(handler) as made:
         large, small = send(made, b"!later" + LARGE, b"!latersmall")
         made.session.receive(made.client.data_to_send())
@@ -205,7 +205,7 @@ def test_a_batched_call_over_the_output_limit_is_asked_for_anew(handler):
         assert made.answers[small].messages == [b"small"]
 
 
-def test_batched_calls_over_the_output_limit_are_answered_in_order(handler):
+def test_batched_calls_over_output_limit_are_served_in_order(handler):
     orders = [b"!r" + (1_200_000 + number).to_bytes(4, "little") for number in range(12)]
     with peer(handler) as made:
         ids = send(made, *[b"!later" + order for order in orders])
@@ -219,7 +219,7 @@ def test_batched_calls_over_the_output_limit_are_answered_in_order(handler):
         assert sizes == [1_200_000 + number for number in range(12)]
 
 
-def test_a_postponed_call_can_be_batched(handler):
+def test_postponed_call_can_be_batched(handler):
     with peer(handler) as made:
         _, later = send(made, LARGE, b"!laterlater")
         made.session.receive(made.client.data_to_send())
@@ -228,7 +228,7 @@ def test_a_postponed_call_can_be_batched(handler):
         assert made.answers[later].messages == [b"later"]
 
 
-def test_a_compressed_call_can_be_batched(handler):
+def test_compressed_call_can_be_batched(handler):
     with peer(handler) as made:
         answer = b"answer" * 1000
         packed = bytes(cramjam.snappy.compress(b"!later" + answer))

@@ -1,4 +1,4 @@
-"""Blocks of headers that are neither decoded nor encoded again still mean what HPACK says."""
+"""Cached header blocks, which are not decoded or encoded again, still follow HPACK's rules."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
@@ -9,7 +9,7 @@ from tests.fuzz.frames import DATA, END_HEADERS, HEADERS, Frame, encode, parse_f
 
 RST_STREAM, SETTINGS, GOAWAY, END_STREAM = 3, 4, 7, 1
 HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4
-NEWEST, EMPTY_TABLE = b"\xbe", b"\x20"  # the first entry of the dynamic table; its size is 0
+NEWEST, EMPTY_TABLE = b"\xbe", b"\x20"  # the dynamic table's first entry; a table size update to 0
 
 
 def literal(name: bytes, value: bytes, *, is_added: bool = False) -> bytes:
@@ -24,7 +24,7 @@ def added(token: bytes) -> bytes:
 
 
 def callers(echo, *blocks: bytes) -> list[bytes | str]:
-    """Return who the handler takes each call to be from, or how it has ended."""
+    """Return for each call the authorization header that the handler saw, or how it ended."""
     frames, left = [Frame(SETTINGS, 0, 0, b"")], []
     for number, block in enumerate(blocks):
         frames.append(Frame(HEADERS, END_HEADERS, 2 * number + 1, block))
@@ -43,18 +43,18 @@ def callers(echo, *blocks: bytes) -> list[bytes | str]:
     return found
 
 
-def test_the_same_bytes_mean_another_header_once_the_table_has_changed(echo) -> None:
+def test_same_block_decodes_differently_after_table_change(echo) -> None:
     again = [PLAIN + NEWEST] * 3
     found = callers(echo, added(b"ada"), *again, added(b"bob"), *again, PLAIN, PLAIN)
     assert found == [b"ada"] * 4 + [b"bob"] * 4 + [b""] * 2
 
 
-def test_a_block_that_adds_to_the_table_does_so_each_time(echo) -> None:
+def test_block_that_adds_table_entry_does_so_each_time(echo) -> None:
     third_newest = PLAIN + b"\xc0"
     assert callers(echo, added(b"ada"), *[added(b"bob")] * 2, third_newest)[-1] == b"ada"
 
 
-def test_a_block_is_wrong_once_its_entry_is_gone(echo) -> None:
+def test_block_is_invalid_once_its_table_entry_is_evicted(echo) -> None:
     again = [PLAIN + NEWEST] * 2
     found = callers(echo, added(b"ada"), *again, EMPTY_TABLE + PLAIN, again[0])
     assert (found[:4], found[-1]) == ([b"ada"] * 3 + [b""], "closed")
@@ -85,7 +85,7 @@ steps = st.one_of(
 
 @settings(deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.lists(st.lists(steps, max_size=3), max_size=8), st.sampled_from([1, 1 << 20]))
-def test_answers_are_whole_whatever_else_uses_the_table(echo, batches: list, bytes_max: int):
+def test_responses_stay_intact_when_hpack_table_changes(echo, batches: list, bytes_max: int):
     def fail(call) -> None:
         call.finish(5, dict(call.headers)[b"text"].decode())
 

@@ -7,7 +7,7 @@ from testing.h2peer import http_headers, peer
 
 
 @pytest.mark.parametrize("expected", [b"100-continue", b"100-Continue"])
-def test_body_is_asked_for_before_it_is_sent(expected: bytes) -> None:
+def test_100_continue_is_sent_before_body(expected: bytes) -> None:
     with peer() as p:
         stream = p.send(b"", http_headers(b"POST", b"/put", (b"expect", expected)), end=False)
         p.exchange()

@@ -1,4 +1,4 @@
-"""Sessions that share what may be unpacked in an iteration of the event loop."""
+"""Sessions share the limit on request bytes per iteration of the event loop."""
 
 from collections.abc import Iterator
 from types import ModuleType
@@ -11,11 +11,11 @@ from tests.unit.base.http2.coding import pack
 
 ECHO, CALL = b"/test/Echo", b"/test/Call"
 BYTES = 60_000
-TOGETHER_MAX = 3  # of these: 128 KiB, and the one that has begun goes on to its end
+TOGETHER_MAX = 3  # such messages per iteration: 128 KiB, and the last one is processed completely
 
 
 class Steps(Scheduler):
-    """Iterations that a test runs one by one."""
+    """A scheduler whose iterations the test runs one by one."""
 
     busy_calls_max = 100
 
@@ -41,7 +41,7 @@ class Steps(Scheduler):
 
 
 class Handler:
-    """Answers with what came, as soon as it can be had."""
+    """Echoes each message as soon as it is available."""
 
     def __init__(self, scheduler: Steps) -> None:
         self.scheduler = scheduler
@@ -86,7 +86,7 @@ def crowd(echo: ModuleType) -> Iterator[Crowd]:
 
 @pytest.mark.parametrize("path", [ECHO, CALL])
 def test_sessions_share_an_iteration_and_are_served_in_turn(crowd: Crowd, path: bytes) -> None:
-    packed = path == CALL  # Python unpacks nothing that came as it is
+    packed = path == CALL  # only compressed messages are limited on their way to Python
     message = bytes(BYTES)
     body = frame(pack("snappy", message), flags=1) if packed else frame(message)
     headers = request_headers(path, *([(b"grpc-encoding", b"snappy")] if packed else []))
@@ -102,7 +102,7 @@ def test_sessions_share_an_iteration_and_are_served_in_turn(crowd: Crowd, path: 
         crowd.exchange()
         assert 0 < crowd.served - before <= TOGETHER_MAX
         finished = [sum(a.closed for a in peer.answers.values()) for peer in crowd.peers]
-        # The first was served before there was a queue.
+        # The first peer was served before there was a queue.
         assert max(finished[1:]) - min(finished[1:]) <= 1
     for peer in crowd.peers:
         assert [answer.status for answer in peer.answers.values()] == [0] * 4
@@ -118,7 +118,7 @@ def test_small_requests_overtake_postponed_ones(crowd: Crowd) -> None:
         assert peer.ask(frame(b"small"), request_headers(ECHO)).messages == [b"small"]
 
 
-def test_closed_sessions_delay_nobody(crowd: Crowd) -> None:
+def test_closed_sessions_do_not_delay_others(crowd: Crowd) -> None:
     for peer in crowd.peers:
         peer.send(frame(bytes(BYTES)), request_headers(ECHO))
     crowd.exchange()

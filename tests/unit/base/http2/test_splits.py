@@ -1,4 +1,4 @@
-"""The same request, cut at every byte, gets the same answer from the real read path."""
+"""The same request, split at any byte, gets the same response from the real read path."""
 
 from pathlib import Path
 
@@ -43,7 +43,7 @@ def handler(tmp_path_factory: pytest.TempPathFactory) -> ReadHandler:
 
 
 def answer(call: Call) -> None:
-    """Answer what the handler declines: the messages that came, and an error."""
+    """Respond to calls that the handler declines: echo their messages, then send an error."""
 
     def go_on() -> None:
         if not call.ended or call.cancelled:
@@ -60,7 +60,7 @@ def answer(call: Call) -> None:
 
 
 def play(handler: ReadHandler, request: str, cuts: list[int]) -> Answer:
-    """Send one request, its bytes from the preface on cut at *cuts*; return its answer."""
+    """Send one request, splitting the connection's bytes at *cuts*; return its response."""
     headers, body = REQUESTS[request]
     with peer(handler, answer) as p:
         stream = p.send(body, headers)
@@ -87,7 +87,7 @@ def size_of(request: str) -> int:
 
 
 @pytest.mark.parametrize("request_name", REQUESTS)
-def test_cut_at_every_byte_changes_nothing(handler: ReadHandler, request_name: str) -> None:
+def test_split_at_any_byte_gives_same_response(handler: ReadHandler, request_name: str) -> None:
     whole = play(handler, request_name, [])
     size = size_of(request_name)
     assert size > 80
@@ -96,7 +96,7 @@ def test_cut_at_every_byte_changes_nothing(handler: ReadHandler, request_name: s
     assert play(handler, request_name, list(range(1, size))) == whole
 
 
-def test_every_pair_of_cuts_changes_nothing(handler: ReadHandler) -> None:
+def test_two_splits_give_same_response(handler: ReadHandler) -> None:
     whole = play(handler, "found", [])
     (message,) = whole.messages
     assert RangeResponse.FromString(message).kvs[0].value == b"value" * 20
@@ -106,7 +106,7 @@ def test_every_pair_of_cuts_changes_nothing(handler: ReadHandler) -> None:
             assert play(handler, "found", [first, second]) == whole
 
 
-def test_requests_of_the_test_are_answered_as_meant(handler: ReadHandler) -> None:
+def test_sample_requests_get_expected_statuses(handler: ReadHandler) -> None:
     statuses = {name: play(handler, name, []) for name in REQUESTS if name != "rest"}
     assert {name: found.status for name, found in statuses.items()} == {
         "found": 0,

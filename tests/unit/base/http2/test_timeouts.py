@@ -1,4 +1,4 @@
-"""Time limits of requests and answers; the test sets the time."""
+"""Timeouts of requests and responses; the tests set the time."""
 
 from types import ModuleType
 
@@ -22,7 +22,7 @@ def large_reply(size: int) -> bytes:
 
 
 def sweep(p: Peer, now: float) -> int:
-    """Have the session check its time limits, and exchange what comes of it."""
+    """Make the session check its timeouts, and exchange the resulting frames."""
     looked_at = p.session.sweep(now)
     p.exchange()
     return looked_at
@@ -40,9 +40,7 @@ def test_idle_session_needs_no_sweep(echo: ModuleType) -> None:
 
 @pytest.mark.parametrize("body", [b"", frame(b"x" * 100)[:50]])
 @pytest.mark.parametrize("path", [b"/test/Echo", b"/test/Call"])
-def test_request_that_makes_no_progress_is_refused(
-    echo: ModuleType, path: bytes, body: bytes
-) -> None:
+def test_request_without_progress_times_out(echo: ModuleType, path: bytes, body: bytes) -> None:
     with peer(echo.Echo()) as p:
         stream = p.send(body, request_headers(path), end=False)
         p.exchange()
@@ -68,7 +66,7 @@ def test_body_that_makes_no_progress_is_408() -> None:
         assert p.calls[0].cancelled
 
 
-def test_slow_upload_arrives_and_a_trickle_does_not(echo: ModuleType) -> None:
+def test_slow_upload_completes_but_trickle_times_out(echo: ModuleType) -> None:
     message = frame(bytes(64_000))
     with peer(echo.Echo()) as p:
         slow, trickle = (p.send(message[:32_000], ECHO, end=False) for _ in range(2))
@@ -107,7 +105,7 @@ def test_client_stream_may_be_silent_between_messages_only() -> None:
 
 
 @pytest.mark.parametrize("native", [True, False])
-def test_answer_that_is_not_read_is_reset(echo: ModuleType, native: bool) -> None:
+def test_unread_response_is_reset(echo: ModuleType, native: bool) -> None:
     with peer(echo.Echo() if native else None, reads_by_itself=False) as p:
         stream = p.send(large_reply(MIB), ECHO)
         p.exchange()
@@ -116,7 +114,7 @@ def test_answer_that_is_not_read_is_reset(echo: ModuleType, native: bool) -> Non
             p.calls[0].finish()
             p.exchange()
         sweep(p, START_S)
-        # What has gone out already is not held.
+        # Data that was already sent is freed.
         assert p.session.held_bytes < MIB - 30_000
         sweep(p, START_S + limits.answer_idle_s_max - 1)
         assert p.answers[stream].reset_code is None
@@ -125,7 +123,7 @@ def test_answer_that_is_not_read_is_reset(echo: ModuleType, native: bool) -> Non
         assert p.session.held_bytes == 0
 
 
-def test_answer_that_is_read_slowly_arrives(echo: ModuleType) -> None:
+def test_slowly_read_response_completes(echo: ModuleType) -> None:
     with peer(echo.Echo(), reads_by_itself=False) as p:
         stream = p.send(large_reply(MIB), ECHO)
         p.exchange()
@@ -151,7 +149,7 @@ def test_postponed_call_times_out(echo: ModuleType) -> None:
         assert p.session.call_count == 0
 
 
-def test_block_of_headers_has_ten_seconds() -> None:
+def test_header_block_times_out_after_ten_seconds() -> None:
     with peer() as p:
         p.exchange()
         # HEADERS without END_HEADERS, and a CONTINUATION now and then.
@@ -169,7 +167,7 @@ def test_block_of_headers_has_ten_seconds() -> None:
         assert p.session.finished
 
 
-def test_unread_answers_have_less_time_while_memory_is_short(echo: ModuleType) -> None:
+def test_unread_response_times_out_sooner_under_memory_pressure(echo: ModuleType) -> None:
     whole = memory_state()["max"]
     with peer(echo.Echo(), reads_by_itself=False) as p:
         stream = p.send(large_reply(2 * MIB), ECHO)

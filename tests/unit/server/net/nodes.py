@@ -1,4 +1,4 @@
-"""Certificates, and a listener whose calls and REST requests the test itself answers."""
+"""Certificates, and a listener whose calls and REST requests the test itself handles."""
 
 import asyncio
 import datetime
@@ -23,7 +23,7 @@ from testing.waiting import TIMEOUT_S
 
 
 def write_certificate(folder: Path) -> tuple[Path, Path]:
-    """Make a self-signed certificate for localhost; return its file and its key's file."""
+    """Create a self-signed certificate for localhost; return the certificate and key files."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "localhost")])
     now = datetime.datetime.now(datetime.UTC)
@@ -52,7 +52,7 @@ def write_certificate(folder: Path) -> tuple[Path, Path]:
 
 @dataclass
 class Node:
-    """A listener, and what has reached it."""
+    """A listener, and the calls that it has received."""
 
     listener: Listener
     calls: list[Call] = field(default_factory=list)
@@ -63,7 +63,7 @@ class Node:
 
 
 def echo(call: Call) -> None:
-    """Answer a call with what it brought: gRPC messages one by one, a plain body at its end."""
+    """Echo a call: gRPC messages one by one, a plain body once it is complete."""
 
     def go_on() -> None:
         if call.is_grpc:

@@ -1,4 +1,4 @@
-"""Connections beyond the limit, and requests over HTTP/1.1 that are never complete."""
+"""Connections beyond the limit, and HTTP/1.1 requests that are never completed."""
 
 import asyncio
 import contextlib
@@ -33,21 +33,21 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
 
 
 async def closed(reader: asyncio.StreamReader) -> bytes:
-    """Return what comes until the other side closes."""
+    """Return all data received until the other side closes."""
     with contextlib.suppress(ConnectionResetError):
         return await reader.read()
     return b""
 
 
 async def ask(streams: Streams) -> bytes:
-    """Send a request, and return the first line of its answer."""
+    """Send a request, and return the first line of its response."""
     streams[1].write(REQUEST)
     line = await streams[0].readline()
     await streams[0].readuntil(b"h1:hello")
     return line
 
 
-def test_the_longest_idle_connection_is_displaced() -> None:
+def test_longest_idle_connection_is_displaced() -> None:
     async def scenario() -> None:
         async with node(bounds=Bounds(connections=3, streams=10)) as n:
             first, second, third = [
@@ -77,7 +77,7 @@ HALF_HTTP2 = PREFACE + bytes.fromhex("00000c 01 04 00000001 83 04052f76312f78 86
     [HALF_HEADERS, REQUEST[:-1], b"P", HALF_HTTP2],
     ids=["headers", "body", "method", "http2"],
 )
-def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
+def test_connection_with_partial_request_can_be_displaced(half: bytes) -> None:
     async def scenario() -> None:
         async with node(bounds=Bounds(connections=2, streams=10)) as n:
             silent = await asyncio.open_connection("127.0.0.1", n.port)
@@ -95,7 +95,7 @@ def test_a_connection_with_half_a_request_may_be_displaced(half: bytes) -> None:
     run_on_virtual_time(scenario())
 
 
-def test_a_displaced_http2_connection_gets_a_goaway() -> None:
+def test_displaced_http2_connection_gets_goaway() -> None:
     async def scenario() -> None:
         async with node(bounds=Bounds(connections=1, streams=10)) as n:
             first = await asyncio.open_connection("127.0.0.1", n.port)
@@ -111,7 +111,7 @@ def test_a_displaced_http2_connection_gets_a_goaway() -> None:
     run(scenario)
 
 
-def test_a_handshake_that_is_displaced_leaves_nothing(
+def test_displaced_handshake_leaks_nothing(
     monkeypatch: pytest.MonkeyPatch,
     certificate: tuple[Path, Path],
     caplog: pytest.LogCaptureFixture,
@@ -131,13 +131,13 @@ def test_a_handshake_that_is_displaced_leaves_nothing(
             await wait_until_async(lambda: not slots.count)
 
     run(scenario)
-    gc.collect()  # a task whose fault nobody has seen tells of it then
+    gc.collect()  # makes tasks with unretrieved exceptions log them
     assert not caplog.records
 
 
 @pytest.fixture
 def few_descriptors() -> Iterator[int]:
-    """Let this process have only a few more files open."""
+    """Limit this process to a few more open files."""
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     probe = socket.socket()
     most = probe.fileno() + 60
@@ -171,7 +171,7 @@ def test_accepting_pauses_without_descriptors(
             streams[1].close()
 
     run_on_virtual_time(scenario())
-    assert "can't accept connections for now" in caplog.text
+    assert "temporarily cannot accept connections" in caplog.text
 
 
 @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ def test_slow_headers_time_out(head: bytes, expected_s: float) -> None:
     run_on_virtual_time(scenario())
 
 
-def test_a_stalled_body_times_out() -> None:
+def test_stalled_body_times_out() -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
@@ -233,7 +233,7 @@ async def request_large_response(n: Node, *, encrypted: bool) -> socket.socket:
 
 
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_an_unread_answer_times_out(certificate: tuple[Path, Path], encrypted: bool) -> None:
+def test_unread_response_times_out(certificate: tuple[Path, Path], encrypted: bool) -> None:
     async def scenario() -> None:
         async with node(tls_context(*certificate) if encrypted else None) as n:
             with await request_large_response(n, encrypted=encrypted):
@@ -248,7 +248,7 @@ def test_an_unread_answer_times_out(certificate: tuple[Path, Path], encrypted: b
 
 @pytest.mark.long
 @pytest.mark.parametrize("encrypted", [False, True])
-def test_an_unread_response_times_out_on_uvloop(
+def test_unread_response_times_out_on_uvloop(
     certificate: tuple[Path, Path], encrypted: bool
 ) -> None:
     async def scenario() -> None:
@@ -260,7 +260,7 @@ def test_an_unread_response_times_out_on_uvloop(
     run(scenario)
 
 
-def test_a_slow_body_does_not_time_out() -> None:
+def test_slow_body_does_not_time_out() -> None:
     piece = bytes(limits.body_progress_bytes_min)
     size = 3 * len(piece)
 

@@ -1,4 +1,4 @@
-"""How long the certificate is valid that clients are shown."""
+"""The validity period of the certificate that a port serves."""
 
 import asyncio
 import logging
@@ -18,12 +18,12 @@ from testing.daemon import Certificate
     ("begins_in_days", "ends_in_days", "warning"),
     [
         (-90, 31, None),
-        (-90, 29.5, "expires on .*, in 29 days: replace its file"),
-        (-90, -1, "has expired on .*, and clients refuse it: replace its file"),
-        (1, 90, "is not valid before .*, and clients refuse it until then"),
+        (-90, 29.5, "expires on .*, in 29 days: replace the certificate"),
+        (-90, -1, "expired on .*, and clients reject it: replace the certificate"),
+        (1, 90, "is not valid before .*, and clients reject it until then"),
     ],
 )
-def test_a_certificate_that_needs_somebody_is_warned_of(
+def test_expiring_or_invalid_certificate_causes_warning(
     tmp_path: Path,
     caplog: pytest.LogCaptureFixture,
     begins_in_days: float,
@@ -51,7 +51,7 @@ def test_a_certificate_that_needs_somebody_is_warned_of(
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_it_is_found_over_every_version_of_tls(tmp_path: Path, version: ssl.TLSVersion) -> None:
+def test_validity_is_found_with_every_tls_version(tmp_path: Path, version: ssl.TLSVersion) -> None:
     begun_s = int(time.time())
     made = Certificate.make(tmp_path, -1, 10)
     context = tls_context(made.certificate_path, made.key_path)

@@ -1,4 +1,4 @@
-"""Client certificates: without one, or with a wrong one, a client is refused with the reason."""
+"""Client certificates: a client with a missing or invalid one is rejected with the reason."""
 
 import asyncio
 import logging
@@ -37,10 +37,10 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 
 class Port:
-    """A port that asks for certificates, and the clients that it has accepted."""
+    """A port that requires certificates, and the clients that it has accepted."""
 
     def __init__(self, trusted: Path) -> None:
-        self.trusted = trusted  # by clients
+        self.trusted = trusted  # the CA file that clients trust
         self.peers: list[Peer] = []
         self.listener: Listener
 
@@ -59,7 +59,7 @@ class Port:
         return 200, [], b"welcome"
 
     async def ask(self, client: Path | None) -> bytes:
-        """Return what is answered over HTTP/1.1. Raises ssl.SSLError with the port's reason."""
+        """Return the response over HTTP/1.1. Raises ssl.SSLError with the port's reason."""
         context = client_context(self.trusted, client)
         reader, writer = await asyncio.open_connection("localhost", self.number, ssl=context)
         try:
@@ -90,7 +90,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
 
 
 def write(directory: Path, issued: Issued) -> Path:
-    """Write a client's certificate as the command does."""
+    """Write a client's certificate as `regatta cert` does."""
     directory.mkdir()
     (directory / "client.crt").write_bytes(issued.certificate_pem)
     (directory / "client.key").write_bytes(issued.key_pem)
@@ -98,7 +98,7 @@ def write(directory: Path, issued: Issued) -> Path:
 
 
 async def call(port: Port, client: Path) -> bytes:
-    """Return the answer to a gRPC call."""
+    """Return the response to a gRPC call."""
     target = f"localhost:{port.number}"
     options = (("grpc.use_local_subchannel_pool", 1), ("grpc.enable_retries", 0))
     async with grpc.aio.secure_channel(target, credentials(client), options) as channel:
@@ -106,7 +106,7 @@ async def call(port: Port, client: Path) -> bytes:
         return answer
 
 
-def test_a_client_is_known_by_the_name_in_its_certificate(authority: Authority) -> None:
+def test_client_is_identified_by_certificate_name(authority: Authority) -> None:
     async def scenario() -> None:
         async with port(authority.directory / "localhost") as opened:
             assert (await opened.ask(authority.directory / "alice")).endswith(b"welcome")
@@ -117,7 +117,7 @@ def test_a_client_is_known_by_the_name_in_its_certificate(authority: Authority) 
     run(scenario)
 
 
-def test_missing_and_bad_certificates_are_refused_with_the_reason(
+def test_missing_and_invalid_certificates_are_rejected_with_reason(
     authority: Authority, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG, "regatta.server")
@@ -158,11 +158,11 @@ def test_missing_and_bad_certificates_are_refused_with_the_reason(
 @pytest.mark.parametrize(
     ("required_names", "problem"),
     [
-        (RequiredNames(common_name="alice"), 'a certificate of "bob" is not what --api.allowed-cn'),
-        (RequiredNames(hostname="alice.example.com"), 'a certificate of "bob" is not for the host'),
+        (RequiredNames(common_name="alice"), 'of "bob" does not match --api.allowed-cn'),
+        (RequiredNames(hostname="alice.example.com"), 'of "bob" is not valid for the host'),
     ],
 )
-def test_clients_may_need_a_certain_name(
+def test_required_certificate_name_is_enforced(
     authority: Authority, required_names: RequiredNames, problem: str
 ) -> None:
     async def scenario() -> None:
@@ -201,7 +201,7 @@ def test_hosts_are_found_in_certificates(host: str, expected: bool) -> None:
     assert not is_for({}, host)
 
 
-def test_a_new_ca_counts_from_the_next_handshake_on(
+def test_new_ca_applies_from_next_handshake(
     authority: Authority, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(tls, "check_interval_s", 0.0)
@@ -215,7 +215,7 @@ def test_a_new_ca_counts_from_the_next_handshake_on(
     steps = [
         (first.read_bytes(), [old]),
         (first.read_bytes() + second.read_bytes(), [old, new]),
-        (b"nonsense", [old, new]),  # what was there stays
+        (b"nonsense", [old, new]),  # the previous CAs stay in use
         (second.read_bytes(), [new]),
     ]
 
@@ -240,8 +240,8 @@ def test_expiry_is_known_without_a_client_certificate(authority: Authority) -> N
     assert validity(context).end_s > time.time() + 300 * 86400
 
 
-def test_no_session_outlasts_its_ca(authority: Authority) -> None:
-    """Whoever resumes a session shows no certificate."""
+def test_session_resumption_is_off_with_client_certificates(authority: Authority) -> None:
+    """A resumed session sends no certificate, so it would outlast the removal of its CA."""
     context = client_context(authority.directory / "ca.crt", authority.directory / "alice")
 
     def shake(port: int) -> ssl.SSLSession | None:

@@ -9,7 +9,7 @@ from regatta.server.net.connection_limit import Slot, Slots, address_of
 
 
 class Caller:
-    """A connection, as far as the limit needs it."""
+    """A fake connection, with only the members that the limit needs."""
 
     def __init__(self, *, idle: bool = True, used_s: float = 0.0) -> None:
         self.idle = idle
@@ -21,14 +21,14 @@ class Caller:
 
 
 def connect(slots: Slots, address: str, caller: Caller) -> bool:
-    """Have a caller connected; return whether it was admitted."""
+    """Connect a caller; return whether it was admitted."""
     slot = slots.admit(address, caller.displace)
     if slot is not None:
         slots.connect(slot, caller)
     return slot is not None
 
 
-def test_the_longest_idle_connection_is_displaced() -> None:
+def test_longest_idle_connection_is_displaced() -> None:
     slots = Slots(3)
     callers = [Caller(used_s=used_s) for used_s in (5.0, 1.0, 3.0)]
     assert all(connect(slots, "a", caller) for caller in callers)
@@ -37,7 +37,7 @@ def test_the_longest_idle_connection_is_displaced() -> None:
     assert (slots.count, slots.displaced_count, slots.refused_count) == (3, 1, 0)
 
 
-def test_busy_connections_are_displaced_for_addresses_with_fewer_only() -> None:
+def test_busy_connection_is_displaced_only_for_address_with_fewer() -> None:
     slots = Slots(3)
     callers = [Caller(idle=False) for _ in range(3)]
     assert all(connect(slots, "a", caller) for caller in callers)
@@ -45,11 +45,11 @@ def test_busy_connections_are_displaced_for_addresses_with_fewer_only() -> None:
     assert slots.refused_count == 1
     assert connect(slots, "b", Caller(idle=False))
     assert sum(caller.is_displaced for caller in callers) == 1
-    # Two against one: another of "b" would only turn that around.
+    # Two against one: another connection from "b" would only reverse the imbalance.
     assert not connect(slots, "b", Caller(idle=False))
 
 
-def test_an_address_with_few_connections_keeps_them() -> None:
+def test_address_with_few_connections_keeps_them() -> None:
     slots = Slots(10)
     few = [Caller(), Caller()]
     assert all(connect(slots, "few", caller) for caller in few)
@@ -58,7 +58,7 @@ def test_an_address_with_few_connections_keeps_them() -> None:
     assert not any(caller.is_displaced for caller in few)
 
 
-def test_the_oldest_handshake_is_displaced() -> None:
+def test_oldest_handshake_is_displaced() -> None:
     slots = Slots(limits.connections_max)
     callers = [Caller() for _ in range(limits.handshakes_max)]
     for caller in callers:
@@ -80,7 +80,7 @@ def test_the_oldest_handshake_is_displaced() -> None:
         (b"\0regatta", ""),
     ],
 )
-def test_the_address_that_counts_for_a_peer(peer: object, address: str) -> None:
+def test_peers_are_grouped_by_ipv4_address_or_ipv6_prefix(peer: object, address: str) -> None:
     assert address_of(peer) == address
 
 

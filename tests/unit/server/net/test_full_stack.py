@@ -1,4 +1,4 @@
-"""Certificates and keys as people put them together: taken, or refused by their cause."""
+"""Certificate and key files in the forms that users produce: accepted, or rejected with a cause."""
 
 import json
 import ssl
@@ -27,7 +27,7 @@ PASSPHRASE = serialization.BestAvailableEncryption(b"x")
 def key_as(
     form: serialization.PrivateFormat, encryption: serialization.KeySerializationEncryption
 ) -> str:
-    """Return the key as one of the forms that OpenSSL writes."""
+    """Return the key in one of the formats that OpenSSL writes."""
     return NODE.key.private_bytes(serialization.Encoding.PEM, form, encryption).decode()
 
 
@@ -56,7 +56,7 @@ WAYS: dict[str, Callable[[str, str], str]] = {
 
 
 def shown(path: Path, certificate: str, key: str = KEY) -> bytes | None:
-    """Return the certificate that clients see of a server with these files."""
+    """Return the certificate that a server with these files presents to clients."""
     cert_file, key_file = path / "node.crt", path / "node.key"
     cert_file.write_text(certificate)
     key_file.write_text(key)
@@ -87,11 +87,11 @@ def test_clients_see_the_nodes_own_certificate(tmp_path: Path, way: str) -> None
     ],
     ids=["indented", "JSON", "CR LF", "with parameters", "with the certificate", "traditional"],
 )
-def test_keys_are_taken_in_all_forms(tmp_path: Path, key: str) -> None:
+def test_keys_are_accepted_in_all_forms(tmp_path: Path, key: str) -> None:
     assert shown(tmp_path, OWN, key) == ssl.PEM_cert_to_DER_cert(OWN)
 
 
-def test_the_files_of_a_ca_are_read_alike(tmp_path: Path) -> None:
+def test_ca_files_are_accepted_in_same_forms(tmp_path: Path) -> None:
     (tmp_path / "ca.crt").write_text(indented(CA))
     (tmp_path / "ca.key").write_text(json.dumps(AUTHORITY.key_pem.decode()))
     found = Issued.read(tmp_path / "ca.crt", tmp_path / "ca.key")
@@ -101,15 +101,15 @@ def test_the_files_of_a_ca_are_read_alike(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("certificate", "key", "problem"),
     [
-        (OTHER.certificate_pem.decode(), KEY, "node.key does not belong to the certificate"),
-        (CA, KEY, "node.key does not belong to the certificate"),
+        (OTHER.certificate_pem.decode(), KEY, "node.key does not match the certificate"),
+        (CA, KEY, "node.key does not match the certificate"),
         (KEY, OWN, "node.crt is a private key, where the certificate should be"),
         (OWN, OWN, "node.key is a certificate, where the private key should be"),
         (OWN[:300] + CA, KEY, "node.crt is not a PEM certificate: a line with BEGIN or END"),
         (OWN[30:], KEY, "node.crt is not a PEM certificate"),
         (OWN.replace("-----", "\u2014"), KEY, "node.crt is not a PEM certificate"),
-        (OWN.replace("M", "?", 1), KEY, "node.crt has a certificate that is damaged"),
-        (OWN, KEY.replace("\nM", "\n?"), "node.key has a private key that can't be used"),
+        (OWN.replace("M", "?", 1), KEY, "node.crt contains a damaged certificate"),
+        (OWN, KEY.replace("\nM", "\n?"), "node.key contains an unusable private key"),
         (OWN.replace("CERTIFICATE", "PKCS7"), KEY, "is a pkcs7, where the certificate should be"),
         ("0\u0082", KEY, "node.crt is not a PEM certificate, but DER or PFX: convert it"),
         (OWN, key_as(serialization.PrivateFormat.PKCS8, PASSPHRASE), "node.key is encrypted"),
@@ -120,7 +120,7 @@ def test_the_files_of_a_ca_are_read_alike(tmp_path: Path) -> None:
         ),
     ],
 )
-def test_what_can_not_be_taken_is_refused_by_its_cause(
+def test_unusable_files_are_rejected_with_cause(
     tmp_path: Path, certificate: str, key: str, problem: str
 ) -> None:
     with pytest.raises(StartError) as caught:

@@ -29,7 +29,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
-def test_one_handshake_begins_in_an_iteration(pairs: list[Pair]) -> None:
+def test_one_handshake_begins_per_iteration(pairs: list[Pair]) -> None:
     async def scenario() -> None:
         handshakes = HandshakeQueue()
         tasks = [asyncio.create_task(handshakes.wait(own)) for own, _ in pairs]

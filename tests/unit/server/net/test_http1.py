@@ -1,4 +1,4 @@
-"""Bodies over HTTP/1.1, which may be large, many, or made of next to nothing."""
+"""HTTP/1.1 bodies that are large, numerous, or split into tiny chunks."""
 
 import ast
 import asyncio
@@ -26,7 +26,7 @@ async def until_received(least: int, most: int) -> None:
     await wait_until_async(lambda: least <= received() <= most)
 
 
-def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
+def test_partial_bodies_are_counted_and_largest_are_evicted() -> None:
     async def scenario() -> None:
         before, whole = received(), memory_state()["max"]
         async with node() as n:
@@ -51,7 +51,7 @@ def test_half_bodies_are_counted_and_the_largest_are_closed() -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
-def test_a_body_in_tiny_chunks_does_not_block_the_event_loop() -> None:
+def test_body_in_tiny_chunks_does_not_block_event_loop() -> None:
     chunks = 20 * read_bytes // 16
 
     async def scenario() -> None:
@@ -91,7 +91,7 @@ def test_nothing_is_parsed_after_a_malformed_request() -> None:
         (b"200-ok", b"HTTP/1.1 417 Expectation Failed\r\n"),
     ],
 )
-def test_expect_is_answered_before_the_body(expected: bytes, told: bytes) -> None:
+def test_expect_header_gets_response_before_body(expected: bytes, told: bytes) -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
@@ -108,7 +108,7 @@ def test_expect_is_answered_before_the_body(expected: bytes, told: bytes) -> Non
 
 
 def test_aiohttp_has_all_private_members_that_are_used() -> None:
-    """Another version may lack them: then the bound in pyproject.toml stays where it is."""
+    """If a new version lacks any of them, keep the upper version bound in pyproject.toml."""
     used = {
         node.attr
         for node in ast.walk(ast.parse(inspect.getsource(Http1Protocol)))

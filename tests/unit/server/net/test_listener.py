@@ -24,7 +24,7 @@ from tests.unit.server.net.nodes import echo, node, rest, run_on_virtual_time, w
 DRAIN_TIMEOUT_S = 1.0  # for the response to the ping that follows the first GOAWAY
 
 
-def test_port_in_use_is_one_readable_line() -> None:
+def test_port_in_use_gives_one_line_error() -> None:
     async def scenario() -> None:
         with socket.socket() as taken:
             taken.bind(("127.0.0.1", 0))
@@ -32,29 +32,29 @@ def test_port_in_use_is_one_readable_line() -> None:
             port = taken.getsockname()[1]
             with pytest.raises(StartError) as caught:
                 await listen("127.0.0.1", port, None, None, echo, rest)
-        assert str(caught.value) == f"can't listen on 127.0.0.1:{port}: Address already in use"
+        assert str(caught.value) == f"cannot listen on 127.0.0.1:{port}: Address already in use"
 
     uvloop.run(scenario())
 
 
 @pytest.mark.parametrize("host", ["no-such-host.invalid", "bad host name"])
-def test_unknown_host_is_one_readable_line(host: str) -> None:
+def test_unknown_host_gives_one_line_error(host: str) -> None:
     async def scenario() -> None:
-        with pytest.raises(StartError, match=f"^can't resolve {host}: [^\n]+$"):
+        with pytest.raises(StartError, match=f"^cannot resolve {host}: [^\n]+$"):
             await listen(host, 0, None, None, echo, rest)
 
     uvloop.run(scenario())
 
 
-def test_address_of_another_machine_is_one_readable_line() -> None:
+def test_non_local_address_gives_one_line_error() -> None:
     async def scenario() -> None:
-        with pytest.raises(StartError, match=r"^can't listen on 192\.0\.2\.1:8443: [^\n]+$"):
+        with pytest.raises(StartError, match=r"^cannot listen on 192\.0\.2\.1:8443: [^\n]+$"):
             await listen("192.0.2.1", 8443, None, None, echo, rest)
 
     uvloop.run(scenario())
 
 
-def test_localhost_means_all_its_addresses_on_one_port() -> None:
+def test_localhost_binds_all_its_addresses_on_one_port() -> None:
     async def scenario() -> None:
         found = await asyncio.get_running_loop().getaddrinfo("localhost", 0)
         async with node(host="localhost") as n:
@@ -69,7 +69,9 @@ def test_localhost_means_all_its_addresses_on_one_port() -> None:
     uvloop.run(scenario())
 
 
-def test_wrong_certificate_files_are_named(tmp_path: Path, certificate: tuple[Path, Path]) -> None:
+def test_error_names_invalid_certificate_file(
+    tmp_path: Path, certificate: tuple[Path, Path]
+) -> None:
     cert_file, key_file = certificate
     other = tmp_path / "other"
     other.mkdir()
@@ -77,10 +79,10 @@ def test_wrong_certificate_files_are_named(tmp_path: Path, certificate: tuple[Pa
     junk = tmp_path / "junk.pem"
     junk.write_text("not a certificate")
     for cert, key, problem in (
-        (tmp_path / "none.pem", key_file, f"can't read {tmp_path}/none.pem: No such file"),
-        (cert_file, tmp_path / "none.pem", f"can't read {tmp_path}/none.pem: No such file"),
-        (tmp_path, key_file, f"can't read {tmp_path}: Is a directory"),
-        (cert_file, other_key, f"the key {other_key} does not belong to the certificate"),
+        (tmp_path / "none.pem", key_file, f"cannot read {tmp_path}/none.pem: No such file"),
+        (cert_file, tmp_path / "none.pem", f"cannot read {tmp_path}/none.pem: No such file"),
+        (tmp_path, key_file, f"cannot read {tmp_path}: Is a directory"),
+        (cert_file, other_key, f"the key {other_key} does not match the certificate"),
         (junk, key_file, f"{junk} is not a PEM certificate"),
         (cert_file, junk, f"{junk} is not a PEM private key"),
         (key_file, cert_file, f"{key_file} is a private key, where the certificate should be"),
@@ -113,7 +115,7 @@ def test_stop_lets_a_call_in_flight_finish() -> None:
     uvloop.run(scenario())
 
 
-def test_stop_cuts_off_what_is_not_done_in_time() -> None:
+def test_stop_aborts_calls_that_do_not_finish_in_time() -> None:
     calls: list[Call] = []
 
     async def scenario() -> None:
@@ -133,7 +135,7 @@ def test_stop_cuts_off_what_is_not_done_in_time() -> None:
     uvloop.run(scenario())
 
 
-def test_stop_tells_http1_clients_in_an_answer_that_the_connection_ends() -> None:
+def test_stop_sends_connection_close_to_http1_clients() -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)
@@ -195,7 +197,7 @@ def test_stop_lets_a_busy_http1_connection_finish() -> None:
     run_on_virtual_time(scenario())
 
 
-def test_rest_that_raises_is_answered_500(caplog: pytest.LogCaptureFixture) -> None:
+def test_rest_handler_exception_returns_500(caplog: pytest.LogCaptureFixture) -> None:
     async def scenario() -> None:
         async def broken(*request: object, peer: str) -> tuple[int, list[tuple[str, str]], bytes]:
             raise RuntimeError("a fault")
@@ -212,7 +214,7 @@ def test_rest_that_raises_is_answered_500(caplog: pytest.LogCaptureFixture) -> N
 
 
 class UnresponsiveClient:
-    """A client that sends its preface and requests, and never answers anything."""
+    """A client that sends its preface and requests, and never acknowledges anything."""
 
     def __init__(self, port: int) -> None:
         self.client = ngh2.Connection(ngh2.Role.CLIENT)
@@ -235,7 +237,7 @@ class UnresponsiveClient:
         self.socket.sendall(self.client.data_to_send())
 
 
-def test_peer_that_never_answers_the_ping_does_not_hold_up_the_stop() -> None:
+def test_peer_that_ignores_ping_does_not_block_stop() -> None:
     async def scenario() -> None:
         async with node() as n:
             unresponsive = UnresponsiveClient(n.port)
@@ -251,7 +253,7 @@ def test_peer_that_never_answers_the_ping_does_not_hold_up_the_stop() -> None:
     run_on_virtual_time(scenario())
 
 
-def test_call_of_a_peer_that_never_answers_the_ping_is_finished() -> None:
+def test_call_of_peer_that_ignores_ping_still_finishes() -> None:
     calls: list[Call] = []
 
     async def scenario() -> None:
@@ -328,7 +330,7 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
         port = listener.addresses[0][1]
         async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as channel:
             answers = []
-            # Until a call comes on a connection of its own, while the first one goes on.
+            # Repeat until a call arrives on a new connection, while the first one stays open.
             while listener.connection_count < 2:
                 answers.append(channel.unary_unary(f"/t/{len(answers)}")(b"x"))
                 await wait_until_async(lambda: len(calls) >= len(answers))
@@ -343,7 +345,7 @@ def test_old_connection_is_drained_and_its_calls_finish() -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
-def test_old_http1_connection_is_closed_after_its_answer() -> None:
+def test_old_http1_connection_is_closed_after_its_response() -> None:
     async def scenario() -> None:
         asked, go_on = asyncio.Event(), asyncio.Event()
 
@@ -373,7 +375,7 @@ def test_old_http1_connection_is_closed_after_its_answer() -> None:
     run_on_virtual_time(scenario())
 
 
-def test_ages_differ_by_up_to_a_tenth() -> None:
+def test_connection_ages_vary_by_up_to_ten_percent() -> None:
     assert connection_age(0, random.Random(1)) is None
     age = connection_age(100, random.Random(1))
     assert age is not None
@@ -398,7 +400,7 @@ def test_peer_that_sends_nothing_is_disconnected(hello: bytes) -> None:
 
 
 @pytest.mark.long
-def test_peer_that_reads_no_more_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_peer_that_stops_reading_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener_module, "keepalive_s", 2)
 
     async def scenario() -> None:

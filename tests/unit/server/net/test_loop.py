@@ -1,4 +1,4 @@
-"""The event loop's timers, which the kernel wakes it for."""
+"""The event loop's timers, which are driven by a timerfd."""
 
 import asyncio
 import math
@@ -23,7 +23,7 @@ def run(scenario: Callable[[Loop], Awaitable[None]]) -> None:
     uvloop.run(main(), loop_factory=Loop)
 
 
-def test_timers_run_in_the_order_in_which_they_are_due_and_never_early() -> None:
+def test_timers_run_in_due_order_and_never_early() -> None:
     async def scenario(loop: Loop) -> None:
         ran: list[float] = []
         done = loop.create_future()
@@ -44,11 +44,11 @@ def test_timers_run_in_the_order_in_which_they_are_due_and_never_early() -> None
     run(scenario)
 
 
-def test_a_cancelled_timer_does_not_run_and_many_are_forgotten() -> None:
+def test_cancelled_timers_do_not_run_and_are_purged() -> None:
     async def scenario(loop: Loop) -> None:
         for _ in range(100 * loops.cancelled_kept_max):
             loop.call_later(3600, pytest.fail).cancel()
-        assert len(loop._timers) <= loops.cancelled_kept_max + 2  # and the scenario's time limit
+        assert len(loop._timers) <= loops.cancelled_kept_max + 2  # plus the scenario's timeout
         soon = loop.call_later(0.01, pytest.fail)
         later = asyncio.Event()
         loop.call_later(0.02, later.set)
@@ -78,7 +78,7 @@ def test_many_timers_do_not_block_the_event_loop() -> None:
     run(scenario)
 
 
-def test_a_timer_that_fails_is_reported_and_holds_up_no_other() -> None:
+def test_failing_timer_is_reported_and_does_not_block_others() -> None:
     async def scenario(loop: Loop) -> None:
         reports: list[str] = []
         loop.set_exception_handler(lambda _, context: reports.append(str(context["exception"])))
@@ -93,7 +93,7 @@ def test_a_timer_that_fails_is_reported_and_holds_up_no_other() -> None:
 
 
 @pytest.mark.parametrize("delay_s", [-1e9, -1.0, 0.0])
-def test_what_is_due_already_runs_in_a_later_iteration(delay_s: float) -> None:
+def test_overdue_timer_runs_in_later_iteration(delay_s: float) -> None:
     async def scenario(loop: Loop) -> None:
         later = asyncio.Event()
         loop.call_later(delay_s, later.set)
@@ -103,7 +103,7 @@ def test_what_is_due_already_runs_in_a_later_iteration(delay_s: float) -> None:
     run(scenario)
 
 
-def test_a_timer_may_be_due_in_all_eternity() -> None:
+def test_timer_with_infinite_delay_is_accepted() -> None:
     async def scenario(loop: Loop) -> None:
         loop.call_later(math.inf, pytest.fail)
         with pytest.raises(TimeoutError):
@@ -112,7 +112,7 @@ def test_a_timer_may_be_due_in_all_eternity() -> None:
     run(scenario)
 
 
-def test_a_closed_loop_keeps_no_descriptor_and_takes_no_timer() -> None:
+def test_closed_loop_leaks_no_descriptor_and_rejects_timers() -> None:
     before = len(os.listdir("/proc/self/fd"))
     loop = Loop()
     loop.close()

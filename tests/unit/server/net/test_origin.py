@@ -1,4 +1,4 @@
-"""What is refused of what browsers send, and that nobody else notices."""
+"""Cross-site requests from browsers are rejected, and other clients are not affected."""
 
 import asyncio
 import json
@@ -34,7 +34,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
         ("KV.test", "https://kv.test", False),
         ("kv.test", "https://kv.test:443", False),
         ("kv.test:80", "http://kv.test", False),
-        ("kv.test", "http://kv.test", False),  # something before the node may speak TLS
+        ("kv.test", "http://kv.test", False),  # a proxy may terminate TLS
         ("[::1]:8443", "https://[::1]:8443", False),
         ("kv.test:8443", "https://kv.test", True),
         ("kv.test:8443", "https://kv.test:8444", True),
@@ -47,7 +47,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
         ("", EVIL, True),
     ],
 )
-def test_an_origin_must_be_the_host_that_is_asked(host: str, origin: str, refused: bool) -> None:
+def test_origin_must_match_requested_host(host: str, origin: str, refused: bool) -> None:
     problem = UNGUARDED.problem([host], [origin], [])
     assert bool(problem) == refused
     assert problem.startswith("Origin: ") == refused
@@ -55,13 +55,13 @@ def test_an_origin_must_be_the_host_that_is_asked(host: str, origin: str, refuse
 
 
 @pytest.mark.parametrize("site", ["cross-site", "same-site", "", "none, cross-site", "whatever"])
-def test_a_page_of_another_site_is_refused(site: str) -> None:
+def test_cross_site_request_is_rejected(site: str) -> None:
     assert UNGUARDED.problem(["kv.test"], [], [site]).startswith("Sec-Fetch-Site: ")
     assert UNGUARDED.problem(["kv.test"], [], ["none", site])
 
 
 @pytest.mark.parametrize("site", ["none", "same-origin", "Same-Origin "])
-def test_own_pages_and_typed_addresses_are_not(site: str) -> None:
+def test_same_origin_and_user_initiated_requests_are_accepted(site: str) -> None:
     assert UNGUARDED.problem(["kv.test"], ["https://kv.test"], [site]) == ""
 
 
@@ -76,11 +76,11 @@ def test_own_pages_and_typed_addresses_are_not(site: str) -> None:
             "127.0.0.1:8443",
             "10.1.2.3",
         ),
-        *("127.1:8443", "2130706433", "0x7f.1"),  # older programs don't write them out
+        *("127.1:8443", "2130706433", "0x7f.1"),  # older programs do not normalize addresses
         *("[::1]:8443", "[::1]", "kv.test", "KV.test.:8443", "other.test", ""),
     ],
 )
-def test_a_name_of_the_node_is_good_at_loopback(host: str) -> None:
+def test_node_names_are_accepted_on_loopback(host: str) -> None:
     assert LOOPBACK.problem([host], [], []) == ""
 
 
@@ -95,7 +95,7 @@ def test_a_name_of_the_node_is_good_at_loopback(host: str) -> None:
         "1.cafe",
     ],
 )
-def test_another_name_is_refused_at_loopback_alone(host: str) -> None:
+def test_unknown_host_name_is_rejected_only_on_loopback(host: str) -> None:
     problem = LOOPBACK.problem([host], [], [])
     assert problem.startswith(f"Host: {host} ")
     assert "--api.allowed-hosts" in problem
@@ -103,17 +103,17 @@ def test_another_name_is_refused_at_loopback_alone(host: str) -> None:
     assert UNGUARDED.problem([host], [], []) == ""
 
 
-def test_names_in_the_certificate_are_good(certificate: tuple[Path, Path]) -> None:
+def test_names_in_certificate_are_accepted(certificate: tuple[Path, Path]) -> None:
     names = Hosts([], certificate[0])
     assert "localhost" in names
     assert "evil.example" not in names
-    # A file that can't be read, or is none, has no names.
+    # A file that cannot be read, or is not a certificate, has no names.
     assert "evil.example" not in Hosts([], certificate[0].with_name("missing"))
     assert "evil.example" not in Hosts([], certificate[1])
 
 
 @given(strategies.lists(strategies.text(), max_size=2), strategies.lists(strategies.text()))
-def test_any_text_in_headers_is_checked(hosts: list[str], origins: list[str]) -> None:
+def test_arbitrary_header_values_are_checked(hosts: list[str], origins: list[str]) -> None:
     problem = LOOPBACK.problem(hosts, origins, [])
     assert problem == printable(problem)
     known = all(any(is_same_host(origin, host) for host in hosts) for origin in origins)
@@ -121,7 +121,7 @@ def test_any_text_in_headers_is_checked(hosts: list[str], origins: list[str]) ->
 
 
 async def ask(port: int, head: str) -> tuple[int, bytes]:
-    """Send a request over HTTP/1.1 of which the body never comes; return the answer."""
+    """Send an HTTP/1.1 request whose body never arrives; return the response."""
     reader, writer = await asyncio.open_connection("127.0.0.1", port)
     writer.write(f"POST /v1/x HTTP/1.1\r\n{head}\r\n".encode())
     answer = await reader.readuntil(b"\r\n\r\n")
@@ -131,7 +131,7 @@ async def ask(port: int, head: str) -> tuple[int, bytes]:
     return int(answer.split()[1]), body
 
 
-def test_a_refused_request_is_not_read() -> None:
+def test_body_of_rejected_request_is_not_read() -> None:
     async def scenario() -> None:
         async with node(hosts=Hosts([], None)) as n:
             for head in (
@@ -148,8 +148,8 @@ def test_a_refused_request_is_not_read() -> None:
     run(scenario)
 
 
-def test_calls_are_checked_likewise() -> None:
-    """And one that is refused changes nothing for the others of its connection."""
+def test_grpc_calls_are_checked_too() -> None:
+    """A rejected call does not affect the other calls of its connection."""
 
     async def scenario() -> None:
         async with (
@@ -169,7 +169,7 @@ def test_calls_are_checked_likewise() -> None:
 
 
 @pytest.mark.parametrize(("hosts", "refused"), [([], True), (["evil.example"], False)])
-def test_calls_for_another_host_are_refused_at_loopback(hosts: list[str], refused: bool) -> None:
+def test_calls_for_unknown_host_are_rejected_on_loopback(hosts: list[str], refused: bool) -> None:
     async def scenario() -> None:
         options = (("grpc.default_authority", "evil.example:1"),)
         async with (
@@ -179,7 +179,7 @@ def test_calls_for_another_host_are_refused_at_loopback(hosts: list[str], refuse
             call = channel.unary_unary("/echo")
             for _ in range(2):
                 if refused:
-                    with pytest.raises(grpc.aio.AioRpcError, match=r"evil\.example:1 is none"):
+                    with pytest.raises(grpc.aio.AioRpcError, match=r"example:1 is not a name of"):
                         await call(b"message")
                 else:
                     assert await call(b"message") == b"message"

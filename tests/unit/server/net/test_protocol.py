@@ -59,7 +59,7 @@ def test_curl_speaks_http2_and_http1_on_one_port(
 @pytest.mark.parametrize(
     ("size", "status"), [(8 * MIB, b"200"), (8 * MIB + 1, b"413"), (20 * MIB, b"413")]
 )
-def test_bodies_end_at_eight_mebibytes(
+def test_body_is_limited_to_8_mib(
     certificate: tuple[Path, Path], tmp_path: Path, version: str, size: int, status: bytes
 ) -> None:
     async def scenario() -> None:
@@ -124,7 +124,7 @@ def test_grpc_client_sees_status_text_and_trailers(certificate: tuple[Path, Path
     run(scenario)
 
 
-def test_grpc_client_that_sends_too_much_is_told(certificate: tuple[Path, Path]) -> None:
+def test_oversized_grpc_request_gets_resource_exhausted(certificate: tuple[Path, Path]) -> None:
     async def scenario() -> None:
         async with node(tls_context(*certificate)) as n, await dial(n, certificate) as channel:
             for _ in range(20):
@@ -136,7 +136,7 @@ def test_grpc_client_that_sends_too_much_is_told(certificate: tuple[Path, Path])
     run(scenario)
 
 
-def test_grpc_client_that_cancels_leaves_nothing(certificate: tuple[Path, Path]) -> None:
+def test_cancelled_grpc_calls_leak_nothing(certificate: tuple[Path, Path]) -> None:
     calls: list[Call] = []
 
     async def scenario() -> None:
@@ -158,7 +158,7 @@ def test_grpc_client_that_cancels_leaves_nothing(certificate: tuple[Path, Path])
     run(scenario)
 
 
-def test_reader_of_a_long_stream_that_stops_costs_a_bounded_buffer(
+def test_stalled_stream_reader_costs_limited_memory(
     certificate: tuple[Path, Path],
 ) -> None:
     piece, pieces_sent = bytes(64 * 1024), 0
@@ -181,7 +181,7 @@ def test_reader_of_a_long_stream_that_stops_costs_a_bounded_buffer(
             stream = channel.unary_stream("/t/Endless")(b"go")
             assert len(await stream.read()) == len(piece)
             before = 0
-            while pieces_sent != before:  # it ends at the bound if the producer never stalls
+            while pieces_sent != before:  # the assertion fails if the producer never stalls
                 before = pieces_sent
                 await asyncio.sleep(0.25)
                 assert pieces_sent * len(piece) < 32 * MIB
@@ -193,7 +193,7 @@ def test_reader_of_a_long_stream_that_stops_costs_a_bounded_buffer(
     run(scenario)
 
 
-def test_a_packed_body_is_left_packed() -> None:
+def test_compressed_http1_body_is_not_decompressed() -> None:
     body = gzip.compress(b"hello")
     head = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-encoding: gzip\r\nconnection: close\r\n"
 
@@ -207,7 +207,7 @@ def test_a_packed_body_is_left_packed() -> None:
     run(scenario)
 
 
-def test_first_bytes_may_come_one_by_one() -> None:
+def test_first_bytes_may_arrive_one_by_one() -> None:
     async def scenario() -> None:
         async with node() as n:
             for hello, answer in (
@@ -230,7 +230,7 @@ def test_first_bytes_may_come_one_by_one() -> None:
 @pytest.mark.parametrize(
     "garbage", [b"", b"\0", b"\x16\x03\1", b"\xff" * 5000, b"GET", b"BREW / X\r\n\r\n", preface[:9]]
 )
-def test_lost_and_malformed_connections_leave_nothing(
+def test_lost_and_malformed_connections_leak_nothing(
     certificate: tuple[Path, Path],
     encrypted: bool,
     garbage: bytes,
@@ -250,7 +250,7 @@ def test_lost_and_malformed_connections_leave_nothing(
     assert [record for record in caplog.records if record.levelname in ("ERROR", "CRITICAL")] == []
 
 
-def test_peer_that_vanishes_in_a_call_cancels_it(certificate: tuple[Path, Path]) -> None:
+def test_peer_disconnect_cancels_its_call(certificate: tuple[Path, Path]) -> None:
     calls: list[Call] = []
 
     async def scenario() -> None:
@@ -281,7 +281,7 @@ def test_peer_that_vanishes_in_a_call_cancels_it(certificate: tuple[Path, Path])
     run(scenario)
 
 
-def test_old_tls_is_refused_and_alpn_is_answered(certificate: tuple[Path, Path]) -> None:
+def test_old_tls_is_rejected_and_alpn_is_negotiated(certificate: tuple[Path, Path]) -> None:
     assert tls_context(*certificate).minimum_version == ssl.TLSVersion.TLSv1_2
 
     async def scenario() -> None:
@@ -299,7 +299,7 @@ def test_old_tls_is_refused_and_alpn_is_answered(certificate: tuple[Path, Path])
     run(scenario)
 
 
-def test_without_alpn_the_first_bytes_tell_the_protocol(certificate: tuple[Path, Path]) -> None:
+def test_without_alpn_protocol_is_detected_from_first_bytes(certificate: tuple[Path, Path]) -> None:
     async def scenario() -> None:
         client = ssl.create_default_context(cafile=str(certificate[0]))
         async with node(tls_context(*certificate)) as n:
@@ -326,7 +326,7 @@ def test_without_alpn_the_first_bytes_tell_the_protocol(certificate: tuple[Path,
         (b"x" * 9000, b"HTTP/1.0 400 Bad Request\r\n"),
     ],
 )
-def test_what_is_neither_http1_nor_http2_gets_no_answer(hello: bytes, answer: bytes) -> None:
+def test_unknown_protocol_gets_no_response(hello: bytes, answer: bytes) -> None:
     async def scenario() -> None:
         async with node() as n:
             for cut in (0, 1, 7, 20):
@@ -340,7 +340,7 @@ def test_what_is_neither_http1_nor_http2_gets_no_answer(hello: bytes, answer: by
     run(scenario)
 
 
-def test_peer_that_goes_on_sending_still_gets_the_goaway() -> None:
+def test_peer_that_keeps_sending_still_gets_goaway() -> None:
     async def scenario() -> None:
         async with node() as n:
             for _ in range(20):
@@ -369,13 +369,13 @@ def test_peer_may_send_a_last_frame_after_its_goaway() -> None:
                 writer.write(preface + settings + goaway)
                 await asyncio.sleep(0.005)
                 writer.write(ping)
-                await reader.read()  # to the end, not to a reset
+                await reader.read()  # ends with EOF, not with a reset
                 writer.close()
 
     run_without_timeouts(scenario())
 
 
-def test_peer_that_does_not_close_after_us_is_closed() -> None:
+def test_peer_that_does_not_close_its_side_is_disconnected() -> None:
     async def scenario() -> None:
         async with node() as n:
             reader, writer = await asyncio.open_connection("127.0.0.1", n.port)

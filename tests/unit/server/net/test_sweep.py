@@ -23,7 +23,7 @@ CALL = [
 
 
 class Client:
-    """An HTTP/2 client that takes in whatever comes."""
+    """An HTTP/2 client that reads everything that arrives."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader, self.writer = reader, writer
@@ -78,7 +78,7 @@ class Client:
             self.writer.write(data)
 
 
-def test_timer_runs_only_while_something_is_unfinished() -> None:
+def test_timer_runs_only_while_calls_are_unfinished() -> None:
     async def scenario() -> None:
         async with node() as n:
             sweeper = n.listener.sweeper
@@ -108,7 +108,7 @@ def memory() -> Iterator[Callable[[int], None]]:
     set_memory_max(whole)
 
 
-def test_connections_that_hold_most_are_closed_first(
+def test_connections_with_most_memory_are_closed_first(
     memory: Callable[[int], None],
 ) -> None:
     memory_max = 4 * MIB

@@ -29,7 +29,7 @@ def run(scenario: Scenario) -> None:
     uvloop.run(asyncio.wait_for(scenario(), TIMEOUT_S))
 
 
-# What clients want to see of an authority, Python's since 3.13.
+# The key usage that clients require of a CA; Python does since 3.13.
 SIGNS_CERTIFICATES = x509.KeyUsage(
     digital_signature=False,
     content_commitment=False,
@@ -89,26 +89,26 @@ class Authority:
 
 
 class Files:
-    """The two files, in three manners of replacing them."""
+    """The certificate and key files, with three ways to replace them."""
 
     def __init__(self, folder: Path, authority: Authority) -> None:
         self.folder, self.authority = folder, authority
         self.cert, self.key = folder / "tls.crt", folder / "tls.key"
 
     def write(self, number: int, *, with_rsa: bool = False) -> None:
-        """Write over both, one after the other, as cp does."""
+        """Overwrite both files, one after the other, as cp does."""
         certificate, key = self.authority.issue(number, with_rsa=with_rsa)
         self.cert.write_bytes(certificate)
         self.key.write_bytes(key)
 
     def rename(self, number: int) -> None:
-        """Put a new file in the place of each."""
+        """Replace each file by renaming a new one."""
         for path, data in zip((self.cert, self.key), self.authority.issue(number), strict=True):
             path.with_suffix(".new").write_bytes(data)
             path.with_suffix(".new").rename(path)
 
     def swing_link(self, number: int) -> None:
-        """Turn one link to a folder with both, as Kubernetes does."""
+        """Switch one symlink to a directory with both files, as Kubernetes does."""
         folder = self.folder / f"..{number}"
         folder.mkdir()
         for path, data in zip((self.cert, self.key), self.authority.issue(number), strict=True):
@@ -136,7 +136,7 @@ def checked_always(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class Client:
-    """Does handshakes with a port, and returns the number of the certificate."""
+    """Performs handshakes with a port, and returns the serial number of its certificate."""
 
     def __init__(self, authority: Authority, version: ssl.TLSVersion | None = None) -> None:
         self.context = ssl.create_default_context(cafile=str(authority.file))
@@ -146,14 +146,14 @@ class Client:
         self.reused: bool | None = False
 
     def shake(self, port: int) -> int:
-        """Return the number of the certificate; blocking, so to be called in a thread."""
+        """Return the certificate's serial number. This blocks, so call it in a thread."""
         with (
             socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as bare,
             self.context.wrap_socket(
                 bare, server_hostname="localhost", session=self.session
             ) as secured,
         ):
-            # Tickets of TLS 1.3 come with the first answer.
+            # TLS 1.3 tickets arrive with the first response.
             secured.sendall(b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
             while secured.recv(4096):
                 pass
@@ -218,7 +218,7 @@ def test_no_call_fails_while_the_certificate_is_replaced_twenty_times(
 
 
 @pytest.mark.usefixtures("checked_always")
-def test_half_replaced_pair_is_left_and_logged_once(
+def test_half_replaced_pair_is_ignored_and_logged_once(
     files: Files, authority: Authority, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "regatta.cert")
@@ -231,14 +231,14 @@ def test_half_replaced_pair_is_left_and_logged_once(
             for _ in range(3):
                 assert await Client(authority).number(n.port) == 1
             assert [record.getMessage() for record in caplog.records] == [
-                "the old certificate stays in use: "
-                f"the key {files.key} does not belong to the certificate {files.cert}"
+                "keeping the previous certificate: "
+                f"the key {files.key} does not match the certificate {files.cert}"
             ]
             files.key.write_bytes(key)
             assert await Client(authority).number(n.port) == 2
             assert await Client(authority).number(n.port) == 2
             assert [record.getMessage() for record in caplog.records[1:]] == [
-                f"the certificate was replaced: {files.cert}"
+                f"reloaded the certificate: {files.cert}"
             ]
 
     run(scenario)
@@ -248,7 +248,7 @@ def test_half_replaced_pair_is_left_and_logged_once(
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [
-        (lambda files: files.key.unlink(), "can't read {key}: No such file or directory"),
+        (lambda files: files.key.unlink(), "cannot read {key}: No such file or directory"),
         (lambda files: files.cert.write_bytes(b""), "{cert} is not a PEM certificate"),
         (lambda files: files.key.write_bytes(b"\xff\0"), "{key} is not a PEM private key"),
         (
@@ -258,7 +258,7 @@ def test_half_replaced_pair_is_left_and_logged_once(
     ],
     ids=["gone", "empty", "nonsense", "cut"],
 )
-def test_files_that_can_not_be_read_leave_the_old_certificate(
+def test_unreadable_files_keep_previous_certificate(
     files: Files,
     authority: Authority,
     caplog: pytest.LogCaptureFixture,
@@ -272,7 +272,7 @@ def test_files_that_can_not_be_read_leave_the_old_certificate(
             assert await Client(authority).number(n.port) == 1
             (line,) = [record.getMessage() for record in caplog.records]
             expected = reason.format(cert=files.cert, key=files.key)
-            assert line.startswith(f"the old certificate stays in use: {expected}")
+            assert line.startswith(f"keeping the previous certificate: {expected}")
             files.write(2)
             assert await Client(authority).number(n.port) == 2
 
@@ -281,7 +281,7 @@ def test_files_that_can_not_be_read_leave_the_old_certificate(
 
 @pytest.mark.usefixtures("checked_always")
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_certificate_with_another_kind_of_key_takes_the_place_of_the_old_one(
+def test_certificate_with_another_key_type_replaces_old_one(
     files: Files, authority: Authority, version: ssl.TLSVersion
 ) -> None:
     async def scenario() -> None:
@@ -294,7 +294,7 @@ def test_certificate_with_another_kind_of_key_takes_the_place_of_the_old_one(
     run(scenario)
 
 
-def test_files_are_looked_at_once_in_each_interval_at_most(
+def test_files_are_checked_at_most_once_per_interval(
     files: Files, authority: Authority, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     looks = 0
@@ -327,7 +327,7 @@ def test_files_are_looked_at_once_in_each_interval_at_most(
 
 @pytest.mark.usefixtures("checked_always")
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-def test_sessions_are_resumed_also_after_a_replacement(
+def test_sessions_are_resumed_after_certificate_replacement(
     files: Files, authority: Authority, version: ssl.TLSVersion
 ) -> None:
     async def scenario() -> None:

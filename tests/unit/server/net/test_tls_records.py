@@ -1,4 +1,4 @@
-"""TLS records that are many and small, or that bring nothing."""
+"""Floods of TLS records that are tiny, or carry no data."""
 
 import ctypes
 import ctypes.util
@@ -14,7 +14,7 @@ Pipe = tuple[ssl.MemoryBIO, ssl.MemoryBIO]
 
 
 def connect(certificate: tuple[Path, Path]) -> tuple[ssl.SSLObject, PacedTls, Pipe]:
-    """Return both ends of a connection, and what carries bytes to and from the node."""
+    """Return both ends of a connection, and the buffers that carry bytes to and from the node."""
     there, back = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = ssl._create_unverified_context().wrap_bio(back, there)
     server = tls_context(*certificate).wrap_bio(there, back, server_side=True)
@@ -27,7 +27,7 @@ def connect(certificate: tuple[Path, Path]) -> tuple[ssl.SSLObject, PacedTls, Pi
     return client, server, (there, back)
 
 
-def test_all_arrives_however_it_is_cut(certificate: tuple[Path, Path]) -> None:
+def test_all_data_arrives_however_it_is_split(certificate: tuple[Path, Path]) -> None:
     client, server, (there, _) = connect(certificate)
     said = b"".join(bytes([size % 251]) * size for size in range(1, 400))
     said += bytes(range(256)) * 1000
@@ -68,7 +68,7 @@ def test_tiny_records_do_not_block_the_event_loop(certificate: tuple[Path, Path]
 
 
 @pytest.mark.long
-def test_a_peer_that_only_updates_keys_is_disconnected(certificate: tuple[Path, Path]) -> None:
+def test_peer_that_only_sends_key_updates_is_disconnected(certificate: tuple[Path, Path]) -> None:
     name = ctypes.util.find_library("ssl")
     if name is None:
         pytest.skip("needs OpenSSL as a library")
@@ -92,7 +92,7 @@ def test_a_peer_that_only_updates_keys_is_disconnected(certificate: tuple[Path, 
 
 
 class KeyChanger:
-    """A client of TLS that does what Python's can't."""
+    """A TLS client that sends key updates, which Python's ssl module cannot do."""
 
     def __init__(self, lib: ctypes.CDLL) -> None:
         for function in ("TLS_client_method", "SSL_CTX_new", "SSL_new", "BIO_new", "BIO_s_mem"):
@@ -105,13 +105,13 @@ class KeyChanger:
         lib.SSL_set_bio(self._tls, self._in, self._out)
 
     def shake_hands(self, received: bytes) -> bytes:
-        """Return what is to be sent next."""
+        """Continue the handshake, and return the bytes to send next."""
         self._lib.BIO_write(self._in, received, len(received))
         self._lib.SSL_connect(self._tls)
         return self._sent()
 
     def change_keys(self, times: int) -> bytes:
-        """Return as many records that say so."""
+        """Return the records of *times* key updates."""
         for _ in range(times):
             assert self._lib.SSL_key_update(self._tls, 0) == 1
             assert self._lib.SSL_do_handshake(self._tls) == 1

@@ -39,7 +39,7 @@ async def node(path: Path, certificate: tuple[Path, Path] | None = None) -> Asyn
 
 
 def refusal(path: Path) -> str:
-    """Return the line that tells why nobody can listen at *path*."""
+    """Return the one-line error of a failed attempt to listen at *path*."""
     with pytest.raises(StartError) as caught:
         bind_unix(path)
     assert "\n" not in str(caught.value)
@@ -62,14 +62,14 @@ def test_curl_speaks_every_version_over_a_unix_socket(
                 *("-w", " %{http_version}", "-d", "hello"),
                 f"{'https' if encrypted else 'http'}://localhost/v1/x",
             )
-            # Without TLS there is no upgrade: a client that asks for one goes on with HTTP/1.1.
+            # Without TLS there is no upgrade: a client that asks for one continues with HTTP/1.1.
             old = version == "--http1.1" or (version == "--http2" and not encrypted)
             assert output == (b"h1:hello 1.1" if old else b"h2:hello 2")
 
     run(scenario)
 
 
-def test_grpc_calls_come_through_a_unix_socket(tmp_path: Path) -> None:
+def test_grpc_works_over_unix_socket(tmp_path: Path) -> None:
     async def scenario() -> None:
         channel = grpc.aio.insecure_channel(f"unix:{tmp_path}/socket")
         async with node(tmp_path / "socket"), channel:
@@ -78,7 +78,7 @@ def test_grpc_calls_come_through_a_unix_socket(tmp_path: Path) -> None:
     run(scenario)
 
 
-def test_the_socket_is_for_its_owner_and_group_and_gone_after_the_stop(tmp_path: Path) -> None:
+def test_socket_has_mode_660_and_is_removed_on_stop(tmp_path: Path) -> None:
     async def scenario() -> None:
         path = tmp_path / "socket"
         before = os.umask(0o077)
@@ -92,7 +92,7 @@ def test_the_socket_is_for_its_owner_and_group_and_gone_after_the_stop(tmp_path:
     run(scenario)
 
 
-def test_the_file_of_another_is_left_alone_at_the_stop(tmp_path: Path) -> None:
+def test_replaced_socket_file_is_not_removed_on_stop(tmp_path: Path) -> None:
     async def scenario() -> None:
         path = tmp_path / "socket"
         async with node(path):
@@ -103,7 +103,7 @@ def test_the_file_of_another_is_left_alone_at_the_stop(tmp_path: Path) -> None:
     run(scenario)
 
 
-def test_a_stop_survives_a_directory_that_is_gone(tmp_path: Path) -> None:
+def test_stop_tolerates_deleted_directory(tmp_path: Path) -> None:
     async def scenario() -> None:
         folder = tmp_path / "folder"
         folder.mkdir()
@@ -113,7 +113,7 @@ def test_a_stop_survives_a_directory_that_is_gone(tmp_path: Path) -> None:
     run(scenario)
 
 
-def test_the_file_of_a_dead_process_is_replaced(tmp_path: Path) -> None:
+def test_stale_socket_file_is_replaced(tmp_path: Path) -> None:
     path = tmp_path / "socket"
     bind_unix(path).close()  # as after kill -9: the file stays
     assert path.is_socket()
@@ -123,50 +123,50 @@ def test_the_file_of_a_dead_process_is_replaced(tmp_path: Path) -> None:
     listening.close()
 
 
-def test_a_socket_in_use_is_refused_and_left_alone(tmp_path: Path) -> None:
+def test_socket_in_use_is_rejected_and_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "socket"
     listening = bind_unix(path)
-    assert refusal(path) == f"can't listen on {path}: Address already in use"
+    assert refusal(path) == f"cannot listen on {path}: Address already in use"
     with socket.socket(socket.AF_UNIX) as client:
         client.connect(str(path))
     listening.close()
 
 
-def test_a_socket_whose_queue_is_full_is_in_use(tmp_path: Path) -> None:
+def test_socket_with_full_backlog_counts_as_in_use(tmp_path: Path) -> None:
     path = tmp_path / "socket"
     with socket.socket(socket.AF_UNIX) as busy, socket.socket(socket.AF_UNIX) as client:
         busy.bind(str(path))
         busy.listen(0)
         client.connect(str(path))
-        assert refusal(path) == f"can't listen on {path}: Address already in use"
+        assert refusal(path) == f"cannot listen on {path}: Address already in use"
 
 
-def test_another_kind_of_socket_is_in_use(tmp_path: Path) -> None:
+def test_datagram_socket_counts_as_in_use(tmp_path: Path) -> None:
     path = tmp_path / "socket"
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as busy:
         busy.bind(str(path))
-        assert refusal(path) == f"can't listen on {path}: Address already in use"
+        assert refusal(path) == f"cannot listen on {path}: Address already in use"
 
 
-def test_what_is_no_socket_is_refused_and_left_alone(tmp_path: Path) -> None:
+def test_non_socket_file_is_rejected_and_left_alone(tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_text("mine")
-    assert refusal(path) == f"can't listen on {path}: there is a file that is no socket"
+    assert refusal(path) == f"cannot listen on {path}: the file exists and is not a socket"
     assert path.read_text() == "mine"
     link = tmp_path / "link"
     link.symlink_to(path)
-    assert refusal(link) == f"can't listen on {link}: there is a file that is no socket"
+    assert refusal(link) == f"cannot listen on {link}: the file exists and is not a socket"
 
 
-def test_a_path_that_can_not_be_is_refused(tmp_path: Path) -> None:
+def test_invalid_path_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "none" / "socket"
-    problem = f"can't listen on {path}: {path.parent}: No such file or directory"
+    problem = f"cannot listen on {path}: {path.parent}: No such file or directory"
     assert refusal(path) == problem
     assert "AF_UNIX path too long" in refusal(tmp_path / ("a" * 200))
 
 
-def test_of_two_that_start_at_once_one_is_refused(tmp_path: Path) -> None:
+def test_concurrent_bind_is_rejected(tmp_path: Path) -> None:
     directory = os.open(tmp_path, os.O_RDONLY)
     fcntl.flock(directory, fcntl.LOCK_EX)
-    assert refusal(tmp_path / "socket").endswith("another process is doing so right now")
+    assert refusal(tmp_path / "socket").endswith("another process is creating a socket there")
     os.close(directory)

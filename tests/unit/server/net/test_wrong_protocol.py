@@ -25,7 +25,7 @@ def run(scenario: Callable[[], Coroutine[Any, Any, None]]) -> None:
 
 
 @pytest.mark.parametrize("request_bytes", [GET, POST, PREFACE])
-def test_http_without_tls_is_told_to_use_it(
+def test_plain_http_on_tls_port_gets_hint_to_use_https(
     certificate: tuple[Path, Path], request_bytes: bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG, "regatta.server")
@@ -38,16 +38,16 @@ def test_http_without_tls_is_told_to_use_it(
             answer = await reader.read()
             assert answer.startswith(b"HTTP/1.1 400 Bad Request\r\n")
             assert answer.endswith(
-                b"This port speaks HTTPS: the address has to begin with https://\n"
+                b"This port serves HTTPS: the address must begin with https://\n"
             )
             writer.close()
             await wait_until_async(lambda: not n.listener.slots.count)
-            assert f"127.0.0.1:{own_port} speaks HTTP without TLS" in caplog.text
+            assert f"127.0.0.1:{own_port} sent plain HTTP to an HTTPS port" in caplog.text
 
     run(scenario)
 
 
-def test_tls_without_need_is_told_and_logged(
+def test_tls_on_plain_port_fails_and_is_logged(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     caplog.set_level(logging.DEBUG, "regatta.server")
@@ -57,17 +57,17 @@ def test_tls_without_need_is_told_and_logged(
     async def scenario() -> None:
         async with node() as n:
             for _ in range(lines_max + 5):
-                # What people look for when they find it.
+                # A well-known error, which users can search for.
                 with pytest.raises(ssl.SSLError, match=r"(?i)wrong.version.number"):
                     await asyncio.open_connection("127.0.0.1", n.port, ssl=context)
 
     run(scenario)
-    assert len(caplog.messages) == lines_max  # which anybody can cause
-    assert "speaks TLS, to a port that speaks plain HTTP" in caplog.messages[0]
+    assert len(caplog.messages) == lines_max  # rate-limited, since any client can cause them
+    assert "attempted TLS on a plain HTTP port" in caplog.messages[0]
 
 
 def refuse_certificate(port: int) -> None:
-    """Connect as most clients do: they send an alert with the reason."""
+    """Connect and reject the certificate, sending an alert with the reason as most clients do."""
     with (
         socket.create_connection(("127.0.0.1", port)) as plain,
         pytest.raises(ssl.SSLCertVerificationError),
@@ -75,7 +75,7 @@ def refuse_certificate(port: int) -> None:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_socket(plain, server_hostname="localhost")
 
 
-def test_a_client_that_does_not_trust_the_certificate_is_logged(
+def test_client_that_distrusts_certificate_is_logged(
     certificate: tuple[Path, Path], caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG, "regatta.server")
@@ -86,4 +86,4 @@ def test_a_client_that_does_not_trust_the_certificate_is_logged(
             await wait_until_async(lambda: not n.listener.slots.count)
 
     run(scenario)
-    assert "no TLS with 127.0.0.1:" in caplog.text
+    assert "TLS handshake with 127.0.0.1:" in caplog.text

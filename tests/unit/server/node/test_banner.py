@@ -26,9 +26,7 @@ ROOT = Path(__file__).parents[4]
         ("unixs:///a", "-k --unix-socket /a https://localhost", "-insecure unix:///a"),
     ],
 )
-def test_the_banner_shows_commands_that_reach_the_node(
-    listening: str, curl: str, grpcurl: str
-) -> None:
+def test_banner_shows_commands_that_reach_node(listening: str, curl: str, grpcurl: str) -> None:
     reflection = {"api.reflection-api": Given(["true"], "here")}
     endpoint = parse_endpoint(listening)
     lines = banner(load(reflection), endpoint).splitlines()
@@ -47,7 +45,7 @@ def test_the_banner_shows_commands_that_reach_the_node(
         ("/a", "/tmpfiles", []),
     ],
 )
-def test_directories_that_a_reboot_may_empty_are_named_with_their_flags(
+def test_volatile_directories_are_named_with_their_flags(
     data: str, log: str, flags: list[str]
 ) -> None:
     settings = load(
@@ -61,7 +59,7 @@ def test_directories_that_a_reboot_may_empty_are_named_with_their_flags(
     assert ("a reboot may delete" in shown) is bool(flags)
 
 
-def test_the_banner_of_a_node_with_topics_shows_a_read() -> None:
+def test_banner_with_kafka_topics_shows_read_command() -> None:
     shown = banner(load({"kafka.topics": Given(["a"], "")}), parse_endpoint("localhost:8443"))
     assert """/v1/kv/range -d '{"table_text":"a",""" in shown
     assert "/v1/kv/put" not in shown
@@ -75,7 +73,7 @@ def test_the_banner_of_a_node_with_topics_shows_a_read() -> None:
         ("http://localhost:8080", "make run-client ARGS=http://localhost:8080"),
     ],
 )
-def test_the_banner_of_a_checkout_shows_the_example_client(
+def test_banner_in_checkout_shows_example_client(
     monkeypatch: pytest.MonkeyPatch, listening: str, command: str
 ) -> None:
     monkeypatch.chdir(ROOT)
@@ -87,9 +85,9 @@ def test_the_banner_of_a_checkout_shows_the_example_client(
     ("hosts", "warned"),
     [(["127.0.0.1", "::1"], False), (["127.0.0.1", "10.0.0.1"], True), (["::"], True), ([], False)],
 )
-def test_a_node_that_others_can_reach_says_that_nothing_guards_it(
+def test_reachable_node_without_acl_logs_warning(
     caplog: pytest.LogCaptureFixture, hosts: list[str], warned: bool
 ) -> None:
     log = logging.getLogger("test")
     announce(load(), parse_endpoint("http://a:1"), hosts, log)
-    assert ("whoever reaches http://a:1 can read, change and delete" in caplog.text) is warned
+    assert ("anyone who can reach http://a:1 can read, change and delete" in caplog.text) is warned

@@ -1,4 +1,4 @@
-"""The development certificate is made when it may be, works, and is never written over."""
+"""The development certificate is created only in dev mode, works, and is never overwritten."""
 
 import fcntl
 import logging
@@ -22,13 +22,13 @@ LOG = logging.getLogger("regatta.test")
 
 @pytest.fixture
 def api(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ApiSettings:
-    """The default settings, in a working directory of the test's own."""
+    """The default settings, in a temporary working directory."""
     monkeypatch.chdir(tmp_path)
     return load({}).api
 
 
 def greet(context: ssl.SSLContext, cert_filename: Path, name: str) -> str:
-    """Shake hands as a client that trusts only *cert_filename*; return what the server says."""
+    """Connect as a client that trusts only *cert_filename*; return what the server sends."""
     ours, theirs = socket.socketpair()
 
     def serve() -> None:
@@ -47,13 +47,13 @@ def greet(context: ssl.SSLContext, cert_filename: Path, name: str) -> str:
 
 
 @pytest.mark.parametrize("name", ["localhost", "127.0.0.1", "::1", "0.0.0.0"])
-def test_a_client_that_trusts_the_made_certificate_can_connect(api: ApiSettings, name: str) -> None:
+def test_client_that_trusts_generated_certificate_can_connect(api: ApiSettings, name: str) -> None:
     certificate.prepare(api, LOG, dev_mode=True)
     context = tls_context(api.cert_filename, api.key_filename)
     assert greet(context, api.cert_filename, name) == "hello"
 
 
-def test_making_is_announced_and_happens_once(
+def test_certificate_is_created_and_logged_once(
     api: ApiSettings, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -63,7 +63,7 @@ def test_making_is_announced_and_happens_once(
     certificate.prepare(api, LOG, dev_mode=False)
     assert (api.cert_filename.read_bytes(), api.key_filename.read_bytes()) == first
     assert [record.getMessage() for record in caplog.records] == [
-        "made a self-signed development certificate: hack/server.crt"
+        "created a self-signed development certificate: hack/server.crt"
     ]
 
 
@@ -82,7 +82,7 @@ def test_nodes_that_start_together_share_one_pair(api: ApiSettings) -> None:
             tls_context(api.cert_filename, api.key_filename)
 
 
-def test_a_pair_that_is_there_waits_for_nobody(api: ApiSettings) -> None:
+def test_existing_pair_does_not_wait_for_lock(api: ApiSettings) -> None:
     certificate.prepare(api, LOG, dev_mode=True)
     directory = os.open("hack", os.O_RDONLY)
     try:
@@ -93,39 +93,39 @@ def test_a_pair_that_is_there_waits_for_nobody(api: ApiSettings) -> None:
 
 
 @pytest.mark.parametrize(("gone", "left"), [("crt", "key"), ("key", "crt")])
-def test_half_a_pair_is_left_alone(api: ApiSettings, gone: str, left: str) -> None:
+def test_incomplete_pair_is_left_alone(api: ApiSettings, gone: str, left: str) -> None:
     certificate.prepare(api, LOG, dev_mode=True)
     Path(f"hack/server.{gone}").unlink()
-    with pytest.raises(StartError, match=f"there is no file hack/server.{gone}") as caught:
+    with pytest.raises(StartError, match=f"hack/server.{gone} does not exist") as caught:
         certificate.prepare(api, LOG, dev_mode=True)
     assert f"Delete hack/server.{left} too" in caught.value.remedy
     assert not Path(f"hack/server.{gone}").exists()
 
 
-def test_none_is_made_outside_dev_mode(api: ApiSettings) -> None:
-    with pytest.raises(StartError, match=r"there is no file hack/server\.crt") as caught:
+def test_no_certificate_is_created_outside_dev_mode(api: ApiSettings) -> None:
+    with pytest.raises(StartError, match=r"hack/server\.crt does not exist") as caught:
         certificate.prepare(api, LOG, dev_mode=False)
     assert "--dev-mode" in caught.value.remedy
     assert not Path("hack").exists()
 
 
-def test_none_is_made_at_a_path_of_the_users(api: ApiSettings) -> None:
+def test_no_certificate_is_created_at_custom_path(api: ApiSettings) -> None:
     elsewhere = replace(api, cert_filename=Path("mine/server.crt"))
-    with pytest.raises(StartError, match=r"there is no file mine/server\.crt"):
+    with pytest.raises(StartError, match=r"mine/server\.crt does not exist"):
         certificate.prepare(elsewhere, LOG, dev_mode=True)
     assert not Path("mine").exists()
 
 
-def test_a_directory_that_can_not_be_made_is_a_start_error(api: ApiSettings) -> None:
+def test_failure_to_create_directory_is_start_error(api: ApiSettings) -> None:
     Path("hack").write_text("in the way")
-    with pytest.raises(StartError, match="can't make a development certificate") as caught:
+    with pytest.raises(StartError, match="cannot create a development certificate") as caught:
         certificate.prepare(api, LOG, dev_mode=True)
-    assert "Start in a directory that can be written" in caught.value.remedy
+    assert "Start in a writable directory" in caught.value.remedy
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root may give files away")
+@pytest.mark.skipif(os.geteuid() != 0, reason="changing file owners needs root")
 @pytest.mark.parametrize("is_link", [False, True])
-def test_none_is_taken_from_where_somebody_else_made_room_for_it(
+def test_certificate_in_directory_created_by_another_user_is_rejected(
     api: ApiSettings, is_link: bool
 ) -> None:
     certificate.prepare(api, LOG, dev_mode=True)
