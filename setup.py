@@ -1,4 +1,4 @@
-"""Compiles ext/ with LMDB and libnghttp2 inside; everything else is in pyproject.toml."""
+"""Compiles ext/, including LMDB and libnghttp2. All other settings are in pyproject.toml."""
 
 import gc
 import os
@@ -24,53 +24,53 @@ SYSTEM_NGHTTP2 = os.environ.get("USE_SYSTEM_LIBS") == "1"
 HEADERS = [LMDB, *([] if SYSTEM_NGHTTP2 else [f"{NGHTTP2}/includes"])]
 PROFILE = os.environ.get("REGATTA_BUILD", "release")
 ANNOTATE = os.environ.get("REGATTA_ANNOTATE") == "1"
-# Coverage looks for the C files beside the .pyx.
+# Coverage looks for each C file next to its .pyx file.
 C_FOLDER = None if PROFILE == "coverage" else f"build/cython-{'html' if ANNOTATE else PROFILE}"
 COMMON = ["-Wno-unused-but-set-variable", "-Wno-sign-compare"]  # LMDB's comparisons are fine
-# What UBSan finds ends the process, as what ASan finds does.
+# Make UBSan findings fatal, like those of ASan.
 SANITIZE = ["-fsanitize=address,undefined", "-fno-sanitize-recover=undefined"]
 TRACE = ["CYTHON_TRACE=1", "CYTHON_TRACE_NOGIL=1", "CYTHON_USE_SYS_MONITORING=0"]
 COMPILER = shlex.split(os.environ.get("CC") or sysconfig.get_config_var("CC") or "cc")
 IS_GCC = "Free Software Foundation" in subprocess.getoutput(shlex.join([*COMPILER, "--version"]))
-# Calls between these modules and their C libraries are many and short: inlined, a read takes 15 %
-# less, and the linker 5 s more. The warning is of Cython's memory views, and comes when they are
-# linked. Clang would need a linker of its own for that.
+# These modules make many short calls into their C libraries. Link-time inlining saves 15 % per read
+# and adds 5 s of linking. The disabled warning comes from Cython's memory views at link time. Clang
+# would need its own linker for LTO.
 INLINED = ("regatta.base.http2._streams", "regatta.storage._env")
 INLINE = ["-O3", "-flto=auto", "-Wno-stringop-overflow"] if IS_GCC else ["-O3"]
-# What Cython adds to each module that has a memory view or a function: once is enough.
+# Utility code that Cython would otherwise add to every module with a memory view or a function.
 SHARED = "regatta._cyutility"
-# These compile in half of the time with -O1 -g0. Reads and Puts take as long: their hot spots are
-# in LMDB.
+# These compile in half the time with -O1 -g0. Reads and Puts are no slower, because their hot spots
+# are in LMDB.
 LIGHT = ("base.measure.", "cli.", "cluster.", "kafka.", "raft.", "storage.")
-# Lines and names are enough for a profile or a trace. All of -g takes a third longer to compile, as
-# does -O3, with which a read takes as long.
+# -g1 (lines and names) is enough for profiles and stack traces. Full -g takes a third longer to
+# compile. So does -O3, which does not speed up reads.
 COMPILE, LINK, MACROS = {
     "release": (["-O2", "-g1", "-fvisibility=hidden", *COMMON], ["-O2", "-g1"], []),
     "coverage": (["-O0", "-g1", *COMMON], [], [tuple(macro.split("=")) for macro in TRACE]),
     "sanitize": (["-O0", "-g1", *COMMON, *SANITIZE], SANITIZE, []),
-    "none": ([], [], []),  # the package's metadata alone
+    "none": ([], [], []),  # package metadata only
 }[PROFILE]
 CHECKS = {"boundscheck": PROFILE != "release", "linetrace": PROFILE == "coverage"}
 DIRECTIVES = options.DIRECTIVES | CHECKS
-# A sync that fails is final, and a failed commit does not tell: our wrapper in _env remembers.
+# A failed sync is fatal, but a commit error does not reveal it, so a wrapper in _env records it.
 SYNC = "__extension__({ extern int regatta_fdatasync(int); regatta_fdatasync(fd); })"
 LMDB_MACROS = [("MDB_MAXKEYSIZE", "0"), ("MDB_FDATASYNC_WORKS", "1"), ("MDB_FDATASYNC(fd)", SYNC)]
 
 if PROFILE != "none" and not Path(LMDB, "mdb.c").exists():
-    sys.exit("The C libraries are missing: `python3 -m tools.sources` fetches them, and so do "
-             "`make build` and `pip install .`")  # fmt: skip
+    sys.exit("The C libraries are missing: download them with `python3 -m tools.sources`, "
+             "`make build` or `pip install .`")  # fmt: skip
 
 
-# Cython's syntax trees have millions of nodes, all in use: looking for garbage in them takes a
-# quarter of its time.
+# Cython's syntax trees have millions of live nodes. With the default thresholds, garbage collection
+# takes a quarter of its run time.
 gc.set_threshold(50_000, 20, 100)
 
 
 def forget_outdated(sources):
-    """Have Cython translate .py files anew that are older than any types in ext.
+    """Delete the C output of .py files if it is older than any .pxd file in ext.
 
-    It looks for those of a .py file beside it only. Modules that disagree on where an attribute is
-    would overwrite each other's memory.
+    Cython only checks for a .pxd file next to the .py file. Modules that disagree on the offset of
+    an attribute would overwrite each other's memory.
     """
     newest = max(path.stat().st_mtime for path in Path("ext").glob("**/*.pxd"))
     for source in sources:
@@ -80,9 +80,9 @@ def forget_outdated(sources):
 
 
 def cache_folder():
-    """Return where Cython keeps what it made, if the environment names a folder.
+    """Return Cython's cache directory, or False if CYTHON_CACHE_DIR is not set.
 
-    There is one for each state of the types in ext: Cython misses changes of those of .py files.
+    The name includes a hash of all .pxd files, because Cython misses changes to those of .py files.
     """
     folder = os.environ.get("CYTHON_CACHE_DIR")
     types = b"".join(path.read_bytes() for path in sorted(Path("ext").glob("**/*.pxd")))
@@ -91,13 +91,13 @@ def cache_folder():
 
 
 def hash_anywhere(path):
-    """Return a file's hash for Cython's cache, wherever Cython itself is installed."""
+    """Return a file's hash for Cython's cache, independent of where Cython is installed."""
     name = path.rpartition("site-packages")[2]
     return sha256(f"{name}\0".encode() + Path(path).read_bytes()).hexdigest()
 
 
 def translated(sources, shared):
-    """Return extensions in C for patterns of files; *shared* names the module with helpers."""
+    """Cythonize the file patterns in *sources*; *shared* names the shared utility module."""
     patterns = [Extension(name, [source], include_dirs=HEADERS, define_macros=MACROS,
                           extra_compile_args=COMPILE, extra_link_args=LINK)
                 for name, source in sources.items()]  # fmt: skip
@@ -109,9 +109,9 @@ def translated(sources, shared):
 
 
 def extensions():
-    """Return one extension a .pyx file; those that bind a C library compile it in.
+    """Return one extension per .pyx file. An extension that binds a C library includes it.
 
-    A .py file whose types stand in a .pxd file is compiled as well.
+    A .py file that has a .pxd file in ext is also compiled.
     """
     if "--force" in sys.argv and C_FOLDER:  # Cython's own `force` would bypass its cache
         shutil.rmtree(C_FOLDER, ignore_errors=True)
@@ -122,12 +122,12 @@ def extensions():
             sources[".".join(typed.with_suffix("").parts)] = str(typed)
     forget_outdated([source for source in sources.values() if source.endswith(".py")])
     made = translated({**sources, SHARED: "ext/regatta/_cyutility.c"}, SHARED)
-    made += translated({"*": "ext/regatta_client/*.pyx"}, None)  # it works without the server
+    made += translated({"*": "ext/regatta_client/*.pyx"}, None)  # must work without the server
     for extension in made:
         if extension.name == "regatta.storage._env":
             extension.sources += [f"{LMDB}/mdb.c", f"{LMDB}/midl.c"]
             extension.define_macros += LMDB_MACROS
-            extension.undef_macros += ["NDEBUG"]  # its checks of pages are for us, too
+            extension.undef_macros += ["NDEBUG"]  # keep LMDB's page assertions
         elif extension.name in HTTP2 and SYSTEM_NGHTTP2:
             extension.libraries += ["nghttp2"]
         elif extension.name in HTTP2:
@@ -151,20 +151,20 @@ def size_of_sources(extension):
 
 
 class BuildEach(build_ext):
-    """Compiles on all cores, also for pip, and keeps the objects of each extension apart.
+    """Compiles on all cores, also under pip, with a separate object directory per extension.
 
-    Some have those of libnghttp2.
+    The directories are separate because several extensions compile libnghttp2.
     """
 
     def finalize_options(self):
         super().finalize_options()
         self.parallel = self.parallel or os.cpu_count()
-        # What takes longest comes first, so that no core waits for the last one.
+        # Start the slowest first, so that no core is idle while the last one compiles.
         self.extensions.sort(key=size_of_sources, reverse=True)
 
     def run(self):
         super().run()
-        # Modules that are no more would be loaded still, and packed.
+        # Delete obsolete modules, which would otherwise still be imported and packaged.
         made = {self.get_ext_filename(one.name) for one in self.extensions}
         for root in (".", self.build_lib) if self.inplace else (self.build_lib,):
             for path in Path(root, "regatta").rglob("*.so"):

@@ -1,4 +1,4 @@
-"""Options that every build of the Cython modules needs, the server's and the client's."""
+"""Cython build options shared by the server and the client."""
 
 DIRECTIVES = {"language_level": 3, "auto_pickle": False, "wraparound": False, "cdivision": True}
 NGHTTP2_MACROS = [(name, "1") for name in (

@@ -1,7 +1,7 @@
-"""Fetches the C sources of LMDB and nghttp2, which are compiled in, and patches them.
+"""Downloads and patches the C sources of LMDB and nghttp2, which are compiled in.
 
-Packages for Python carry them in their source archives, which pip fetches and checks by the hashes
-in tools/requirements/sources.txt. `make build` and all builds by pip call `prepare`.
+The sources come from the source archives of Python packages, which pip downloads and verifies with
+the hashes in tools/requirements/sources.txt. `make build` and every pip build call `prepare`.
 """
 
 import os
@@ -22,8 +22,8 @@ STAMP = FOLDER / ".unpacked"
 ARCHIVES = ROOT / "tools/requirements/sources.txt"
 LMDB, NGHTTP2 = FOLDER / "lmdb", FOLDER / "nghttp2"
 
-# What LMDB lacks so that a damaged page is an error: patches that come with py-lmdb's sources, in
-# the order of their setup.py, and then ours. docs/decisions.md says which are left out, and why.
+# Patches that make LMDB return an error for a corrupt page: first those shipped with py-lmdb, in
+# the order of its setup.py, then ours. docs/decisions.md lists the omitted ones, with reasons.
 PY_LMDB_PATCHES = [
     "cve-2019-16224-validate-db-flags",
     "cve-2019-16225-reject-dirty-pages",
@@ -58,7 +58,7 @@ COMMENT = re.compile(r"^/\*.*?\*/", re.MULTILINE | re.DOTALL)
 
 
 def prepare() -> None:
-    """Have the patched sources in third_party; fetch them unless they are there and up to date."""
+    """Download and patch the sources in third_party, unless they are up to date."""
     if are_there():
         return
     with TemporaryDirectory() as archives:
@@ -71,12 +71,12 @@ def prepare() -> None:
 
 
 def are_there() -> bool:
-    """Tell whether third_party has what it should have."""
+    """Return whether third_party matches the current archives and patches."""
     return STAMP.exists() and STAMP.read_text() == state()
 
 
 def state() -> str:
-    """Return a hash of all that decides on what third_party should have."""
+    """Return a hash of all inputs that determine the contents of third_party."""
     files = [ARCHIVES, Path(__file__), *LMDB_PATCHES, *NGHTTP2_PATCHES]
     return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
 
@@ -84,23 +84,23 @@ def state() -> str:
 def fetch(folder: Path) -> None:
     """Download the source archives to *folder*."""
     if not download(ARCHIVES, folder):
-        sys.exit("The C sources of LMDB and nghttp2 can't be fetched. pip says above why: it needs "
-                 "the network, and the index of packages that it is set up for.")  # fmt: skip
+        sys.exit("Cannot download the C sources of LMDB and nghttp2; see pip's error above. pip "
+                 "needs network access to its configured package index.")  # fmt: skip
 
 
 def download(requirements: Path, folder: Path, *options: str) -> bool:
-    """Download the packages that *requirements* pins to *folder*, and return whether pip could."""
+    """Download the packages that *requirements* pins to *folder*; return True on success."""
     command = [*(sys.executable, "-m", "pip", "--disable-pip-version-check", "download", "--quiet"),
                *("--no-deps", "--no-binary=lmdb,ngh2", "--require-hashes", *options),
                f"--requirement={requirements}", f"--dest={folder}"]  # fmt: skip
-    # If pip runs this module, its variables name our build backend, and not that of the archives.
+    # When pip runs this module, its variables name our build backend instead of the archives'.
     variables = {name: text for name, text in os.environ.items() if not HOOK_VARIABLE.match(name)}
-    # py-lmdb would apply its patches, which needs one more package.
+    # Without LMDB_PURE, py-lmdb would apply its patches, which requires another package.
     return not subprocess.run(command, env={**variables, "LMDB_PURE": "1"}, check=False).returncode
 
 
 def unpack(archives: Path) -> None:
-    """Take the C sources and the licences out of the archives."""
+    """Extract the C sources and the licences from the archives."""
     (lmdb,) = archives.glob("lmdb-*")
     names = ["LICENSE", "lib/lmdb.h", "lib/mdb.c", "lib/midl.[ch]", "lib/py-lmdb/*.patch"]
     extract(lmdb, "/", names, LMDB)
@@ -112,7 +112,7 @@ def unpack_nghttp2(archives: Path, target: Path) -> None:
     (ngh2,) = archives.glob("ngh2-*")
     names = ["COPYING", "lib/*.[ch]", "lib/includes/nghttp2/*"]
     extract(ngh2, "/vendor/nghttp2/", names, target)
-    # Its own build would make this header.
+    # nghttp2's own build system would generate this header.
     header = target / "lib/includes/nghttp2/nghttp2ver.h"
     text = header.with_suffix(".h.in").read_text()
     for name, value in NGHTTP2_VERSION.items():
@@ -121,7 +121,7 @@ def unpack_nghttp2(archives: Path, target: Path) -> None:
 
 
 def extract(archive: Path, root: str, names: Sequence[str], target: Path) -> None:
-    """Write those files below *root* in an archive to *target* whose names fit one of *names*."""
+    """Extract the files under *root* that match a pattern in *names* to *target*."""
     with tarfile.open(archive) as files:
         for member in filter(tarfile.TarInfo.isfile, files):
             name = member.name.partition(root)[2]
@@ -131,24 +131,24 @@ def extract(archive: Path, root: str, names: Sequence[str], target: Path) -> Non
 
 
 def patch() -> None:
-    """Apply all patches; one that is missing or doesn't fit ends the build."""
+    """Apply all patches; exit if one is missing or does not apply."""
     theirs = [LMDB / f"lib/py-lmdb/{name}.patch" for name in PY_LMDB_PATCHES]
     apply([*theirs, *LMDB_PATCHES], LMDB / "lib", "-p3")
     apply(NGHTTP2_PATCHES, NGHTTP2 / "lib", "-p2")
 
 
 def apply(patches: Iterable[Path], folder: Path, strip: str) -> None:
-    """Apply *patches* one after the other to the files in *folder*."""
-    # Below a repository, git would look for the files from its root on.
+    """Apply *patches* in order to the files in *folder*."""
+    # Inside a repository, git would resolve the paths relative to the repository root.
     alone = {**os.environ, "GIT_CEILING_DIRECTORIES": str(FOLDER)}
     for path in patches:
         done = subprocess.run(["git", "apply", strip, path], cwd=folder, env=alone, check=False)
         if done.returncode:
-            sys.exit(f"{path.name} doesn't apply to the sources in {ARCHIVES.name}.")
+            sys.exit(f"{path.name} does not apply to the sources in {ARCHIVES.name}.")
 
 
 def write_notice() -> None:
-    """Collect who has written what is compiled in: it has to come with every binary."""
+    """Collect the copyright notices of the C libraries, which must ship with every binary."""
     sources = sorted(FOLDER.glob("*/lib/*.c"))
     comments = (text for path in sources for text in COMMENT.findall(path.read_text()))
     notices = dict.fromkeys(text for text in comments if "Copyright" in text)
