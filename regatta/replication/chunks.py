@@ -11,14 +11,13 @@ from regatta.base import limits
 from regatta.base.errors import FailedPrecondition, OutOfRange, Unavailable
 from regatta.pb.following_pb2 import CopyRequest, CopyResponse, TablePosition
 from regatta.pb.mvcc_pb2 import Command
-from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.replication.downgrade import without_added_ttls
 from regatta.replication.known_values import PAIRS_FIELD, leave_out
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot, TableState
 from regatta.tables.engine import Engine
-from regatta.tables.history import pairs_from
-from regatta.tables.history.entry_batches import BatchCursor, check_not_parted, checksum_of
+from regatta.tables.history import chunk_after
+from regatta.tables.history.entry_batches import BatchCursor, check_no_promotion_gap, checksum_of
 from regatta.tables.watch.watching import WAS_REPLACED
 
 log_wait_s = 0.001  # until the event loop learns of an applied entry
@@ -79,17 +78,16 @@ class TableSender:
         if position.incarnation != offer.table.incarnation or position.revision > offer.revision:
             raise OutOfRange(WAS_REPLACED)
         if self._cursor is None:
-            check_not_parted(snapshot, offer.replica, offer.table, position.revision)
+            check_no_promotion_gap(snapshot, offer.replica, offer.table, position.revision)
             self._cursor = BatchCursor(snapshot, offer.replica, offer.table, position.revision)
         return self._cursor
 
 
 def add_pairs(chunk: CopyResponse, snapshot: ReadSnapshot, table: TableState) -> None:
     """Add the records after the last key to a chunk. Runs in a thread."""
-    average = max(table.byte_count // max(table.key_count, 1), 1)
-    limit = max(limits.follower_piece_bytes // average, 1)
-    query = RangeRequest(key=chunk.last_key + b"\0", range_end=b"\0", limit=limit)
-    chunk.pairs, has_more = pairs_from(snapshot, table, query, PAIRS_FIELD)
+    chunk.pairs, has_more = chunk_after(
+        snapshot, table, chunk.last_key, PAIRS_FIELD, limits.follower_piece_bytes
+    )
     chunk.is_last, chunk.key_count = not has_more, table.key_count
     if has_more:
         chunk.last_key = Command.FromString(chunk.pairs).batch[-1].key

@@ -16,7 +16,12 @@ from regatta.replication.downgrade import CannotAddTtl, without_added_ttls
 from regatta.replication.offers import Offer, Offers
 from regatta.storage import ReadSnapshot
 from regatta.tables.engine import Engine, Replica
-from regatta.tables.history.entry_batches import BatchCursor, Parted, check_not_parted, checksum_of
+from regatta.tables.history.entry_batches import (
+    BatchCursor,
+    PromotionGap,
+    check_no_promotion_gap,
+    checksum_of,
+)
 
 Listener = Callable[..., None]
 NEEDS_COPY = "it was restored or reset, or the leader's log no longer has its changes"
@@ -173,7 +178,7 @@ class ChangeStream:
                 try:
                     size += self._add_table(response, snapshot, name)
                 except (Diverged, OutOfRange) as error:
-                    has_diverged = isinstance(error, Diverged | Parted)
+                    has_diverged = isinstance(error, Diverged | PromotionGap)
                     is_explained = has_diverged or isinstance(error, CannotAddTtl)
                     reason = str(error) if is_explained else NEEDS_COPY
                     response.ends.add(table=name, has_diverged=has_diverged, reason=reason)
@@ -214,7 +219,7 @@ class ChangeStream:
             raise Diverged(f"the leader was recovered with only revision {gap.revision}")
         if not is_same:
             raise OutOfRange
-        check_not_parted(snapshot, offer.replica, offer.table, position.revision)
+        check_no_promotion_gap(snapshot, offer.replica, offer.table, position.revision)
         checksum = checksum_of(snapshot, offer.replica, offer.table, position.revision)
         if checksum and position.checksum not in (0, checksum):
             raise Diverged(f"the leader has a different write at revision {position.revision}")

@@ -1,4 +1,4 @@
-"""Tables of the docs that list what the code and the tests have."""
+"""Checks the tables in the manual that list limits, files and test directories."""
 
 import re
 from pathlib import Path
@@ -16,7 +16,7 @@ LIMITS = dict(ROWS.findall((ROOT / "docs/limits.md").read_text()))
 
 
 def size(count: int) -> str:
-    """Return a number of bytes as the page has it."""
+    """Return a number of bytes formatted as on the page."""
     for unit, name in ((limits.MIB, "MiB"), (limits.KIB, "KiB")):
         if count % unit == 0 and count > unit:
             return f"{count // unit} {name}"
@@ -35,10 +35,10 @@ def size(count: int) -> str:
         ("new tables", f"{limits.tables_made_per_second_max} a second"),
         ("comparisons and operations (`--txn.max-operations`)", f"{limits.txn_operations_max:,}"),
         ("responses", size(limits.txn_answer_bytes_max)),
-        ("pairs that comparisons look at", f"{limits.txn_pairs_max:,}"),
+        ("keys that comparisons read", f"{limits.txn_pairs_max:,}"),
         ("writes that wait", size(limits.queue_bytes_max)),
         ("free disk space", size(limits.disk_reserve_bytes_max)),
-        ("pairs that a `DeleteRange` deletes in one entry", f"{limits.delete_step_pairs_max:,}"),
+        ("keys that a `DeleteRange` deletes in one entry", f"{limits.delete_step_pairs_max:,}"),
         ("open at once", f"{limits.snapshots_max}; {limits.snapshots_per_client_max} for each"),
         ("age", f"{limits.scan_total_s_max:g} s; {limits.snapshot_age_s_min:g} s"),
         ("pages kept for it", size(limits.snapshot_kept_bytes_max)),
@@ -54,17 +54,17 @@ def size(count: int) -> str:
         ("backups and restores", f"{limits.backups_at_once_max} at once"),
     ],
 )
-def test_limits_are_those_of_the_code(row: str, limit: str) -> None:
+def test_documented_limits_match_code(row: str, limit: str) -> None:
     assert re.match(rf"{re.escape(limit)}\b", LIMITS[row])
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_files_that_a_page_names_are_there(page: Path) -> None:
+def test_files_named_in_manual_exist(page: Path) -> None:
     missing = [name for name in NAMED.findall(page.read_text()) if not (ROOT / name).exists()]
     assert missing == []
 
 
-def test_every_folder_of_tests_is_described() -> None:
+def test_every_test_directory_is_described() -> None:
     rows = ROWS.findall((ROOT / "tests/README.md").read_text())
     described = {name for names, _ in rows for name in re.findall(r"^`([\w/]+)`$", names)}
     tests = ROOT / "tests"

@@ -324,7 +324,7 @@ cdef Skip skip_of(Cursor cursor, const Record *record, bint is_key_null):
 cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint with_epochs,
                       list batches) except -1:
     """Append batches with all records of a topic to *batches*."""
-    cdef Draft draft = Draft(topic, len(partitions_records), with_epochs)
+    cdef BatchBuilder draft = BatchBuilder(topic, len(partitions_records), with_epochs)
     cdef PartitionRecords partition_records
     cdef Record *record
     cdef int64_t previous
@@ -340,7 +340,7 @@ cdef int make_batches(str topic, list partitions_records, size_t bytes_max, bint
 
 
 @cython.final
-cdef class Draft:
+cdef class BatchBuilder:
     """An unfinished batch, with a Piece for each partition. After finish() it is empty again."""
 
     cdef str topic

@@ -12,7 +12,7 @@ from regatta.tables.history.reading import check_known
 from regatta.tables.history.revisions import RevisionMap, history_begin, next_batch
 
 
-class Parted(OutOfRange):
+class PromotionGap(OutOfRange):
     """The reader has diverged: it has a revision that was lost in a promotion or a recovery."""
 
 
@@ -63,10 +63,10 @@ class BatchCursor:
         return batches
 
 
-def check_not_parted(
+def check_no_promotion_gap(
     snapshot: ReadSnapshot, replica: Replica, table: TableState, revision: int
 ) -> None:
-    """Raise Parted if *revision* was skipped by a promotion or a recovery.
+    """Raise PromotionGap if *revision* was skipped by a promotion or a recovery.
 
     Raises OutOfRange if the log no longer has the entries that are needed to check this.
     """
@@ -84,7 +84,7 @@ def check_not_parted(
         promotion = table.meta.promotion
         is_recovery = promotion is not None and promotion.is_recovery
         cause = "a node was recovered" if is_recovery else "a follower cluster was promoted"
-        raise Parted(
+        raise PromotionGap(
             f"{cause} at revision {shared}: the changes from there to revision {revision} are lost"
         )
 

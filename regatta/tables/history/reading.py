@@ -88,3 +88,17 @@ def pairs_from(
     scan.finish_page()
     pairs, _, more = scan.take_page()
     return pairs, more
+
+
+def chunk_after(
+    snapshot: ReadSnapshot, table: TableState, last_key: bytes, field: int, target_bytes: int = 0
+) -> tuple[bytes, bool]:
+    """Return the encoded records after *last_key*, and whether more follow.
+
+    The chunk has about *target_bytes*, judging by the average record; 0 selects a whole page.
+    """
+    query = RangeRequest(key=last_key + b"\0", range_end=b"\0")
+    if target_bytes:
+        average = max(table.byte_count // max(table.key_count, 1), 1)
+        query.limit = max(target_bytes // average, 1)
+    return pairs_from(snapshot, table, query, field)

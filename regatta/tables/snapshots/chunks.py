@@ -13,11 +13,10 @@ from regatta.cluster.replica import format6
 from regatta.cluster.replica.table_commands import meta_message, sources_of
 from regatta.pb.mvcc_pb2 import Command
 from regatta.pb.peer_pb2 import PieceAnswer, PieceRequest
-from regatta.pb.regatta_pb2 import RangeRequest
 from regatta.raft import Entry
 from regatta.storage import META_GROUP, ReadSnapshot, TableState
 from regatta.storage._raftlog import RaftLog
-from regatta.tables.history import ReadCursor, check_known, next_part, pairs_from, read_entries
+from regatta.tables.history import ReadCursor, check_known, chunk_after, next_part, read_entries
 
 PAIR_FIELD = 1  # the field number of each KeyValue in a chunk
 IS_LAST = 1
@@ -85,11 +84,8 @@ def next_pairs(
     snapshot: ReadSnapshot, table: TableState, request: PieceRequest
 ) -> tuple[bytes, bool]:
     """Return the encoded key-value pairs after the last key sent, and whether more follow."""
-    query = RangeRequest(key=request.last_key + b"\0", range_end=b"\0")
-    if request.for_backup and table.key_count:
-        average = max(table.byte_count // table.key_count, 1)
-        query.limit = max(limits.backup_piece_bytes // average, 1)
-    return pairs_from(snapshot, table, query, PAIR_FIELD)
+    target_bytes = limits.backup_piece_bytes if request.for_backup else 0
+    return chunk_after(snapshot, table, request.last_key, PAIR_FIELD, target_bytes)
 
 
 def entries_after(

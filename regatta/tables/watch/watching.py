@@ -15,7 +15,7 @@ from regatta.storage import ReadSnapshot, TableState
 from regatta.storage._env import Environment
 from regatta.storage._raftlog import RaftLog
 from regatta.tables.history._changes import encode_changes, read_changes
-from regatta.tables.history.entry_batches import Parted, check_not_parted
+from regatta.tables.history.entry_batches import PromotionGap, check_no_promotion_gap
 from regatta.tables.history.reading import ReadCursor, next_part, pairs_from
 from regatta.tables.history.revisions import RevisionMap, history_begin, readable
 from regatta.tables.watch.resume_tokens import WatchPosition, position_of
@@ -186,8 +186,8 @@ class TableWatch:
                 "table: read it again, with state set"
             )
         try:
-            check_not_parted(snapshot, self.replica, table, needed)
-        except Parted as error:
+            check_no_promotion_gap(snapshot, self.replica, table, needed)
+        except PromotionGap as error:
             raise OutOfRange(f"since_revision: {error}. Read it again, with state set") from None
         self._index = RevisionMap(table).index_of(snapshot, self.replica, self._revision)
         self.is_followed = RevisionMap(table).upstream_until(self._index) > 0
