@@ -1,4 +1,4 @@
-"""Reads pairs from bytes as `regatta load` does from a file."""
+"""Reads key-value pairs from bytes the way `regatta load` reads a file."""
 
 import io
 from functools import cache
@@ -10,7 +10,7 @@ from regatta.cli.subcommands import load
 
 
 class Slow(io.BytesIO):
-    """A file that has some bytes at a time, as pipes do."""
+    """A file that returns a few bytes per read, like a pipe."""
 
     def __init__(self, data: bytes, step: int) -> None:
         super().__init__(data)
@@ -23,25 +23,25 @@ class Slow(io.BytesIO):
 def read(
     data: bytes, form: str = "", columns: tuple[str, ...] = (), step: int = 0
 ) -> list[tuple[bytes, bytes]]:
-    """Return the pairs that a file with *data* has. Raises ValueError."""
+    """Return the key-value pairs in a file containing *data*. Raises ValueError."""
     return told(data, form, columns, step)[0]
 
 
 def told(
     data: bytes, form: str = "", columns: tuple[str, ...] = (), step: int = 0
 ) -> tuple[list[tuple[bytes, bytes]], str]:
-    """Return them, and what is said of the file."""
+    """Return the key-value pairs in *data*, and the importer's notes."""
     return loaded(data, ImportOptions(form, columns), step)
 
 
 def with_flags(data: bytes, *flags: str, step: int = 0) -> tuple[list[tuple[bytes, bytes]], str]:
-    """Do the same with flags as they are written on the command line."""
+    """Return the pairs and notes for *data*, read with these command-line flags."""
     return loaded(data, wanted_by(flags), step)
 
 
 @cache
 def wanted_by(flags: tuple[str, ...]) -> ImportOptions:
-    """Return what these flags say about a file."""
+    """Return the import options that these flags select."""
     return load.wanted_by(load.parser().parse_args(["table", *flags]))
 
 
@@ -54,7 +54,7 @@ def loaded(data: bytes, wanted: ImportOptions, step: int) -> tuple[list[tuple[by
 
 
 def times_left(data: bytes, columns: tuple[str, ...] = ()) -> tuple[dict[bytes, int], str]:
-    """Return the milliseconds that the pairs of a file have left, and what is said of it."""
+    """Return the remaining TTL of each key in milliseconds, and the importer's notes."""
     notes = Notes()
     found = Pairs(io.BufferedReader(io.BytesIO(data)), ImportOptions("", columns), notes)
     return {key: left_ms for key, _, left_ms in found}, "\n".join(notes.lines())

@@ -1,4 +1,4 @@
-"""Files that are no text are called by their names, with the way to the pairs in them."""
+"""Errors for unsupported file types name the format and explain how to export its data."""
 
 import bz2
 import gzip
@@ -47,20 +47,20 @@ def sqlite(place: Path) -> bytes:
         (zipped("users.csv"), "a zip archive", "unzip -p"),
         (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an old Excel workbook", "CSV UTF-8"),
         (gzip.compress(tarred("users.csv")), "a tar archive", "tar xOf"),
-        (gzip.compress(tarred("meta.json")), "a snapshot of Consul", "consul kv export"),
+        (gzip.compress(tarred("meta.json")), "a Consul snapshot", "consul kv export"),
         (b"PAR1\x15\x04", "a Parquet file", "duckdb"),
-        (b"REDIS0011\xfa", "Redis's own", "Start Redis"),
-        (b"*2\r\n$6\r\nSELECT\r\n", "Redis's own", "Start Redis"),
-        (bytes(16) + b"\xed\xda\x0c\xed", "a snapshot of etcd", "etcdctl get"),
+        (b"REDIS0011\xfa", "a Redis RDB or AOF file", "Start Redis"),
+        (b"*2\r\n$6\r\nSELECT\r\n", "a Redis RDB or AOF file", "Start Redis"),
+        (bytes(16) + b"\xed\xda\x0c\xed", "an etcd snapshot", "etcdctl get"),
         (b"%PDF-1.7", "a PDF", "as CSV"),
-        (b"\xef\xbb\xbf<!DOCTYPE html><title>Sign in", "a page of HTML", "in a browser"),
+        (b"\xef\xbb\xbf<!DOCTYPE html><title>Sign in", "an HTML page", "in a browser"),
         (b"\x04\x22\x4d\x18", "compressed with lz4", "lz4 -dc FILE"),
     ],
     ids=lambda value: (
         "file" if isinstance(value, bytes) else None
-    ),  # archives have the time in them
+    ),  # archives contain timestamps, which would make the ids unstable
 )
-def test_a_file_of_another_kind_is_named(data: bytes, kind: str, remedy: str) -> None:
+def test_error_names_unsupported_file_type(data: bytes, kind: str, remedy: str) -> None:
     with pytest.raises(Refused, match=kind) as caught:
         read(data)
     assert remedy in caught.value.remedy
@@ -68,23 +68,23 @@ def test_a_file_of_another_kind_is_named(data: bytes, kind: str, remedy: str) ->
         read(data, step=1)
 
 
-def test_a_database_is_named(tmp_path: Path) -> None:
+def test_error_names_sqlite_database(tmp_path: Path) -> None:
     with pytest.raises(Refused, match="SQLite") as caught:
         read(sqlite(tmp_path))
     assert "sqlite3 -csv -header" in caught.value.remedy
 
 
 @pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
-def test_a_compressed_file_without_its_end_is_refused(compress: "type[bytes]") -> None:
+def test_truncated_or_corrupt_compressed_file_is_rejected(compress: "type[bytes]") -> None:
     data = compress(b'{"key": "a", "value": "1"}\n' * 99)
-    with pytest.raises(ValueError, match="cut off"):
+    with pytest.raises(ValueError, match="truncated"):
         read(data[:-9])
     with pytest.raises(ValueError, match="damaged"):
         read(data[:20] + b"?????" + data[25:])
 
 
 @pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress])
-def test_nothing_after_a_compressed_stream_is_dropped(compress: "type[bytes]") -> None:
+def test_data_after_compressed_stream_is_not_dropped(compress: "type[bytes]") -> None:
     first, second = b'{"key": "a", "value": "1"}\n', b'{"key": "b", "value": "2"}\n'
     for step in (0, 1):
         joined = compress(first) + bytes(4) + compress(second)
@@ -101,12 +101,12 @@ def test_nothing_after_a_compressed_stream_is_dropped(compress: "type[bytes]") -
     ],
     ids=lambda key: key[-14:],
 )
-def test_a_word_does_not_make_text_an_archive(key: str) -> None:
+def test_text_resembling_file_signature_is_read_as_text(key: str) -> None:
     assert read(f"{key},1\n".encode(), columns=("1", "2")) == [(key.encode(), b"1")]
 
 
 @pytest.mark.parametrize("key", ["<html>", "<?xml version='1.0'?>", "%PDF-1.7 reader", "[a]", "{}"])
-def test_a_flag_says_that_text_is_a_table(key: str) -> None:
+def test_format_csv_overrides_file_type_detection(key: str) -> None:
     data = f"{key},1\n".encode()
     with pytest.raises(Refused) as caught:
         with_flags(data, "--columns=1,2")
@@ -114,6 +114,6 @@ def test_a_flag_says_that_text_is_a_table(key: str) -> None:
     assert with_flags(data, "--columns=1,2", "--format=csv")[0] == [(key.encode(), b"1")]
 
 
-def test_an_archive_is_named_although_its_content_is_declared() -> None:
+def test_archive_is_rejected_even_with_explicit_format() -> None:
     with pytest.raises(Refused, match="a tar archive"):
         read(tarred("users.csv"), "csv")

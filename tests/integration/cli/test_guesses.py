@@ -1,4 +1,4 @@
-"""No guess of `regatta load` changes or drops bytes silently, and a flag settles each of them."""
+"""Format detection never silently changes or drops bytes, and a flag resolves every ambiguity."""
 
 import csv
 import io
@@ -16,7 +16,7 @@ from tests.integration.cli.reading import with_flags
 
 Pairs = list[tuple[str, str]]
 NUMBERED = "--columns=1,2"
-FILLER = "".join(f"{number}\tx\n" for number in range(300))  # more rows than a guess looks at
+FILLER = "".join(f"{number}\tx\n" for number in range(300))  # more rows than detection samples
 FILLED = [(str(number), "x") for number in range(300)]
 TABS = "key\tvalue\n"
 
@@ -40,36 +40,36 @@ def short(value: object) -> str:
         ("key,value\na,1\r\n", "", [("a", "1")], "--line-end"),
         ("key,value\na,1\n\x1a", "", [("a", "1")], ""),
         ("key,value\na,1\x1a", "", [("a", "1\x1a")], "Ctrl-Z"),
-        ("key,value\na,1,\n", "", [("a", "1")], "empty cells beyond the last column"),
+        ("key,value\na,1,\n", "", [("a", "1")], "empty cells after the last column"),
         ("key,value\nkey,value\n", "", [("key", "value")], "look like a header"),
-        ("\ufeffkey,value\na,1\n" * 2, "", [("a", "1")] * 2, "files that were joined"),
+        ("\ufeffkey,value\na,1\n" * 2, "", [("a", "1")] * 2, "concatenated files"),
         ('"key", "value"\n"a", "1"\n', "", [("a", "1")], ""),
         ("key, value\na, 1\n", "", [("a", "1")], "space after each separator"),
-        ("a,b\n1,2\n", NUMBERED, [("a", "b"), ("1", "2")], "without a header"),
-        ("a,1,x\nb,2,y\n", NUMBERED, [("a", "1"), ("b", "2")], "left out: column 3"),
+        ("a,b\n1,2\n", NUMBERED, [("a", "b"), ("1", "2")], "no header"),
+        ("a,1,x\nb,2,y\n", NUMBERED, [("a", "1"), ("b", "2")], "ignored: column 3"),
         ("a;1\nb;2,5\n", NUMBERED, [("a", "1"), ("b", "2,5")], "semicolons"),
         ('"a;b",1\n', NUMBERED, [("a;b", "1")], "commas"),
         ('a,"1\n2"\n', NUMBERED, [("a", "1\n2")], "commas"),
         ('a\t{"b":1,"c":2}\n', NUMBERED, [("a", '{"b":1,"c":2}')], "tabs"),
-        ("sep=;\na;0,4\n", NUMBERED, [("a", "0,4")], "from line 2 on"),
+        ("sep=;\na;0,4\n", NUMBERED, [("a", "0,4")], "starting at line 2"),
         ("sep=;\na;0,4\n", f"{NUMBERED} --separator=,", [("a;0", "4")], "commas"),
         ("2023,2024\na,1\n", "--columns=2023,2024", [("a", "1")], "the header is line 1"),
         ("0,1\na,1\n", "--columns=0,1", [("a", "1")], "the header is line 1"),
         ("x,x\na,1\n", f"{NUMBERED} --header=1", [("a", "1")], "the header is line 1"),
-        ("key:value\na:1\n", "--separator=:", [("a", "1")], '":" between'),
+        ("key:value\na:1\n", "--separator=:", [("a", "1")], 'separated by ":"'),
         (TABS + 'a\t"Hi," he said\n', "", [("a", '"Hi," he said')], "--quotes=none"),
         (TABS + 'a\t"open\nb\t2\n', "", [("a", '"open'), ("b", "2")], "--quotes=none"),
         (TABS + 'a\t"1"\nb\t5" disk\n', "", [("a", '"1"'), ("b", '5" disk')], "--quotes=none"),
         (TABS + 'a\t"1\t2"\nb\t"3"\n', "", [("a", "1\t2"), ("b", "3")], "--quotes=csv"),
         (TABS + "a\tC:\\new\n", "", [("a", "C:\\new")], "backslash escapes"),
         ('"key"\t"value"\n"a"\t"1"\n', "", [("a", "1")], ""),
-        ('key\tvalue\tnote\na\t1\t"x"\n', "", [("a", "1")], 'left out: "note"'),
-        ('{"key":"a","value":"true","flags":"on"}', "", [("a", "true")], '"flags" is left out'),
-        ('{"key":"a","flags":0,"value":"a b"}', "", [("a", "a b")], '"flags" is left out'),
-        ('{"key":"a","value":"1","version":2}', "", [("a", "1")], '"version" is left out'),
+        ('key\tvalue\tnote\na\t1\t"x"\n', "", [("a", "1")], 'ignored: "note"'),
+        ('{"key":"a","value":"true","flags":"on"}', "", [("a", "true")], '"flags" is ignored'),
+        ('{"key":"a","flags":0,"value":"a b"}', "", [("a", "a b")], '"flags" is ignored'),
+        ('{"key":"a","value":"1","version":2}', "", [("a", "1")], '"version" is ignored'),
         ('{"key":"user","value":"data","create_revision":"new"}', "", [("user", "data")], ""),
         ('{"key":"user","value":"data","create_revision":1}', "", [("user", "data")], ""),
-        ('{"a":"x","b":"Anna","flags":0}', "--columns=a,b", [("x", "Anna")], "left out"),
+        ('{"a":"x","b":"Anna","flags":0}', "--columns=a,b", [("x", "Anna")], "ignored"),
         ('{"a":"x","b_base64":"YQ=="}', "--columns=a,b_base64", [("x", "YQ==")], "not decoded"),
         ('{"a":"x","A":"y"}', "--columns=A,a", [("y", "x")], ""),
         ('{"logo_base64":"YQ=="}', "", [("logo_base64", "YQ==")], ""),
@@ -81,7 +81,7 @@ def short(value: object) -> str:
     ],
     ids=short,
 )
-def test_a_file_with_one_reading_is_loaded(text: str, flags: str, pairs: Pairs, said: str) -> None:
+def test_unambiguous_file_is_loaded(text: str, flags: str, pairs: Pairs, said: str) -> None:
     found = read(text, *flags.split())
     assert found[0] == pairs
     assert said in found[1]
@@ -197,7 +197,7 @@ def test_a_file_with_one_reading_is_loaded(text: str, flags: str, pairs: Pairs, 
     ],
     ids=short,
 )
-def test_a_file_with_two_readings_needs_a_flag(
+def test_ambiguous_file_requires_flag(
     text: str, flags: str, line: int, readings: dict[str, Pairs]
 ) -> None:
     for step in (0, 3):
@@ -208,7 +208,7 @@ def test_a_file_with_two_readings_needs_a_flag(
             assert read(text, *flags.split(), flag, step=step)[0] == pairs
 
 
-def test_a_total_does_not_hide_the_separator() -> None:
+def test_summary_row_does_not_hide_separator() -> None:
     with pytest.raises(Refused, match="commas or by semicolons"):
         read("a;0,4\nb;1,2\nTotal 1,6\n", NUMBERED)
 
@@ -216,7 +216,7 @@ def test_a_total_does_not_hide_the_separator() -> None:
 @pytest.mark.parametrize(
     ("value", "encoding"), [("zoë", "cp1252"), ("zoë", "utf-16-le"), ("a\0b", "utf-8")]
 )
-def test_a_flag_names_the_encoding(value: str, encoding: str) -> None:
+def test_error_suggests_encoding_flag_that_works(value: str, encoding: str) -> None:
     data = f"key,value\na,{value}\n".encode(encoding)
     with pytest.raises(Refused) as caught:
         with_flags(data)
@@ -224,7 +224,7 @@ def test_a_flag_names_the_encoding(value: str, encoding: str) -> None:
     assert with_flags(data, f"--encoding={encoding}")[0] == [(b"a", value.encode())]
 
 
-def test_a_byte_order_mark_is_no_part_of_the_first_key() -> None:
+def test_byte_order_mark_is_not_part_of_first_key() -> None:
     assert read("\ufeffa,1\n", NUMBERED, "--encoding=utf8", step=1)[0] == [("a", "1")]
 
 
@@ -236,7 +236,7 @@ HOSTILE = [
 
 
 def hostile_pairs(chance: Random) -> Pairs:
-    """Return a few pairs made of a few kinds of pieces, so that all rows may have the same."""
+    """Return pairs built from few distinct fragments, so that all rows may share a fragment."""
     pieces = chance.sample(HOSTILE, chance.randint(1, 5))
 
     def cell(least: int) -> str:
@@ -246,7 +246,7 @@ def hostile_pairs(chance: Random) -> Pairs:
 
 
 def assert_exact(text: str, pairs: Pairs, given: list[str], truth: list[str], step: int) -> int:
-    """Add the flags of *truth* that refusals name until the text loads; return how many it took."""
+    """Add the *truth* flags that errors name until the text loads; return how many were added."""
     flags = list(given)
     while True:
         try:
@@ -264,7 +264,7 @@ def assert_exact(text: str, pairs: Pairs, given: list[str], truth: list[str], st
 
 
 @pytest.mark.parametrize("seed", mostly_long(range(4)))
-def test_tables_load_exactly_or_name_the_flag_with_which_they_do(seed: int) -> None:
+def test_csv_loads_exactly_or_error_names_required_flag(seed: int) -> None:
     chance, refused, count = Random(seed), 0, 1000
     for _ in range(count):
         pairs, separator = hostile_pairs(chance), chance.choice("\t,;|")
@@ -298,7 +298,7 @@ def test_tables_load_exactly_or_name_the_flag_with_which_they_do(seed: int) -> N
 
 
 @pytest.mark.parametrize("seed", range(2))
-def test_json_loads_exactly_or_names_the_flag_with_which_it_does(seed: int) -> None:
+def test_json_loads_exactly_or_error_names_required_flag(seed: int) -> None:
     chance = Random(seed)
     others: list[dict[str, object]] = [
         {},
@@ -323,7 +323,7 @@ def test_json_loads_exactly_or_names_the_flag_with_which_it_does(seed: int) -> N
         assert_exact(text, pairs, [], [f"--format={form}"], chance.randint(0, 5))
 
 
-def test_the_lines_of_a_dump_need_no_flag() -> None:
+def test_dump_output_loads_without_flags() -> None:
     chance = Random(0)
     for _ in range(500):
         pairs = [
@@ -338,28 +338,28 @@ def test_the_lines_of_a_dump_need_no_flag() -> None:
 @pytest.mark.parametrize(
     ("text", "flags", "said"),
     [
-        ('a,{"x":1,"y":2}\n', NUMBERED, "line 1: the separator divides .* quotes twice"),
-        ('a,{"x":1,"y":2}\n', f"{NUMBERED} --quotes=none", "divides .* --drop-extra-cells"),
-        ('\na,"x" y\n', NUMBERED, "line 2: a cell has a quote .* --quotes=none"),
+        ('a,{"x":1,"y":2}\n', NUMBERED, "line 1: the separator splits .* double the quotes"),
+        ('a,{"x":1,"y":2}\n', f"{NUMBERED} --quotes=none", "splits .* --drop-extra-cells"),
+        ('\na,"x" y\n', NUMBERED, "line 2: a cell has an unterminated quote.* --quotes=none"),
         ("a\nb\n", NUMBERED, "fewer than 2 cells"),
         ('{"key":"s","value":"1","host":"h"}', "", "--format=json .* --format=map"),
-        ("key,value\na,1\nvalue,key\n2,b\n", "", "line 3: .* another order.* --header=1"),
-        ("key,value,a,b\nk,v,,\na,b,Key,Value\n", "", "line 3: .* another order"),
+        ("key,value\na,1\nvalue,key\n2,b\n", "", "line 3: .* different order.* --header=1"),
+        ("key,value,a,b\nk,v,,\na,b,Key,Value\n", "", "line 3: .* different order"),
         (
             "id,name\n1,a\n\ufeffname,id\n",
             "--columns=id,name --encoding=utf-8-sig",
-            "another order",
+            "different order",
         ),
-        ("|key|value|\n|-|-|\n|a|x\\|y|\n", "", "line 3: .* escapes are not read"),
+        ("|key|value|\n|-|-|\n|a|x\\|y|\n", "", "line 3: .* escapes are not supported"),
         ('[["a","1"],["b","2"]]', "", "must be an object.*jq"),
         ('[["a","1"],["b","2"]]', NUMBERED, "must be an object.*jq"),
         ('{"_id":{"$oid":"5f"},"name":"x"}', "--columns=_id,name", r'\|= \.\["\$oid"\]'),
-        ('[ {"id":"a"}]', "--columns=id,name", 'no field "name"'),
+        ('[ {"id":"a"}]', "--columns=id,name", 'missing field "name"'),
         ('[{"key":"a","value":null}]', "", "is null"),
     ],
     ids=short,
 )
-def test_a_refusal_names_the_real_cause(text: str, flags: str, said: str) -> None:
+def test_error_names_real_cause(text: str, flags: str, said: str) -> None:
     for step in (0, 1):
         with pytest.raises(Refused) as caught:
             read(text, *flags.split(), step=step)
@@ -375,24 +375,29 @@ MORE = '{"header":{"revision":"2"},"kvs":[{"key_text":"a","value_text":"1"}],"mo
 @pytest.mark.parametrize(
     ("text", "flags", "pairs", "said"),
     [
-        (RECORD, "--format=json", [("s", "1")], '"host" is left out'),
+        (RECORD, "--format=json", [("s", "1")], '"host" is ignored'),
         (RECORD, "--format=map", [("key", "s"), ("value", "1"), ("host", "h")], ""),
-        (RECORD * 2, "", [("s", "1")] * 2, '"host" is left out'),
-        (f"[{RECORD}]", "", [("s", "1")], '"host" is left out'),
+        (RECORD * 2, "", [("s", "1")] * 2, '"host" is ignored'),
+        (f"[{RECORD}]", "", [("s", "1")], '"host" is ignored'),
         ("key,value\nvalue,key\n", "--header=1", [("value", "key")], "look like a header"),
         ("a,1\nvalue,key\n", NUMBERED, [("a", "1"), ("value", "key")], "look like a header"),
-        ("| key | value |\n|---|:-:|\n| a | 1 |\n", "--spaces=trim", [("a", "1")], "2 is the rule"),
-        ("key|value\n---|---\na|1\n", "", [("a", "1")], "Line 2 is the rule"),
-        ("key|value\n-|-\n", "", [("-", "-")], "look like the rule"),
+        (
+            "| key | value |\n|---|:-:|\n| a | 1 |\n",
+            "--spaces=trim",
+            [("a", "1")],
+            "2 is a Markdown",
+        ),
+        ("key|value\n---|---\na|1\n", "", [("a", "1")], "Line 2 is a Markdown delimiter row"),
+        ("key|value\n-|-\n", "", [("-", "-")], "look like a Markdown delimiter row"),
         ("key,value\n---,---\n", "", [("---", "---")], ""),
         ('a,{"x":1,"y":2}', f"{NUMBERED} --quotes=none --drop-extra-cells", [("a", '{"x":1')], ""),
         ('a,{"x":1},{"y":2}', f"{NUMBERED} --quotes=none", [("a", '{"x":1}')], "column 3"),
-        (r'{"a":"\\xff"}', "--format=redis", [("a", r"\xff")], "right for `redis-cli --json`"),
-        (MORE, "", [("a", "1")], "The response is cut off: its range has more than 1 pair."),
+        (r'{"a":"\\xff"}', "--format=redis", [("a", r"\xff")], "correct for `redis-cli --json`"),
+        (MORE, "", [("a", "1")], "The response is truncated: its range has more than 1 key."),
     ],
     ids=short,
 )
-def test_a_flag_or_the_rest_of_the_file_settles_a_doubt(
+def test_flag_or_later_content_resolves_ambiguity(
     text: str, flags: str, pairs: Pairs, said: str
 ) -> None:
     for step in (0, 1):

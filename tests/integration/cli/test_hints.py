@@ -125,7 +125,7 @@ CASES = [
     Case("kv del t a -f", {"a": None}),
     Case("kv ls", printed=re.compile("t$", re.MULTILINE)),
     Case("kv ls t", printed="a\na.b\nb\nc\n"),
-    # With a table in front, and habits of shells.
+    # Lines that start with a table name, and shell habits.
     Case("set t a x", {"a": "x"}),
     Case("set a x NX"),
     Case("put t a x EX 3600", {"a": "x +1h"}),
@@ -158,7 +158,7 @@ WATCH_CASES = [
 
 @pytest.fixture
 def client(node: Daemon, monkeypatch: pytest.MonkeyPatch) -> Iterator[Client]:
-    """A client of the node, which commands in this process ask, too."""
+    """A client of the node. Commands run in this process use the same node."""
     for name, value in variables_of(node).items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("REGATTA_CLIENT_TOKEN", "sesame")
@@ -185,16 +185,16 @@ def after(case: Case) -> dict[str, str]:
 
 
 def hint_for(typed: str, capfd: pytest.CaptureFixture[str]) -> list[str]:
-    """Return the arguments of the only line that is offered, for the table t."""
+    """Return the arguments of the single suggested command line, applied to the table t."""
     assert main.main(shlex.split(typed)) == WRONG_USAGE
     (line,) = re.findall("`regatta ([^`]*)`", capfd.readouterr().err)
     words = ["t" if word == "TABLE" else word for word in shlex.split(line)]
     is_deletion = words[0] == "del" or words[:2] == ["tables", "delete"]
-    return [*words, "--yes"] if is_deletion else words  # instead of the answer to its question
+    return [*words, "--yes"] if is_deletion else words  # skips the confirmation prompt
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.typed)
-def test_a_hint_has_the_effect_of_what_was_typed(
+def test_hint_has_effect_of_typed_command(
     case: Case, filled: Table, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pair = filled.get("a")
@@ -225,7 +225,7 @@ def test_hints_create_and_delete_tables(client: Client, capfd: pytest.CaptureFix
 
 
 @pytest.mark.parametrize(("typed", "first"), WATCH_CASES)
-def test_a_hint_watches_the_same_keys(
+def test_watch_hint_covers_same_keys(
     typed: str, first: str, filled: Table, user: User, capfd: pytest.CaptureFixture[str]
 ) -> None:
     words, pipe = hint_for(typed, capfd), subprocess.PIPE
@@ -243,7 +243,7 @@ def test_a_hint_watches_the_same_keys(
             process.kill()
 
 
-def test_every_rule_and_option_is_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cases_cover_every_rule_and_option(monkeypatch: pytest.MonkeyPatch) -> None:
     run, options, hint = [], set(), translation.Match.hint
 
     def recorded(match: translation.Match) -> translation.Hint:
@@ -263,7 +263,7 @@ def test_every_rule_and_option_is_run(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize(
     "text", ["a b", "$(touch x)", "it's", '"', "; touch x", "*", "~", "=ls", "!!", "a\\nb", "{key}"]
 )
-def test_a_hint_can_be_pasted_into_a_shell(text: str, filled: Table, user: User) -> None:
+def test_hint_is_safe_to_paste_into_shell(text: str, filled: Table, user: User) -> None:
     (line,) = re.findall("`(regatta [^`]*)`", suggested(["hset", "t", text, text]))
     assert user.shell(line).code == SUCCESS
     assert filled[text] == text.encode()
@@ -271,7 +271,7 @@ def test_a_hint_can_be_pasted_into_a_shell(text: str, filled: Table, user: User)
 
 
 @pytest.mark.skipif(not shutil.which("redis-server"), reason="needs redis-server and redis-cli")
-def test_redis_has_the_effects_that_are_expected_of_hints(tmp_path: Path) -> None:
+def test_expected_effects_match_real_redis(tmp_path: Path) -> None:
     def redis(*words: str, typed: str = "") -> list[str]:
         command = ["redis-cli", "-s", "socket", *words]
         done = subprocess.run(command, cwd=tmp_path, input=typed, capture_output=True, text=True)

@@ -72,7 +72,7 @@ def without_format(commands: str) -> str:
 
 @contextmanager
 def serving(directory: Path, port: int, *command: str) -> Iterator[None]:
-    """Run a server, from the moment at which it listens on *port*."""
+    """Run a server, and yield once it listens on *port*."""
     program = Program(directory)
     program.run(command, directory)
 
@@ -100,7 +100,7 @@ def text(data: bytes) -> str:
 
 
 def batches(pairs: Mapping[bytes, bytes]) -> Iterator[list[tuple[bytes, bytes]]]:
-    """Yield as many pairs at a time as a transaction of etcd and of Consul may have."""
+    """Yield batches small enough for one etcd or Consul transaction."""
     items = list(pairs.items())
     return (items[start : start + 64] for start in range(0, len(items), 64))
 
@@ -125,7 +125,7 @@ def test_etcd_is_copied(user: User, users: Table, tmp_path: Path) -> None:
         assert call(port, "POST", "/v3/lease/grant", {"ID": 7, "TTL": 3600})[0] == 200
         leased = {"key": text(b"007"), "value": text(pairs[b"007"]), "lease": 7}
         assert call(port, "POST", "/v3/kv/put", leased)[0] == 200
-        assert "without an expiry time: 1," in assert_copies(user, users, commands, pairs)
+        assert "without a TTL: 1 (" in assert_copies(user, users, commands, pairs)
         assert_copies(user, users, without_format(commands), pairs)
 
 
@@ -147,9 +147,9 @@ def test_consul_is_copied(user: User, users: Table, tmp_path: Path) -> None:
             assert call(port, "PUT", "/v1/txn", puts)[0] == 200
         assert call(port, "PUT", "/v1/kv/007?flags=42", pairs[b"007"])[0] == 200
         said = assert_copies(user, users, commands, pairs)
-        assert "flags of Consul, which are left out: 1," in said
+        assert "Consul flags are ignored: 1 (" in said
         assert_copies(user, users, without_format(commands), pairs)
-        # Consul loses these bytes, so the user must at least hear of it.
+        # Consul loses these bytes, so the user must at least be warned.
         assert call(port, "PUT", "/v1/kv/id%FF", b"1")[0] == 200
         changed = pairs | {"id\ufffd".encode(): b"1"}
         assert "U+FFFD" in assert_copies(user, users, commands, changed)
@@ -157,14 +157,14 @@ def test_consul_is_copied(user: User, users: Table, tmp_path: Path) -> None:
 
 @pytest.fixture
 def redis(tmp_path: Path) -> Iterator[int]:
-    """The port of an empty Redis."""
+    """The port of an empty Redis server."""
     port = free_port()
     with serving(tmp_path, port, "redis-server", "--bind", "127.0.0.1", "--port", str(port)):
         yield port
 
 
 def send(port: int, *words: bytes) -> None:
-    """Run a command of Redis."""
+    """Run a Redis command."""
     request = b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
     with socket.create_connection(("127.0.0.1", port)) as connection:
         connection.sendall(b"*%d\r\n%s" % (len(words), request))
@@ -176,7 +176,7 @@ def redis_recipe(title: str, port: int) -> str:
 
 
 @needs("redis-server", "redis-cli")
-def test_a_redis_hash_is_copied(user: User, users: Table, redis: int) -> None:
+def test_redis_hash_is_copied(user: User, users: Table, redis: int) -> None:
     commands = redis_recipe("All fields of a Redis hash", redis)
     assert_copies(user, users, commands, {})
     pairs = VALUES | TEXT_KEYS | BINARY_KEYS | MANY
@@ -200,7 +200,7 @@ def test_redis_strings_are_copied(user: User, users: Table, redis: int) -> None:
 
 
 @needs("nats-server", "nats")
-def test_a_nats_bucket_is_copied(user: User, users: Table, tmp_path: Path) -> None:
+def test_nats_bucket_is_copied(user: User, users: Table, tmp_path: Path) -> None:
     port = free_port()
     flags = ("--jetstream", "--addr=127.0.0.1", f"--port={port}", f"--store_dir={tmp_path}")
     user.variables["NATS_URL"] = f"nats://127.0.0.1:{port}"

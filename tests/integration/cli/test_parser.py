@@ -1,4 +1,4 @@
-"""How the words behind `regatta` are told apart: flags, their values, and what looks like them."""
+"""The subcommand parser distinguishes flags, their values, and operands that look like flags."""
 
 import argparse
 from collections.abc import Iterator
@@ -35,7 +35,7 @@ def parser() -> Parser:
         (["-5 degrees", "\N{EM DASH} Ada", "\N{EM DASH}fin"], None, {}),
     ],
 )
-def test_flags_stand_anywhere_before_two_dashes(
+def test_flags_may_appear_anywhere_before_double_dash(
     parser: Parser, typed: list[str], words: list[str] | None, flags: dict[str, object]
 ) -> None:
     found = vars(parser.parse_args(typed))
@@ -49,15 +49,15 @@ def test_flags_stand_anywhere_before_two_dashes(
         (["--prefix", "-a"], "--prefix needs a value", "If -a is its value, write --prefix=-a."),
         (["--prefix", "--yes"], "--prefix needs a value", "--help"),
         (["--prefix", "--", "a"], "--prefix needs a value", "write --prefix=--."),
-        (["--yes=perhaps"], "--yes takes no value", "Write --yes alone."),
-        (["-h", "localhost"], "-h asks for help, and has no value", "--help"),
+        (["--yes=perhaps"], "--yes takes no value", "Use --yes without a value."),
+        (["-h", "localhost"], "-h means --help and takes no value", "--help"),
         (["--lmit=5"], "unknown flag: --lmit", "Did you mean --limit?"),
         (["-o json"], "unknown flag: -o json", "--help"),
-        (["-a"], "unknown flag: -a", "stands behind --"),
+        (["-a"], "unknown flag: -a", "after --"),
         (["--token=secret"], "unknown flag: --token", "--help"),
     ],
 )
-def test_what_is_wrong_is_said_with_the_remedy(
+def test_parse_error_states_problem_and_remedy(
     parser: Parser, typed: list[str], problem: str, remedy: str
 ) -> None:
     with pytest.raises(StartError) as caught:
@@ -75,13 +75,13 @@ def parsers(found: Parser) -> Iterator[Parser]:
 
 
 def slips(flag: str) -> tuple[str, ...]:
-    """Return ways in which a flag is misspelt."""
+    """Return common misspellings of a flag."""
     plain = flag.removeprefix("--")
     return flag[:-1], f"{flag}s", f"-{plain}", f"\N{EN DASH}{plain}", f"{flag[:-1]}=a b"
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_no_misspelt_flag_of_any_command_is_taken_for_a_word(name: str) -> None:
+def test_misspelt_flag_is_never_treated_as_operand(name: str) -> None:
     for found in parsers(module_of(name).parser()):
         for flag in (flag for flag in found.flags if len(flag) > 4 and flag != "--help"):
             for slip in slips(flag):

@@ -1,4 +1,4 @@
-"""The same pairs come from a file, whoever wrote it; what can't be read is refused by its cause."""
+"""Every supported format yields the same keys and values, and errors name their cause."""
 
 import base64
 import bz2
@@ -78,7 +78,7 @@ DECODING_NOTES = {
 
 
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
-def test_pairs_are_the_same_in_every_form(text: str) -> None:
+def test_all_formats_yield_same_records(text: str) -> None:
     pairs, said = told(text.encode())
     assert pairs == EXPECTED
     assert said == DECODING_NOTES.get(text, "")
@@ -89,14 +89,14 @@ def test_pairs_are_the_same_in_every_form(text: str) -> None:
         assert read(compress(text.encode())) == EXPECTED
 
 
-def test_files_that_were_put_together_are_read_as_one() -> None:
+def test_concatenated_files_are_read_as_one() -> None:
     marked = lines(RECORDS).encode("utf-8-sig")
     assert read(marked + marked) == EXPECTED * 2
     assert read(gzip.compress(marked) + gzip.compress(marked)) == EXPECTED * 2
 
 
 @pytest.mark.parametrize("text", ["", "\n", "[]", "{}", '{"header":{"revision":6}}'])
-def test_a_file_may_have_no_pairs(text: str) -> None:
+def test_file_without_records_is_valid(text: str) -> None:
     assert told(text.encode()) == ([], "")
 
 
@@ -107,19 +107,19 @@ def test_a_file_may_have_no_pairs(text: str) -> None:
         (
             '{"key": "a", "value": {"b":  [1e400]}}',
             '{"b":  [1e400]}',
-            "written: 1, the first in line 1",
+            "written: 1 (first on line 1)",
         ),
         ('{"a": true}', "true", "as written"),
         ('{"a": {"b": 1.0}}', '{"b": 1.0}', "as written"),
-        ('{"key": "a", "value": "1", "ttl": 60}', "1", 'The field "ttl" is left out.'),
-        ('{"a": "0", "a": "1"}', "1", "there again, whose last value counts: 1"),
+        ('{"key": "a", "value": "1", "ttl": 60}', "1", 'The field "ttl" is ignored.'),
+        ('{"a": "0", "a": "1"}', "1", "Duplicate keys (the last value wins): 1"),
         ('{"key": "a", "value": "YQ=="}', "YQ==", "--format=consul"),
         ('{"a": "\\\\xff"}', "\\xff", "--quoted-json"),
-        ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}],"more":true}', "", "more than 1 pair"),
+        ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}],"more":true}', "", "more than 1 key"),
         ('{"header":{"revision":6},"kvs":[{"key":"YQ=="}]}', "", "--keys-only"),
     ],
 )
-def test_what_may_be_meant_otherwise_is_said(text: str, value: str, said: str) -> None:
+def test_suspicious_input_produces_note(text: str, value: str, said: str) -> None:
     pairs, notes = told(text.encode())
     assert dict(pairs) == {b"a": value.encode()}
     assert said in notes
@@ -128,50 +128,53 @@ def test_what_may_be_meant_otherwise_is_said(text: str, value: str, said: str) -
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ('{"key": "a", "value": "1"}\noops', "line 2: this is no JSON: expecting value at oops"),
-        ('{"key": "a"', "line 1: this is no JSON: .* where the text ends"),
-        ("{'key': 'a'}", "line 1: this is no JSON: a name in double quotes is expected at 'key'"),
-        ('[{"key": "a", "value": "1"}\n{"key"', "line 2: this is no JSON: , is expected"),
-        ('{"key": "a"}', 'either "value" or "value_base64"'),
-        ('{"value": "a"}', 'either "key" or "key_base64"'),
-        ('{"key": "a", "key_base64": "YQ==", "value": ""}', 'either "key" or'),
-        ('{"key": "a", "key": "b", "value": ""}', 'the field "key" is there twice'),
-        ('{"key": "a", "value": null}', 'line 1: "value" is null: write ""'),
-        ('{"a": "",\n"b": null}', 'line 2: "b" is null: write ""'),
-        ('{"key": "a", "value": "\\ud800"}', "half a character"),
-        ('{"key": "a", "value_base64": "?"}', '"value_base64" is no base64'),
-        (json.dumps([CONSUL[0] | {"value": "a b"}], indent="\t"), 'line 2: "value" is no base64'),
-        ('{"key": "a", "value": "\\udc80"}', "half a character"),
-        ('{"key": "a", "Key": "b", "value": ""}', 'either "key" or "Key"'),
-        ('{"key": {}, "value": ""}', "a key must be text"),
+        ('{"key": "a", "value": "1"}\noops', "line 2: invalid JSON: expecting value at oops"),
+        ('{"key": "a"', "line 1: invalid JSON: .* at the end of the input"),
+        ("{'key': 'a'}", "line 1: invalid JSON: expected a field name in double quotes at 'key'"),
+        ('[{"key": "a", "value": "1"}\n{"key"', "line 2: invalid JSON: expected ,"),
+        ('{"key": "a"}', 'missing field "value" or "value_base64"'),
+        ('{"value": "a"}', 'missing field "key" or "key_base64"'),
+        ('{"key": "a", "key_base64": "YQ==", "value": ""}', '"key" and "key_base64" conflict'),
+        ('{"key": "a", "key": "b", "value": ""}', 'duplicate field "key"'),
+        ('{"key": "a", "value": null}', 'line 1: "value" is null: use ""'),
+        ('{"a": "",\n"b": null}', 'line 2: "b" is null: use ""'),
+        ('{"key": "a", "value": "\\ud800"}', "unpaired surrogate"),
+        ('{"key": "a", "value_base64": "?"}', '"value_base64" is not valid base64'),
+        (
+            json.dumps([CONSUL[0] | {"value": "a b"}], indent="\t"),
+            'line 2: "value" is not valid base64',
+        ),
+        ('{"key": "a", "value": "\\udc80"}', "unpaired surrogate"),
+        ('{"key": "a", "Key": "b", "value": ""}', '"key" and "Key" conflict'),
+        ('{"key": {}, "value": ""}', "a key must be a string"),
         ('{"": "a"}', "line 1: the key is empty"),
-        (json.dumps({"k" * 1025: "a"}), "a key has up to 1,024 bytes, and not 1,025: kkk"),
+        (json.dumps({"k" * 1025: "a"}), "the key is 1,025 bytes long, but the limit is 1,024: kkk"),
         ('["a", null]', "redis-cli --json mget"),
-        ('[["a", "b"]]', "each must be an object"),
-        ('{"items": [{"key": "a", "value": "b"}]}', 'a list that is called "items"'),
-        ('[{"id": 1, "name": "ada"}]', 'either "key" or "key_base64", and there is "id", "name"'),
-        ('{"id": 1, "b": ""}\n{"id": 2, "b": ""}', 'line 2: the first object has "id", too'),
+        ('[["a", "b"]]', "each record must be an object"),
+        ('{"items": [{"key": "a", "value": "b"}]}', 'nested in the array "items"'),
+        ('[{"id": 1, "name": "ada"}]', 'missing field "key" or "key_base64"; found "id", "name"'),
+        ('{"id": 1, "b": ""}\n{"id": 2, "b": ""}', 'line 2: the first object also has "id"'),
         ("[" * 100_000, "nested too deeply"),
-        ('"Lovelace"', "neither a JSON object nor a table"),
+        ('"Lovelace"', "expected a JSON object or a CSV header"),
     ],
 )
-def test_what_is_wrong_in_json_is_said(text: str, reason: str) -> None:
+def test_invalid_json_error_names_cause(text: str, reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
         read(text.encode())
 
 
-def test_fields_of_other_names_are_read_if_they_are_named() -> None:
+def test_columns_flag_selects_json_fields() -> None:
     text = '[{"id": 1, "Name": "ada"}, {"id": 2, "Name": "bob"}]'
     assert read(text.encode(), columns=("id", "name")) == [(b"1", b"ada"), (b"2", b"bob")]
 
 
-def test_what_is_not_utf_8_is_refused_with_its_line() -> None:
+def test_invalid_utf_8_is_rejected_with_line_number() -> None:
     with pytest.raises(Refused, match=r"it is not UTF-8 \(line 2\)") as caught:
         read("key;value\nzoë;1\n".encode("cp1252"))
     assert "CSV UTF-8" in caught.value.remedy
 
 
-def test_other_forms_are_read_if_they_are_named() -> None:
+def test_explicit_format_overrides_detection() -> None:
     assert read(b'{"key": "a", "value": "b"}', "map") == [(b"key", b"a"), (b"value", b"b")]
     assert read(b'{"key": "a", "value": "YQ=="}', "consul") == [(b"a", b"a")]
     assert read(b'{"key": "Yg==", "value": "YQ=="}', "etcd") == [(b"b", b"a")]
@@ -184,7 +187,7 @@ def test_other_forms_are_read_if_they_are_named() -> None:
     some.booleans(),
     some.sampled_from([None, 0, 2]),
 )
-def test_any_texts_come_through(
+def test_arbitrary_strings_round_trip(
     pairs: list[tuple[str, str]], step: int, is_list: bool, indent: int | None
 ) -> None:
     pairs = [pair for pair in pairs if len(pair[0].encode()) <= limits.key_bytes_max]
@@ -208,12 +211,12 @@ PIECES = [
 
 
 @given(some.lists(some.sampled_from(PIECES)), some.integers(0, 9))
-def test_any_text_is_read_or_refused(pieces: list[str], step: int) -> None:
+def test_arbitrary_text_is_read_or_rejected(pieces: list[str], step: int) -> None:
     with suppress(ValueError):
         read("".join(pieces).encode(), step=step)
 
 
 @given(some.binary())
-def test_any_bytes_are_read_or_refused(data: bytes) -> None:
+def test_arbitrary_bytes_are_read_or_rejected(data: bytes) -> None:
     with suppress(ValueError):
         read(data)

@@ -1,6 +1,6 @@
-"""Each kind of file that people write, in all the ways in which editors and shells save it.
+"""Tests each kind of user-written file in every encoding and line ending that editors produce.
 
-What a node reads from it is the same, or an error names the cause.
+The node either reads the same content, or reports an error that names the cause.
 """
 
 import codecs
@@ -32,11 +32,11 @@ ENCODINGS = {
 }
 ENDS = {"LF": "\n", "CR LF": "\r\n", "CR": "\r"}
 SHAPES: dict[str, Callable[[str], str]] = {
-    "as it is": lambda text: text,
-    "no end of the last line": lambda text: text.rstrip("\n"),
+    "unchanged": lambda text: text,
+    "no final line ending": lambda text: text.rstrip("\n"),
     "empty lines around it": lambda text: f"\n\n{text}\n\n",
     "spaces at the ends of lines": lambda text: text.replace("\n", "  \n"),
-    "put together (copy a+b)": lambda text: f"\n\ufeff{text}\x1a",
+    "concatenated (copy a+b)": lambda text: f"\n\ufeff{text}\x1a",
 }
 WAYS = {
     f"{encoding}, {end}, {shape}": (*ENCODINGS[encoding], ENDS[end], SHAPES[shape])
@@ -115,14 +115,14 @@ SAMPLES: dict[str, tuple[str, Reader, Any]] = {
 
 
 def saved(path: Path, text: str, way: str) -> Path:
-    """Return *path* with *text*, saved in one of WAYS."""
+    """Write *text* to *path* in one of WAYS, and return the path."""
     mark, encoding, end, shape = WAYS[way]
     path.write_bytes(mark + shape(text).replace("\n", end).encode(encoding))
     return path
 
 
 def differences(read: Callable[[str], Any], expected: Any) -> dict[str, Any]:
-    """Return what comes out in each way that gives something else."""
+    """Return the results that differ from *expected*, by entry of WAYS."""
     found: dict[str, Any] = {}
     for way in WAYS:
         try:
@@ -135,15 +135,15 @@ def differences(read: Callable[[str], Any], expected: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("kind", SAMPLES)
-def test_a_text_says_the_same_however_it_is_saved(tmp_path: Path, kind: str) -> None:
+def test_content_is_independent_of_encoding_and_line_endings(tmp_path: Path, kind: str) -> None:
     text, read, expected = SAMPLES[kind]
-    if "\\\n" in text:  # Java has a line go on only if nothing stands behind the backslash
+    if "\\\n" in text:  # in Java properties, a continuation backslash must end the line
         text = text.replace("a,\\\n  b", "a, b")
     path = tmp_path / f"config.{kind}"
     assert differences(lambda way: read(saved(path, text, way)), expected) == {}
 
 
-def test_certificates_and_keys_are_the_same_however_they_are_saved(tmp_path: Path) -> None:
+def test_pem_files_are_independent_of_encoding_and_line_endings(tmp_path: Path) -> None:
     certificate, key = write_certificate(tmp_path)
     expected = context_of(certificate, key)
     texts = certificate.read_text(), key.read_text()
@@ -158,9 +158,9 @@ def test_certificates_and_keys_are_the_same_however_they_are_saved(tmp_path: Pat
 @pytest.mark.parametrize("kind", [kind for kind in SAMPLES if kind != "token"])
 @pytest.mark.parametrize(
     ("encoding", "cause"),
-    [("cp1252", "it is not UTF-8 (line "), ("utf-16-le", "as UTF-16 without a mark does")],
+    [("cp1252", "it is not UTF-8 (line "), ("utf-16-le", "like UTF-16 without a byte-order mark")],
 )
-def test_what_can_not_be_told_is_refused_by_its_cause(
+def test_undetectable_encoding_is_rejected_with_cause(
     tmp_path: Path, kind: str, encoding: str, cause: str
 ) -> None:
     text, read, _ = SAMPLES[kind]

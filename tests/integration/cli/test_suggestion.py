@@ -39,7 +39,7 @@ from regatta.config import FLAGS
         ("tables rm users", "tables delete users"),
         ("context list", "context"),
         ("help set", "put --help"),
-        # The flags for the connection.
+        # Connection flags.
         ("--endpoints=a:1,b:1 get foo", "get TABLE foo --address=a:1,b:1"),
         ("-h kv1 -p 6379 -a secret get ada", "get TABLE ada --token=TOKEN --address=kv1:6379"),
         ("etcdctl --user me --password secret get a", "get TABLE a --token=TOKEN"),
@@ -52,7 +52,7 @@ from regatta.config import FLAGS
         ("kv put a b", "put TABLE a b`. For nats kv, write `regatta put a b -"),
     ],
 )
-def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
+def test_suggested_line_preserves_typed_arguments(typed: str, meant: str) -> None:
     assert f"`regatta {meant}`" in suggested(shlex.split(typed))
 
 
@@ -74,8 +74,8 @@ def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
         ("append a 1", "whole"),
         ("decr n 5", "may be negative"),
         ("incrbyfloat n 1.5", "an integer"),
-        ("unlink a b", "one after another"),
-        ("DEL a b", "one after another"),
+        ("unlink a b", "one at a time"),
+        ("DEL a b", "one at a time"),
         ("hset h a 1 b 2", "txn"),
         ("keys 'a*b'", "--prefix"),
         ("keys 'a?*'", "--prefix"),
@@ -94,12 +94,12 @@ def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
         ("etcdctl get a --prefix --rev=3", "Old revisions"),
         ("etcdctl get a --prefix --order=DESCEND", "ascending"),
         ("etcdctl put a 1 --lease=7", "no leases"),
-        ("etcdctl put a @file", "No command"),
+        ("etcdctl put a @file", "no known equivalent"),
         ("etcdctl del a --prev-kv", "Only put"),
         ("etcdctl watch a -- echo", "--exec"),
         ("etcdctl lock job make", "after --"),
         ("ls /directory", "--prefix"),
-        ("compaction 5", "by themselves"),
+        ("compaction 5", "automatically"),
         ("snapshot save file", "--dir"),
         # Consul
         ("lock -timeout=5s job -- true", "--wait"),
@@ -107,8 +107,8 @@ def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
         ("kv delete -cas -modify-index=3 a", "txn"),
         ("put t a 1 -cas", "--if-revision"),
         ("consul kv get -keys a/", "--keys"),
-        ("consul kv get /a", "No command"),
-        ("consul kv put -flags=1 a 1", "No command"),
+        ("consul kv get /a", "no known equivalent"),
+        ("consul kv put -flags=1 a 1", "no known equivalent"),
         ("consul watch -type=key -key=a reload", "--exec"),
         ("watch -key=a", "--exec"),
         ("watch t -stale", "--serializable"),
@@ -116,7 +116,7 @@ def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
         ("kv watch t 'a.*.b'", "--prefix"),
         ("kv add t --ttl=1h", "tables create"),
         ("kv purge t a", "current value"),
-        # Words that are only similar to ours.
+        # Words that only resemble Regatta's names.
         ("unlock job", "released"),
         ("tables rename a b", "--help"),
         ("members demote 1", "--help"),
@@ -128,15 +128,15 @@ def test_the_line_has_what_was_typed(typed: str, meant: str) -> None:
         ("get t a --max=5", "--limit"),
         ("put t a 1 --if-present", "--help"),
         ("put t a 1 --time=5", "--help"),
-        ("put t a two words", "quotes"),
+        ("put t a two words", "quoted"),
         ("recover --force", "--yes"),
-        # Text that can't be shown faithfully.
+        # Text that cannot be quoted safely.
         ("set a '`id`'", "one value"),
         ("set a 'x\ny'", "one value"),
         ("set a 'x\\'", "one value"),
     ],
 )
-def test_without_an_exact_equivalent_no_line_is_offered(
+def test_no_line_is_suggested_without_exact_equivalent(
     typed: str, said: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
     assert main.main(shlex.split(typed)) == WRONG_USAGE
@@ -152,11 +152,11 @@ def test_without_an_exact_equivalent_no_line_is_offered(
 @pytest.mark.parametrize(
     "typed", ["", "now", "-p 80", "--dev-mode false", "--log-levl info", "--data-dir backup"]
 )
-def test_mistakes_in_the_flags_of_a_node_get_no_hint_for_a_command(typed: str) -> None:
+def test_node_flag_errors_get_no_command_hint(typed: str) -> None:
     assert suggested(typed.split()) == ""
 
 
-def test_no_command_or_flag_of_another_store_is_corrected_to_a_different_one() -> None:
+def test_names_from_other_stores_are_not_treated_as_typos() -> None:
     for word in COMMAND_NOTES.keys() - SYNONYMS.keys():
         assert command_meant(word) in (word, None)
     for parser in (module_of(name).parser() for name in COMMANDS):
@@ -184,5 +184,5 @@ WORDS = sorted(
 
 
 @given(some.lists(some.sampled_from(WORDS) | some.text(max_size=3), max_size=6))
-def test_no_line_is_too_strange(typed: list[str]) -> None:
+def test_arbitrary_arguments_never_crash_suggestion(typed: list[str]) -> None:
     assert suggested(typed)[-1:] in ("", ".", "?")

@@ -1,4 +1,4 @@
-"""What a poll's records should come to, made of dictionaries and the protobuf package."""
+"""A reference model of encode(), built from dictionaries and the protobuf package."""
 
 from dataclasses import dataclass, field
 
@@ -63,7 +63,7 @@ def operations(piece: Command) -> list[tuple[bytes, bytes | None]]:
 
 
 def reason_of(key: bytes | None, value: bytes | None) -> str | None:
-    """Return why a record can't be stored, or None if it can."""
+    """Return why a record cannot be stored, or None if it can."""
     if key is None:
         return "its key is null"
     if not key:
@@ -77,9 +77,9 @@ def reason_of(key: bytes | None, value: bytes | None) -> str | None:
 
 @dataclass
 class Model:
-    """What one poll should come to."""
+    """The expected result of encoding one poll."""
 
-    next: dict[Place, int]  # the offset behind each partition's records
+    next: dict[Place, int]  # the offset after each partition's records
     stored: dict[Place, int]  # the position that is stored once they are applied
     ttls_ms: dict[Place, int]  # 0 for none
     stored_ttls_ms: dict[Place, int]
@@ -149,7 +149,7 @@ def ids_of(cursors: list[Cursor]) -> dict[Place, bytes]:
 
 
 def check_aside(polled: Polled, model: Model, cursors: list[Cursor]) -> None:
-    """Hold everything but the batches to the model."""
+    """Compare everything except the batches with the model."""
     found = [(skip.topic, skip.partition, skip.offset, skip.reason) for skip in polled.skips]
     assert found == model.skips
     assert [id(one) for one in polled.events] == [id(one) for one in model.events]

@@ -1,4 +1,4 @@
-"""A broker for the whole run, and the table of faults, which the run prints at its end."""
+"""Fixtures for Kafka tests: a shared broker, and the fault report printed at the end of the run."""
 
 import itertools
 from collections.abc import Callable, Iterator, Sequence
@@ -19,19 +19,19 @@ topic_numbers = itertools.count(1)
 
 @pytest.fixture
 def topic() -> str:
-    """The name of a topic that no other test uses; the test makes it."""
+    """A unique topic name. The test creates the topic."""
     return f"topic-{next(topic_numbers)}"
 
 
 @pytest.fixture
 def account() -> Account:
-    """What the broker has committed of what the test has written."""
+    """The records from this test that the broker has committed."""
     return Account()
 
 
 @pytest.fixture
 def writer(broker: Broker, account: Account) -> Writer:
-    """A producer that keeps the account."""
+    """A producer that adds committed records to the account."""
     return Writer(broker.address, account)
 
 
@@ -39,9 +39,9 @@ def writer(broker: Broker, account: Account) -> Writer:
 def daemon_of(
     tmp_path: Path, broker: Broker, certificate: Certificate
 ) -> Iterator[Callable[..., TopicDaemon]]:
-    """Return a function that makes a daemon, for the test to start: topics, then flags.
+    """Return a function that creates a daemon from topics and flags. The test starts it.
 
-    *address* is that of another listener of the broker, *name* that of the daemon's folder.
+    *address* selects another listener of the broker, and *name* names the daemon's directory.
     """
     made: list[TopicDaemon] = []
 
@@ -59,6 +59,6 @@ def daemon_of(
 
 @pytest.fixture
 def report(request: pytest.FixtureRequest) -> Callable[[Outcome], None]:
-    """Return a function that puts a line into the table."""
+    """Return a function that adds an entry to the fault report."""
     table = request.node.user_properties
-    return lambda outcome: table.append(("faults between topics and tables", outcome.text()))
+    return lambda outcome: table.append(("Kafka fault scenarios", outcome.text()))

@@ -64,7 +64,7 @@ def run(scene: Callable[[], object]) -> None:
 
 
 def foreign_batch(previous: int, following: int) -> bytes:
-    """Return a batch that another node might propose, with a pair of its own."""
+    """Return a batch with one extra key, as another node might propose it."""
     source = Command.Source(topic=TOPIC, partition=0, previous=previous, next=following)
     pair = KeyValue(key=b"foreign", value=b"%d" % previous)
     batch = Command(type=Command.PUT_BATCH, batch=[pair])
@@ -77,7 +77,7 @@ def properties_of(cluster: MockCluster) -> dict[str, object]:
 
 
 NODES = (1, 2, 3)
-RECORD_COUNT = 500  # of each partition
+RECORD_COUNT = 500  # per partition
 
 
 def pairs_of(partition: int) -> dict[bytes, bytes]:

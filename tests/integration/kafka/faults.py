@@ -1,4 +1,4 @@
-"""What the tests of faults share: daemons that consume, foreign members, how all is judged."""
+"""Helpers for the fault tests: consuming daemons, foreign group members and result checks."""
 
 import json
 import os
@@ -23,10 +23,10 @@ from testing.daemon import KV, Certificate, Daemon
 from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.kafka.records import Account, Pair, Writer
 
-# The quick form leaves out what takes long.
+# Slow scenarios run only on request.
 long_form = pytest.mark.skipif(
     not os.environ.get("REGATTA_KAFKA_FAULTS"),
-    reason="REGATTA_KAFKA_FAULTS=all for the whole table",
+    reason="set REGATTA_KAFKA_FAULTS=all to run all fault scenarios",
 )
 is_long = bool(os.environ.get("REGATTA_KAFKA_FAULTS"))
 
@@ -39,7 +39,7 @@ SESSION_FLAGS = (
 
 
 class Stored(NamedTuple):
-    """What a table's group has stored of a partition."""
+    """The stored position and record counts of a partition."""
 
     topic: str
     partition: int
@@ -50,27 +50,27 @@ class Stored(NamedTuple):
 
 @dataclass(frozen=True)
 class Outcome:
-    """A line of the table."""
+    """An entry of the fault report."""
 
     scene: str
     note: str
     committed: int
-    applied: int | None  # None where the records alone do not tell it
+    applied: int | None  # None if the count cannot be derived from the produced records
     skipped: int | None
     pairs: int
     lost: int
     doubled: int
 
     def noted(self, note: str) -> Self:
-        """Return the same line with a note."""
+        """Return a copy with the given note."""
         return replace(self, note=note)
 
     def text(self) -> str:
-        """Return the line, as a paragraph."""
+        """Format the entry as a paragraph."""
         counted = f"{self.committed:,} records committed"
         if self.applied is not None:
             counted += f", {self.applied:,} applied, {self.skipped:,} skipped"
-        counted += f", {self.pairs:,} pairs; {self.lost} lost, {self.doubled} doubled"
+        counted += f", {self.pairs:,} keys; {self.lost} lost, {self.doubled} duplicated"
         return f"{self.scene}\n  {counted}\n  {self.note}\n"
 
 
@@ -85,7 +85,7 @@ class TopicDaemon(Daemon):
         topics: Sequence[str],
         *flags: str,
     ) -> None:
-        """Consume *topics* from the broker at *address*, in a group of its own."""
+        """Consume *topics* from the broker at *address*, in a group named after the first topic."""
         directory.mkdir(parents=True, exist_ok=True)
         self.group_id = f"group-of-{topics[0]}"
         told = (
@@ -94,7 +94,7 @@ class TopicDaemon(Daemon):
             f"--kafka.topics={','.join(topics)}",
         )
         super().__init__(directory, certificate, *told, *SESSION_FLAGS, *flags)
-        self._told_before = 0  # characters of the log
+        self._told_before = 0  # length of the log before the last launch
 
     def launch(self) -> None:
         """Start the process without waiting for anything."""
@@ -102,7 +102,7 @@ class TopicDaemon(Daemon):
         super().launch()
 
     def table(self, name: str) -> dict[bytes, bytes]:
-        """Return all that a table holds, nothing if it is not there."""
+        """Return all keys and values of a table; empty if the table does not exist."""
         everything = RangeRequest(table=name.encode(), key=b"\0", range_end=b"\0")
         with self.channel() as channel:
             try:
@@ -114,11 +114,11 @@ class TopicDaemon(Daemon):
                 raise
 
     def has_logged(self, text: str, count: int = 1) -> bool:
-        """Tell whether so many lines of the log have *text* in them."""
+        """Return whether at least *count* log lines contain *text*."""
         return sum(text in line for line in self.stderr.splitlines()) >= count
 
     def wait_until_assigned(self) -> None:
-        """Return once the daemon that was launched last has partitions to read."""
+        """Wait until the most recently launched process has been assigned partitions."""
         wait_until(
             lambda: "reading partitions" in self.stderr[self._told_before :],
             lambda: self.stderr,
@@ -136,7 +136,7 @@ class TopicDaemon(Daemon):
 
 
 class Scene:
-    """A broker, a daemon, and the account that the daemon's tables are held against."""
+    """A broker, a daemon, and the account that the daemon's tables are checked against."""
 
     def __init__(self, broker: Broker, daemon: TopicDaemon, account: Account) -> None:
         self.broker = broker
@@ -144,7 +144,7 @@ class Scene:
         self.account = account
 
     def wait_until_consumed(self, topic: str) -> None:
-        """Return once the group has committed every record, which comes after it was applied."""
+        """Wait until the group has committed all offsets, which implies that they were applied."""
         ends = self.account.ends(topic)
         committed = partial(self.broker.committed, self.daemon.group_id, topic)
 
@@ -158,14 +158,14 @@ class Scene:
         )
 
     def wait_until_equal(self, topic: str) -> None:
-        """Return once the table holds what it must."""
+        """Wait until the table has the expected contents."""
         expected = self.account.table(topic)
         wait_until(lambda: self.daemon.table(topic) == expected, lambda: self.daemon.stderr)
 
     def judge(self, name: str, topic: str, note: str, counts: bool = True) -> Outcome:
-        """Hold the table and the counts against the account, and stop the daemon.
+        """Check the table and the record counts against the account, and stop the daemon.
 
-        *counts* False: the contents alone tell, since not every record had to be consumed.
+        Set *counts* to False to check only the contents, if some records need not be consumed.
         """
         pairs = self.daemon.table(topic)
         assert_equal(self.account.table(topic), pairs)
@@ -175,7 +175,7 @@ class Scene:
 
 
 def assert_equal(expected: dict[bytes, bytes], found: dict[bytes, bytes]) -> None:
-    """Fail unless a table holds what it must; tell a few of the keys."""
+    """Assert that a table has the expected contents, listing a few keys that differ."""
     keys = expected.keys() | found.keys()
     wrong = [key for key in keys if expected.get(key) != found.get(key)]
     assert not wrong, f"{len(wrong)} of {len(expected)} keys differ: {sorted(wrong)[:5]}"
@@ -189,7 +189,7 @@ def outcome_of(
     stored: Sequence[Stored],
     note: str,
 ) -> Outcome:
-    """Return the table's line; fails if *stored* has lost records or counted them twice."""
+    """Return the report entry. Fails if *stored* shows lost or duplicated records."""
     committed = len(account.of(topic))
     if not stored:
         return Outcome(name, note, committed, None, None, len(pairs), 0, 0)
@@ -214,7 +214,7 @@ def outcome_of(
 
 
 class Stream:
-    """A thread that writes records to some partitions of a topic until it is told to end."""
+    """A thread that writes records to a topic until the context exits."""
 
     def __init__(self, writer: Writer, topic: str, partition_count: int, records_s: int) -> None:
         """Write about *records_s* records a second."""
@@ -253,7 +253,7 @@ class Stream:
 
 
 class ForeignMember:
-    """A member of the group that takes its share of the partitions, and does nothing with them."""
+    """A consumer group member that is assigned partitions and discards their records."""
 
     def __init__(self, address: str, group_id: str, topic: str) -> None:
         self._properties = {
@@ -268,8 +268,8 @@ class ForeignMember:
         self._topic = topic
         self._leaves = threading.Event()
         self._thread = threading.Thread(target=self._stay, daemon=True)
-        self.partition_count_max = 0  # that it held at a time
-        self.record_count = 0  # that it read
+        self.partition_count_max = 0  # most partitions assigned at once
+        self.record_count = 0  # records read
 
     def _stay(self) -> None:
         consumer = Consumer(self._properties)
@@ -299,10 +299,9 @@ class ForeignMember:
 def records(
     chance: random.Random, partition: int, record_count: int, key_count: int = 500
 ) -> Iterator[Pair]:
-    """Yield keys and values of one partition, in which everything is that may come.
+    """Yield keys and values for one partition, covering every kind of record.
 
-    Keys come back with other values, are deleted and come again; one record in fifty can't be
-    stored.
+    Keys are overwritten, deleted and written again. One record in fifty cannot be stored.
     """
     for number in range(record_count):
         key: bytes | None = b"%02d/%06d" % (partition, chance.randrange(key_count))

@@ -1,4 +1,4 @@
-"""A broker inside librdkafka, for the tests that need no real one."""
+"""librdkafka's built-in mock broker, for tests that do not need a real one."""
 
 from collections.abc import Callable
 
@@ -6,7 +6,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartit
 
 from testing.waiting import TIMEOUT_S
 
-partition_count = 4  # of a topic, which its first record makes
+partition_count = 4  # per topic; a topic is created by its first record
 
 
 class MockCluster:
@@ -24,7 +24,7 @@ class MockCluster:
         partition: int = 0,
         time_ms: int = 0,
     ) -> None:
-        """Store records of now, or of *time_ms*, and return when the broker has them."""
+        """Produce records timestamped *time_ms* (default: now), and wait for their delivery."""
         failures: list[KafkaError] = []
 
         def delivered(error: KafkaError | None, _: Message) -> None:
@@ -39,7 +39,7 @@ class MockCluster:
         assert (failures, left) == ([], 0)
 
     def commit(self, group: str, topic: str, offset: int, partition: int = 0) -> None:
-        """Set what *group* has committed; nobody may be in it."""
+        """Set the committed offset of *group*, which must have no members."""
         with_client(
             self.address,
             group,
@@ -49,7 +49,7 @@ class MockCluster:
         )
 
     def committed(self, group: str, topic: str, partition: int = 0) -> int:
-        """Return what *group* has committed, negative for nothing."""
+        """Return the committed offset of *group*; negative if there is none."""
         found: list[int] = []
 
         def ask(client: Consumer) -> None:

@@ -1,6 +1,6 @@
-"""A planted bug that the Kafka tests must detect: a batch is applied whatever the stored position.
+"""A mutant that the Kafka tests must detect: it applies a batch regardless of the stored position.
 
-To start a daemon with the bug:
+To start a daemon with the mutant:
 
     daemon.command_prefix = running_from(without_position_check())
 """
@@ -12,11 +12,11 @@ RULE_TESTS = [
     "tests/unit/storage/test_positions.py::TestRuleAndModel",
 ]
 STALE_BATCH_TEST = (
-    "tests/integration/kafka/test_stale_batch.py::test_a_batch_of_a_lost_partition_is_refused"
+    "tests/integration/kafka/test_stale_batch.py::test_batch_of_lost_partition_is_rejected"
 )
 
 IGNORES_POSITIONS = Mutant(
-    "applies a batch whatever the stored position",
+    "applies a batch regardless of the stored position",
     [
         Patch(
             "ext/regatta/storage/_positions.pyx",

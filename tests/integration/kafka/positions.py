@@ -1,6 +1,6 @@
-"""Prints the positions that are stored with a table, as JSON; for a process of its own.
+"""Prints the positions stored with a table as JSON. Runs in a separate process.
 
-An environment is opened once in a process at most, and the tests' own may have others open.
+A process may open an LMDB environment only once, and the test process may have others open.
 """
 
 import json
@@ -12,7 +12,7 @@ from regatta.storage._env import Environment
 
 
 def positions(directory: Path, table: str) -> list[tuple[str, int, int, int, int]]:
-    """Return (topic, partition, next offset, applied, skipped) of each, of a node that is down."""
+    """Return (topic, partition, next offset, applied, skipped) per partition of a stopped node."""
     environment = Environment(directory, checkpointed=True)
     snapshot = ReadSnapshot(environment)
     state = snapshot.find(table.encode())

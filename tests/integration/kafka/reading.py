@@ -17,9 +17,9 @@ def read(
     properties: Mapping[str, object] | None = None,
     timeout_s: float = TIMEOUT_S,
 ) -> list[Record]:
-    """Return that many records of a topic from its beginning, partition by partition.
+    """Return the first *record_count* records of a topic, sorted by partition and offset.
 
-    There are fewer if no more come in *timeout_s*.
+    Returns fewer if *timeout_s* passes first.
     """
     consumer = Consumer(
         {

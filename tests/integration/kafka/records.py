@@ -1,6 +1,6 @@
-"""Produces records, and keeps what the broker says it has committed.
+"""Produces records, and keeps an account of those that the broker has committed.
 
-That account is what tables are held against: it comes from the delivery reports alone.
+Tables are checked against this account, which is built only from delivery reports.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -30,7 +30,7 @@ class Record(NamedTuple):
 
     @classmethod
     def of(cls, message: Message) -> Self:
-        """Return what a delivery report or a consumer's message tells."""
+        """Create a record from a delivery report or a consumed message."""
         topic, partition, offset = message.topic(), message.partition(), message.offset()
         assert topic is not None
         assert partition is not None
@@ -39,7 +39,7 @@ class Record(NamedTuple):
 
     @property
     def is_storable(self) -> bool:
-        """Whether a table can hold it."""
+        """Whether a table can store the record."""
         key_fits = self.key is not None and 1 <= len(self.key) <= KEY_BYTES_MAX
         return key_fits and len(self.value or b"") <= VALUE_BYTES_MAX
 
@@ -49,7 +49,7 @@ class Account:
     """Every record that was committed."""
 
     records: list[Record] = field(default_factory=list)  # in no order
-    former: dict[str, list[Record]] = field(default_factory=dict)  # of topics that were made anew
+    former: dict[str, list[Record]] = field(default_factory=dict)  # from before a topic's deletion
 
     def of(self, topic: str) -> list[Record]:
         """Return a topic's records, in the order of their offsets within a partition."""
@@ -58,9 +58,9 @@ class Account:
         return self.former.get(topic, []) + mine
 
     def table(self, topic: str) -> dict[bytes, bytes]:
-        """Return what the table of a topic must hold: the last value of each key.
+        """Return the expected contents of a topic's table: the last value of each key.
 
-        Each key is of one partition, or there would be no last one.
+        Each key must stay in one partition; otherwise its last value would be undefined.
         """
         pairs: dict[bytes, bytes] = {}
         for record in self.of(topic):
@@ -73,7 +73,7 @@ class Account:
         return pairs
 
     def counts(self, topic: str) -> dict[int, tuple[int, int]]:
-        """Return for each partition how many records are to be applied, and skipped."""
+        """Return the expected numbers of applied and skipped records for each partition."""
         counts: dict[int, tuple[int, int]] = {}
         for record in self.of(topic):
             applied, skipped = counts.get(record.partition, (0, 0))
@@ -90,12 +90,12 @@ class Account:
         return ends
 
     def renew(self, topic: str) -> None:
-        """Take note that a topic was deleted: its offsets begin anew, after all that was there."""
+        """Record that a topic was deleted. New offsets restart at 0 but follow the old records."""
         self.former[topic] = self.of(topic)
         self.records = [record for record in self.records if record.topic != topic]
 
     def drop(self, topic: str, partition: int, offsets: range) -> None:
-        """Drop records that were deleted before anybody could read them."""
+        """Drop records that were deleted before they could be consumed."""
         place = (topic, partition)
         self.records = [
             record
@@ -105,17 +105,17 @@ class Account:
 
 
 class Writer:
-    """A producer whose every record goes to a partition that the caller names.
+    """A producer that sends each record to an explicit partition.
 
-    Nothing is sent twice: the broker recognises what is repeated after a lost answer.
+    It is idempotent: the broker discards records that are resent after a lost response.
     """
 
     def __init__(
         self, address: str, account: Account, properties: Mapping[str, object] | None = None
     ) -> None:
-        """Put what is committed into *account*; *properties* are librdkafka's."""
+        """Add committed records to *account*. *properties* are passed to librdkafka."""
         self._account = account
-        self._pending: list[Record] | None = None  # of the transaction that is open
+        self._pending: list[Record] | None = None  # records of the open transaction
         self._failures: list[KafkaError] = []
         self._producer = Producer(
             {
@@ -125,7 +125,7 @@ class Writer:
                 "queue.buffering.max.messages": 1_000_000,
                 "linger.ms": 5,
                 "message.timeout.ms": int(TIMEOUT_S * 1000),
-                "transaction.timeout.ms": int(TIMEOUT_S * 1000),  # librdkafka refuses less
+                "transaction.timeout.ms": int(TIMEOUT_S * 1000),  # librdkafka rejects less
                 "reconnect.backoff.max.ms": 500,
                 "log_level": 0,
                 **(properties or {}),
@@ -157,7 +157,7 @@ class Writer:
 
     @contextmanager
     def transaction(self, commits: bool = True) -> Iterator[None]:
-        """What is sent within is one transaction, which ends in a commit or is aborted.
+        """Run the block in one transaction, then commit or abort it.
 
         Needs the property "transactional.id".
         """

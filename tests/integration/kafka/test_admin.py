@@ -69,7 +69,7 @@ def test_descriptions_share_one_token(endpoint: TokenEndpoint) -> None:
     assert endpoint.token_count == 1
 
 
-def test_the_requests_of_a_search_share_one_token(
+def test_topic_search_requests_share_one_token(
     endpoint: TokenEndpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client, "ask_timeout_s_min", 0.2)
@@ -80,13 +80,13 @@ def test_the_requests_of_a_search_share_one_token(
     assert endpoint.token_count == 1
 
 
-def test_a_client_without_brokers_is_replaced() -> None:
+def test_client_without_brokers_is_replaced() -> None:
     admin = BrokerAdmin({})
     first = admin.client()
     wait_until(lambda: admin.client() is not first)
 
 
-def test_a_client_without_responses_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_without_responses_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     admin = BrokerAdmin({"bootstrap.servers": f"127.0.0.1:{free_port()}"})
     first = admin.client()
     assert admin.client() is first

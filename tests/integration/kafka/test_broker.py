@@ -1,4 +1,4 @@
-"""The broker that other tests stand on does what they think it does."""
+"""Checks the assumptions that other tests make about the test broker."""
 
 import random
 import time
@@ -14,20 +14,20 @@ from tests.integration.kafka.reading import read
 from tests.integration.kafka.records import Account, Record, Writer
 
 
-def test_the_account_is_what_a_consumer_reads(
+def test_account_matches_what_consumer_reads(
     broker: Broker, topic: str, account: Account, writer: Writer
 ) -> None:
     broker.create_topic(topic, 3)
     for partition in range(3):
         writer.send_all(topic, partition, records(random.Random(partition), partition, 500))
-    # Null and empty are told apart on both sides.
+    # Both sides distinguish null from empty.
     assert {None, b""} <= {record.key for record in account.records}
     assert {None, b""} <= {record.value for record in account.records}
     assert read(broker.address, topic, 1500, 3) == account.of(topic)
 
 
 @long_form
-def test_records_outlive_a_kill(
+def test_records_survive_broker_kill(
     broker: Broker, topic: str, account: Account, writer: Writer
 ) -> None:
     broker.create_topic(topic)
@@ -42,7 +42,7 @@ def test_records_outlive_a_kill(
 
 
 @long_form
-def test_a_paused_broker_goes_on(
+def test_paused_broker_resumes(
     broker: Broker, topic: str, account: Account, writer: Writer
 ) -> None:
     broker.create_topic(topic)
@@ -55,7 +55,7 @@ def test_a_paused_broker_goes_on(
     assert read(broker.address, topic, 1) == account.of(topic)
 
 
-def test_aborted_transactions_are_in_no_account(
+def test_account_excludes_aborted_transactions(
     broker: Broker, topic: str, account: Account
 ) -> None:
     broker.create_topic(topic)
@@ -69,7 +69,7 @@ def test_aborted_transactions_are_in_no_account(
     assert len(read(broker.address, topic, 600, properties=uncommitted)) == 600
 
 
-def test_a_compacted_topic_loses_old_values(broker: Broker, topic: str, writer: Writer) -> None:
+def test_compaction_removes_old_values(broker: Broker, topic: str, writer: Writer) -> None:
     broker.create_topic(topic, config=COMPACTED)
     for turn in range(10):
         writer.send_all(topic, 0, [(b"%d" % number, b"%d" % turn) for number in range(100)])
@@ -97,7 +97,7 @@ def read_to(broker: Broker, topic: str, last_offset: int) -> list[Record]:
     return found
 
 
-def test_records_can_be_deleted_and_topics_made_anew(
+def test_records_can_be_deleted_and_topics_recreated(
     broker: Broker, topic: str, account: Account, writer: Writer
 ) -> None:
     broker.create_topic(topic)
@@ -117,7 +117,7 @@ def test_records_can_be_deleted_and_topics_made_anew(
 
 
 @long_form
-def test_tls_asks_for_a_client_certificate_and_its_host_name_is_no_match(
+def test_tls_listener_requires_client_certificate_and_has_mismatched_host_name(
     broker: Broker, topic: str, account: Account, writer: Writer
 ) -> None:
     broker.create_topic(topic)
@@ -145,14 +145,14 @@ def test_tls_asks_for_a_client_certificate_and_its_host_name_is_no_match(
 def refused_ways(
     trusted: dict[str, str], shown: dict[str, str], any_name: dict[str, str], stranger: str
 ) -> Iterator[dict[str, str]]:
-    """Yield what a broker or a client must refuse."""
+    """Yield TLS properties that the broker or the client must reject."""
     yield trusted | any_name  # no certificate
     yield trusted | shown  # the broker's certificate is for another name
     yield trusted | shown | any_name | {"ssl.ca.location": stranger}
 
 
 @long_form
-def test_a_password_is_checked(broker: Broker, topic: str, account: Account) -> None:
+def test_sasl_listener_checks_password(broker: Broker, topic: str, account: Account) -> None:
     broker.create_topic(topic)
     login = {
         "security.protocol": "sasl_plaintext",
@@ -177,13 +177,15 @@ def test_a_password_is_checked(broker: Broker, topic: str, account: Account) -> 
     intruder.close()
 
 
-def test_members_come_and_go_quickly(broker: Broker, topic: str, writer: Writer) -> None:
+def test_group_rebalances_when_members_join_and_leave(
+    broker: Broker, topic: str, writer: Writer
+) -> None:
     broker.create_topic(topic, 4)
     group_id = f"group-{topic}"
     with ForeignMember(broker.address, group_id, topic) as first:
-        wait_until(lambda: first.partition_count_max == 4, "one member has everything")
+        wait_until(lambda: first.partition_count_max == 4, "one member has all partitions")
         with ForeignMember(broker.address, group_id, topic) as second:
-            wait_until(lambda: second.partition_count_max == 2, "two members share")
+            wait_until(lambda: second.partition_count_max == 2, "two members share the partitions")
             shares = list(broker.members(group_id).values())
             assert [len(share) for share in shares] == [2, 2]
         assert len(broker.members(group_id)) == 1

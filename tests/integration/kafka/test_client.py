@@ -1,6 +1,6 @@
-"""What librdkafka is told, how wrong properties and files end the start, and questions to brokers.
+"""Tests librdkafka's properties, startup errors for invalid settings, and waiting for topics.
 
-The brokers are librdkafka's mock cluster, and a real one for what that does not tell.
+The tests use librdkafka's mock cluster, or a real broker where the mock is not enough.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ KEY_PASSWORD = "a passphrase"
 
 
 def refusal(tls: TlsFiles | None = None, **given: str) -> StartError:
-    """Return the error that the check ends with."""
+    """Return the error that check_client raises."""
     with pytest.raises(StartError) as caught:
         check_client(properties(tls=tls, **given), dotted(given))
     assert caught.value.usage
@@ -59,7 +59,7 @@ def write_pair(directory: Path, name: str) -> None:
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory: pytest.TempPathFactory) -> TlsFiles:
-    """A CA, a certificate and its key that librdkafka takes."""
+    """A CA certificate, a client certificate and a key that librdkafka accepts."""
     directory = tmp_path_factory.mktemp("tls")
     for name in ("ca", "own", "other"):
         write_pair(directory, name)
@@ -84,7 +84,7 @@ def cluster() -> MockCluster:
 # Properties.
 
 
-def test_the_consumer_sees_only_committed_records_and_commits_by_itself_alone() -> None:
+def test_consumer_reads_committed_records_and_disables_auto_commit() -> None:
     told = properties()
     assert told["bootstrap.servers"] == NOBODY
     assert told["group.id"] == "group"
@@ -95,7 +95,7 @@ def test_the_consumer_sees_only_committed_records_and_commits_by_itself_alone() 
     assert "security.protocol" not in told
 
 
-def test_several_brokers_are_one_list() -> None:
+def test_brokers_are_joined_into_one_list() -> None:
     told = client_properties(["a:1", "[::1]:2"], "group", 10.0, None, {})
     assert told["bootstrap.servers"] == "a:1,[::1]:2"
 
@@ -104,22 +104,20 @@ def test_several_brokers_are_one_list() -> None:
     ("timeout_s", "told"),
     [(10.0, "10000"), (1.5, "1500"), (0.3, "1000"), (1e-9, "1000"), (1e9, "2147483647")],
 )
-def test_the_dialling_limit_is_kept_within_what_librdkafka_takes(
-    timeout_s: float, told: str
-) -> None:
+def test_connection_timeout_is_clamped_to_librdkafka_limits(timeout_s: float, told: str) -> None:
     found = properties(timeout_s=timeout_s)
     assert found["socket.connection.setup.timeout.ms"] == told
     check_client(found, {})
 
 
-def test_a_given_property_counts_more_than_a_default_and_less_than_what_must_be() -> None:
+def test_user_property_overrides_default_but_not_fixed_property() -> None:
     told = properties(isolation_level="read_uncommitted", client_id="me", auto_offset_reset="x")
     assert told["isolation.level"] == "read_uncommitted"
     assert told["client.id"] == "me"
     assert told["auto.offset.reset"] == "error"
 
 
-def test_tls_verifies_the_chain_and_not_the_host_name(files: TlsFiles) -> None:
+def test_tls_verifies_chain_but_not_host_name(files: TlsFiles) -> None:
     told = properties(tls=files)
     assert told["security.protocol"] == "ssl"
     assert told["ssl.ca.location"] == str(files.ca)
@@ -128,11 +126,11 @@ def test_tls_verifies_the_chain_and_not_the_host_name(files: TlsFiles) -> None:
     check_client(told, {})
 
 
-def test_what_the_consumer_stands_on_can_not_be_given() -> None:
+def test_fixed_properties_cannot_be_set_by_users() -> None:
     assert client.FIXED.keys() | {"bootstrap.servers", "group.id"} <= REMEDIES.keys()
 
 
-# The check.
+# Validation.
 
 
 @pytest.mark.parametrize(
@@ -150,7 +148,7 @@ def test_what_the_consumer_stands_on_can_not_be_given() -> None:
         ({"default_topic_config": "a"}, "--kafka.property: 'str' object"),
     ],
 )
-def test_a_wrong_property_is_told_in_one_line(given: dict[str, str], problem: str) -> None:
+def test_invalid_property_is_reported_in_one_line(given: dict[str, str], problem: str) -> None:
     assert str(refusal(None, **given)).startswith(problem)
 
 
@@ -163,7 +161,7 @@ def test_secrets_are_not_in_errors(name: str) -> None:
     assert "***" in str(caught.value)
 
 
-def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
+def test_validation_prints_nothing_and_contacts_no_broker() -> None:
     code = (
         "from regatta.kafka import client\n"
         "from regatta.kafka.client import *\n"
@@ -188,20 +186,20 @@ def test_the_check_writes_nothing_and_waits_for_nobody() -> None:
     ("field", "name", "problem"),
     [
         ("ca", "junk", "--kafka.server-cert-filename: PATH is not a PEM certificate"),
-        ("ca", "nowhere", "--kafka.server-cert-filename: can't read PATH: No such file"),
+        ("ca", "nowhere", "--kafka.server-cert-filename: cannot read PATH: No such file"),
         ("certificate", "junk", "--kafka.client-cert-filename: PATH is not a PEM certificate"),
         ("certificate", "own.key", "--kafka.client-cert-filename: PATH is a private key, where"),
         (
             "ca",
             "indented",
-            "--kafka.server-cert-filename: PATH has a certificate that is damaged, or",
+            "--kafka.server-cert-filename: PATH has a certificate that is damaged or",
         ),
         ("key", "junk", "--kafka.client-key-filename: PATH is not a PEM private key"),
-        ("key", "own.encrypted", "--kafka.client-key-filename: PATH is not a PEM private key"),
-        ("key", "other.key", "--kafka.client-key-filename: PATH does not belong to the certif"),
+        ("key", "own.encrypted", "--kafka.client-key-filename: PATH is not a readable PEM private"),
+        ("key", "other.key", "--kafka.client-key-filename: PATH does not match the certificate"),
     ],
 )
-def test_a_wrong_tls_file_is_named_with_its_flag(
+def test_invalid_tls_file_error_names_its_flag(
     files: TlsFiles, field: str, name: str, problem: str
 ) -> None:
     path = files.ca.parent / name
@@ -209,19 +207,19 @@ def test_a_wrong_tls_file_is_named_with_its_flag(
     assert str(error).startswith(problem.replace("PATH", str(path)))
 
 
-def test_an_encrypted_key_is_taken_with_its_password(files: TlsFiles) -> None:
+def test_encrypted_key_is_accepted_with_its_password(files: TlsFiles) -> None:
     encrypted = files._replace(key=files.key.with_suffix(".encrypted"))
     check_client(properties(tls=encrypted, ssl_key_password=KEY_PASSWORD), {})
     error = refusal(encrypted, ssl_key_password="wrong")
     assert str(error).startswith("--kafka.client-key-filename: ")
 
 
-def test_a_tls_file_given_as_a_property_is_named_as_one(files: TlsFiles) -> None:
+def test_tls_file_set_by_property_is_reported_as_property(files: TlsFiles) -> None:
     error = refusal(files, ssl_ca_location="/nowhere")
     assert str(error).startswith("--kafka.property: ssl.ca.location failed: ")
 
 
-def test_a_client_that_knows_only_its_coordinator_is_given_up() -> None:
+def test_client_that_knows_only_its_coordinator_is_unusable() -> None:
     def check(*sources: str) -> None:
         client.check_brokers({"brokers": {source: {"source": source} for source in sources}})
 
@@ -242,7 +240,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("impatient")
-def test_waiting_ends_when_every_topic_has_a_partition(cluster: MockCluster) -> None:
+def test_waiting_ends_when_every_topic_has_partition(cluster: MockCluster) -> None:
     told: list[str] = []
 
     async def scene() -> None:
@@ -260,7 +258,7 @@ def test_waiting_ends_when_every_topic_has_a_partition(cluster: MockCluster) -> 
     asyncio.run(scene())
 
 
-def test_a_search_outlives_a_client_without_brokers(
+def test_topic_search_recovers_from_client_without_brokers(
     cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.produce("a", [(b"key", b"value")])
@@ -277,7 +275,7 @@ def test_a_search_outlives_a_client_without_brokers(
     wait_until(is_found)
 
 
-def test_topics_that_are_there_are_found_at_once(
+def test_existing_topics_are_found_by_first_request(
     cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(client, "ask_timeout_s_min", TIMEOUT_S)
@@ -287,7 +285,7 @@ def test_topics_that_are_there_are_found_at_once(
     asyncio.run(asyncio.wait_for(waiting, TIMEOUT_S))
 
 
-def test_waiting_says_why_no_broker_answers() -> None:
+def test_waiting_reports_why_no_broker_responds() -> None:
     told: list[str] = []
 
     async def scene() -> None:
@@ -301,7 +299,7 @@ def test_waiting_says_why_no_broker_answers() -> None:
     assert "Connection refused" in told[-1]
 
 
-def test_waiting_ends_at_once_when_it_is_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_waiting_stops_immediately_when_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
     has_begun, may_end, has_ended = threading.Event(), threading.Event(), threading.Event()
 
     def ask(_: client.TopicSearch) -> None:
@@ -322,7 +320,7 @@ def test_waiting_ends_at_once_when_it_is_cancelled(monkeypatch: pytest.MonkeyPat
     may_end.set()
 
 
-def test_waiting_ends_with_a_topic_of_a_real_broker(broker: Broker, topic: str) -> None:
+def test_waiting_finds_topic_on_real_broker(broker: Broker, topic: str) -> None:
     broker.create_topic(topic)
     waiting = wait_for_topics(properties(broker.address), [topic], lambda text: None)
     asyncio.run(waiting)

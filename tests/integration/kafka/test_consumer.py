@@ -1,4 +1,4 @@
-"""The consumer's thread over a real engine and a broker inside librdkafka."""
+"""Tests the consumer thread with a real engine and librdkafka's mock broker."""
 
 import asyncio
 from pathlib import Path
@@ -34,7 +34,7 @@ def cluster() -> MockCluster:
     return MockCluster()
 
 
-def test_a_topic_becomes_a_table(tmp_path: Path, cluster: MockCluster) -> None:
+def test_topic_is_consumed_into_table(tmp_path: Path, cluster: MockCluster) -> None:
     cluster.produce(TOPIC, [(b"gone", b"1"), (b"kept", b"1"), (b"gone", None), (b"empty", b"")])
     cluster.produce(TOPIC, [(None, b"no key"), (b"", b"no key"), (b"k" * 1025, b"long")])
     cluster.produce(TOPIC, numbered(0, 5000), partition=1)
@@ -64,7 +64,7 @@ def test_a_topic_becomes_a_table(tmp_path: Path, cluster: MockCluster) -> None:
 
 
 @pytest.mark.long
-def test_operators_are_told_while_no_broker_can_be_reached(
+def test_notice_reports_unreachable_brokers(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(regatta.kafka.consumer, "unreached_s_max", 2.0)
@@ -85,7 +85,7 @@ def test_operators_are_told_while_no_broker_can_be_reached(
 
 
 @pytest.mark.long
-def test_reading_goes_on_from_the_stored_position_whatever_the_group_has_committed(
+def test_consumer_resumes_from_stored_position_not_committed_offset(
     tmp_path: Path, cluster: MockCluster
 ) -> None:
     cluster.produce(TOPIC, numbered(0, 100))
@@ -104,7 +104,9 @@ def test_reading_goes_on_from_the_stored_position_whatever_the_group_has_committ
 
 
 @pytest.mark.long
-def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: MockCluster) -> None:
+def test_consumer_adopts_position_moved_by_another_node(
+    tmp_path: Path, cluster: MockCluster
+) -> None:
     cluster.produce(TOPIC, numbered(0, 10))
 
     async def scene() -> None:
@@ -121,7 +123,7 @@ def test_a_position_that_others_move_is_taken_over(tmp_path: Path, cluster: Mock
 
 
 @pytest.mark.long
-def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCluster) -> None:
+def test_emptied_table_is_refilled(tmp_path: Path, cluster: MockCluster) -> None:
     cluster.produce(TOPIC, numbered(0, 2500))
 
     async def scene() -> None:
@@ -137,7 +139,7 @@ def test_a_table_that_was_emptied_is_filled_anew(tmp_path: Path, cluster: MockCl
 
 
 @pytest.mark.long
-def test_writes_that_are_refused_are_tried_until_they_work(
+def test_rejected_writes_are_retried_until_they_succeed(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.produce(TOPIC, numbered(0, 25_000))
@@ -156,7 +158,7 @@ def test_writes_that_are_refused_are_tried_until_they_work(
             backlog = engine._driver.backlog
             backlog.add(0, limits.queue_bytes_max, 0)  # the write queue is full
             cluster.produce(TOPIC, numbered(25_000, 50_000))
-            await wait_until_async(lambda: len(refusals) >= 2, "a refused retry")
+            await wait_until_async(lambda: len(refusals) >= 2, "a rejected retry")
             assert position(engine).next <= 25_000
             backlog.add(0, -limits.queue_bytes_max, 0)
             await wait_until_async(lambda: position(engine).next == 50_000)
@@ -167,7 +169,7 @@ def test_writes_that_are_refused_are_tried_until_they_work(
     run(scene)
 
 
-def test_a_client_that_finds_no_coordinator_is_made_anew(
+def test_client_without_coordinator_is_recreated(
     tmp_path: Path, cluster: MockCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster.produce(TOPIC, numbered(0, 10))
@@ -176,8 +178,8 @@ def test_a_client_that_finds_no_coordinator_is_made_anew(
 
     async def scene() -> None:
         async with engine_in(tmp_path) as engine, consuming(engine, nobody) as consumer:
-            await wait_until_async(lambda: bool(consumer.metrics.topics))  # it has its client
-            # Which can't learn of another address any more.
+            await wait_until_async(lambda: bool(consumer.metrics.topics))  # the client exists
+            # Only a new client can pick up the changed address.
             consumer._properties = {**consumer._properties, "bootstrap.servers": cluster.address}
             await wait_until_async(lambda: position(engine).next == 10)
 
@@ -185,9 +187,9 @@ def test_a_client_that_finds_no_coordinator_is_made_anew(
 
 
 class Rebalancing:
-    """A client whose partition is taken away and given back between two records.
+    """A fake client whose partition is revoked and reassigned between two records.
 
-    librdkafka can't be made to do that at a given moment.
+    librdkafka cannot be forced to do that at a specific moment.
     """
 
     def __init__(self, consumer: Consumer, stored: int) -> None:
@@ -215,7 +217,7 @@ class Rebalancing:
         pass
 
 
-def test_a_record_from_before_a_rebalance_is_not_taken(tmp_path: Path) -> None:
+def test_record_fetched_before_rebalance_is_discarded(tmp_path: Path) -> None:
     async def scene() -> None:
         async with engine_in(tmp_path) as engine:
             properties = {**PROPERTIES, "group.id": GROUP}
@@ -238,9 +240,9 @@ TRUNCATED = (
 @pytest.mark.parametrize(
     ("problem", "oldest", "end", "position", "text"),
     [
-        (TRUNCATED.format(40), 0, 300, 40, "the brokers have lost records 40 to 99"),
-        (TRUNCATED.format(40), 60, 300, 60, "the brokers have lost records 60 to 99"),
-        (TRUNCATED.format(100), 0, 300, 100, ""),  # it has gone back already
+        (TRUNCATED.format(40), 0, 300, 40, "the brokers lost records 40 to 99"),
+        (TRUNCATED.format(40), 60, 300, 60, "the brokers lost records 60 to 99"),
+        (TRUNCATED.format(100), 0, 300, 100, ""),  # the position was already moved back
         (TRUNCATED.format(-1), 7, 300, 7, "read from its oldest record"),
         ("Log truncation detected", 7, 300, 7, "read from its oldest record"),
         ("out of range", 0, 300, 100, ""),
@@ -248,7 +250,7 @@ TRUNCATED = (
         ("out of range", 7, 50, 7, "ends at 50, but was read up to 100"),
     ],
 )
-def test_reading_goes_on_where_the_broker_has_records(
+def test_out_of_range_position_moves_to_available_offset(
     problem: str, oldest: int, end: int, position: int, text: str
 ) -> None:
     found, told = next_position(problem, 100, oldest, end)

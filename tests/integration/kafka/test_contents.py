@@ -1,4 +1,4 @@
-"""What a whole topic comes to, held to the batches that fill a table record by record."""
+"""TopicContents builds the same table as applying the topic record by record."""
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Message
@@ -50,7 +50,7 @@ def test_each_key_has_its_last_value(polls: list[list[tuple[bytes | None, bytes 
 
 @pytest.mark.parametrize("value", [b"new", None])
 @pytest.mark.parametrize("order", [1, -1])
-def test_the_newest_record_wins_in_any_order_of_partitions(value: bytes | None, order: int) -> None:
+def test_newest_record_wins_in_any_partition_order(value: bytes | None, order: int) -> None:
     messages = [record(b"a", b"old", partition=1, time_ms=1), record(b"a", value, time_ms=2)]
     contents, found = TopicContents("orders", [0, 1], b""), {}
     for message in messages[::order]:
@@ -58,7 +58,7 @@ def test_the_newest_record_wins_in_any_order_of_partitions(value: bytes | None, 
     assert found.get(b"a") == value
 
 
-def test_an_expired_record_deletes_its_key() -> None:
+def test_expired_record_deletes_its_key() -> None:
     contents, found = TopicContents("orders", [0], b"", ttl_ms=10), {}
     carry_out(
         found, contents.add([record(b"a", time_ms=95), record(b"b", b"1", 1, time_ms=-1)], 100)
@@ -73,7 +73,7 @@ def end_of_partition(offset: int) -> Message:
     return Message(topic="orders", partition=0, offset=offset, error=end)
 
 
-def test_the_end_of_a_partition_may_be_behind_its_last_record() -> None:
+def test_partition_end_may_lie_beyond_last_record() -> None:
     contents = TopicContents("orders", [0], b"")
     contents.add([record(b"a", offset=4, leader_epoch=3), end_of_partition(5)])
     assert contents.positions[0][2:7] == (5, 1, 0, b"", 3)
@@ -81,7 +81,7 @@ def test_the_end_of_a_partition_may_be_behind_its_last_record() -> None:
     assert contents.positions[0][2:7] == (7, 1, 0, b"", -1)
 
 
-def test_an_error_ends_it() -> None:
+def test_error_message_raises_kafka_exception() -> None:
     error = KafkaError(KafkaError._AUTO_OFFSET_RESET)
     with pytest.raises(KafkaException):
         TopicContents("orders", [0], b"").add([Message(topic="orders", partition=0, error=error)])

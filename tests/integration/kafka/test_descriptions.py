@@ -1,4 +1,4 @@
-"""What brokers tell of topics. The mock cluster has no controller, whom librdkafka asks."""
+"""Tests topic descriptions. They need a real broker: the mock cluster has no controller."""
 
 import base64
 import math
@@ -17,7 +17,7 @@ from tests.integration.kafka.consuming import properties
 from tests.integration.kafka.records import Writer
 
 
-def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) -> None:
+def test_recreated_topic_has_new_id(broker: Broker, topic: str) -> None:
     given = BrokerAdmin(properties(broker.address))
     broker.create_topic(topic, 3)
     first = describe(given, [topic], TIMEOUT_S)[topic]
@@ -34,7 +34,7 @@ def test_a_topic_that_is_made_anew_has_another_id(broker: Broker, topic: str) ->
     assert second.id != first.id
 
 
-def test_a_compacted_topic_tells_where_it_ends(broker: Broker, topic: str, writer: Writer) -> None:
+def test_compacted_topic_reports_end_offsets(broker: Broker, topic: str, writer: Writer) -> None:
     settings = {"cleanup.policy": "compact", "delete.retention.ms": "7000"}
     broker.create_topic(topic, 2, settings)
     writer.send_all(topic, 1, [(b"key", b"value"), (b"key", None)])
@@ -48,25 +48,25 @@ def described(topic_id: Uuid) -> TopicDescription:
     return TopicDescription("a", topic_id, False, [])
 
 
-def test_a_topics_id_is_its_16_bytes() -> None:
+def test_topic_id_is_decoded_to_16_bytes() -> None:
     high, low = 0x0123456789ABCDEF, -2
     expected = high.to_bytes(8, "big") + (2**64 + low).to_bytes(8, "big")
     assert id_of(described(Uuid(high, low))) == expected
-    # Those of Java are shown with - and _ for + and /, librdkafka's are not.
+    # Java prints ids in URL-safe base64; librdkafka uses standard base64.
     assert base64.b64encode(b"\xff" * 16).startswith(str(Uuid(-1, -1)).encode())
 
 
-def test_a_broker_without_topic_ids_tells_none() -> None:
+def test_id_is_empty_if_broker_has_no_topic_ids() -> None:
     assert id_of(described(Uuid(0, 0))) == id_of(None) == b""
 
 
-def test_what_a_broker_refuses_is_unknown() -> None:
+def test_rejected_request_has_no_result() -> None:
     answer: Future[TopicDescription] = Future()
     answer.set_exception(KafkaException(KafkaError(KafkaError.UNKNOWN_TOPIC_OR_PART)))
     assert result_of(answer, 1.0) is None
 
 
-def test_brokers_that_are_away_tell_nothing_within_the_limit() -> None:
+def test_unreachable_brokers_yield_empty_descriptions_after_timeout() -> None:
     begin_s = time.monotonic()
     found = describe(BrokerAdmin(properties()), ["a", "b"], 0.5)
     assert found == {"a": Description(), "b": Description()}
@@ -77,7 +77,9 @@ def test_brokers_that_are_away_tell_nothing_within_the_limit() -> None:
     ("policy", "markers_s"),
     [("compact", 86400.0), ("delete", math.inf), ("compact,delete", math.inf)],
 )
-def test_markers_go_where_keys_go_by_them_alone(policy: str, markers_s: float) -> None:
+def test_tombstone_retention_applies_only_to_compact_only_topics(
+    policy: str, markers_s: float
+) -> None:
     config = {
         name: ConfigEntry(name, value)
         for name, value in {"cleanup.policy": policy, "delete.retention.ms": "86400000"}.items()
@@ -101,14 +103,14 @@ def test_markers_go_where_keys_go_by_them_alone(policy: str, markers_s: float) -
         ({}, None),
     ],
 )
-def test_unlimited_and_missing_settings(
+def test_unlimited_and_missing_retention_settings_are_recognized(
     settings: dict[str, str | None], markers_s: float | None
 ) -> None:
     config = {name: ConfigEntry(name, value) for name, value in settings.items()}
     assert markers_s_of(config) == markers_s
 
 
-def test_a_compacted_topic_without_a_retention_limit_reports_its_ends(
+def test_compacted_topic_without_retention_limit_reports_end_offsets(
     broker: Broker, topic: str
 ) -> None:
     settings = {"cleanup.policy": "compact", "delete.retention.ms": str(2**63 - 1)}

@@ -1,7 +1,7 @@
-"""Whatever happens to brokers, groups and nodes: no record is lost, and none is counted twice.
+"""No broker, group or node fault loses a record or applies one twice.
 
-Each test is a line of the table that the run prints at its end. REGATTA_KAFKA_FAULTS=all for the
-long forms, REGATTA_KAFKA_KILLS for more kills.
+Each test adds an entry to the report printed at the end of the run. Set REGATTA_KAFKA_FAULTS=all
+for the long scenarios, and REGATTA_KAFKA_KILLS for more kills.
 """
 
 import os
@@ -39,10 +39,10 @@ KILL_COUNT = int(os.environ.get("REGATTA_KAFKA_KILLS", "5"))
 SHARING_KILL_COUNT = 20 if is_long else 3
 LOSS_COUNT = 5
 SCALE = 5 if is_long else 1
-# New partitions and topics show when the client asks for them.
+# The client discovers new partitions and topics only when it refreshes its metadata.
 ASKS_OFTEN = "--kafka.property=topic.metadata.refresh.interval.ms=500"
 
-# One batch of a producer from each partition, and then a pause.
+# Fetch one producer batch from each partition, then pause.
 READS_SLOWLY = (
     "--kafka.property=max.partition.fetch.bytes=10000",
     "--kafka.property=queued.max.messages.kbytes=1",
@@ -60,7 +60,7 @@ def fill(writer: Writer, topic: str, partition_count: int, record_count: int, se
 
 
 @pytest.mark.long
-def test_a_broker_is_killed_and_starts_again(
+def test_consumer_survives_broker_kill_and_restart(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
@@ -78,11 +78,11 @@ def test_a_broker_is_killed_and_starts_again(
             time.sleep(0.5)
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
-    name = "broker killed with -9 and started again, under load"
+    name = "broker killed with SIGKILL and restarted under load"
     report(scene.judge(name, topic, f"{kill_count} kills, 4 partitions"))
 
 
-def test_a_broker_stands_still(
+def test_consumer_survives_paused_broker(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
@@ -93,31 +93,31 @@ def test_a_broker_stands_still(
         wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
         broker.pause()
         time.sleep(pause_s)
-        assert daemon.table(topic)  # reads go on
+        assert daemon.table(topic)  # reads still work
         broker.resume()
         time.sleep(0.5)
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
-    report(scene.judge(f"broker stood still for {pause_s} s", topic, "SIGSTOP under load"))
+    report(scene.judge(f"broker paused for {pause_s} s", topic, "SIGSTOP under load"))
 
 
 @pytest.mark.timeout(300 + 45 * KILL_COUNT)
 @pytest.mark.long
-def test_a_daemon_is_killed_while_it_catches_up(
+def test_daemon_killed_during_catch_up_applies_each_record_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     partition_count = 4
     broker.create_topic(topic, partition_count)
     writer = Writer(broker.address, account)
     chance = random.Random(os.environ.get("REGATTA_KAFKA_SEED", "1"))
-    # A small session: the group waits for the killed member that long.
+    # Use a short session timeout, because the group waits that long for the killed member.
     daemon = daemon_of([topic], "--kafka.property=session.timeout.ms=1000")
     fill(writer, topic, partition_count, 10_000, 0)
     kills_on_the_way = kills_while_starting = 0
     before: dict[int, int] = {}
-    latest_s = 0.15  # of a kill, after the daemon has got its partitions
+    latest_s = 0.15  # maximum delay between partition assignment and the kill
     for round_number in range(1, 4 * KILL_COUNT):
-        # On a busy machine the moments that are picked may all be too early or too late.
+        # On a busy machine, all of the random kill times may be too early or too late.
         if round_number > KILL_COUNT and kills_on_the_way:
             break
         fill(writer, topic, partition_count, 5_000, round_number)
@@ -137,10 +137,10 @@ def test_a_daemon_is_killed_while_it_catches_up(
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
     assert kills_on_the_way
-    name = "daemon killed with -9 at random moments"
+    name = "daemon killed with SIGKILL at random times"
     note = (
-        f"{kills_on_the_way} of them in the middle of catching up, "
-        f"{kills_while_starting} while it started; {partition_count} partitions"
+        f"{kills_on_the_way} kills during catch-up, "
+        f"{kills_while_starting} during startup; {partition_count} partitions"
     )
     report(scene.judge(name, topic, note))
 
@@ -152,7 +152,7 @@ def positions_of(daemon: TopicDaemon, topic: str) -> dict[int, int]:
     return {stored.partition: stored.next for stored in daemon.positions(topic)}
 
 
-def test_foreign_members_join_and_leave(
+def test_consumer_survives_foreign_members_joining_and_leaving(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 12)
@@ -166,18 +166,18 @@ def test_foreign_members_join_and_leave(
     with Stream(writer, topic, 12, 20_000):
         for _ in range(visit_count):
             with ForeignMember(broker.address, daemon.group_id, topic) as foreigner:
-                wait_until(lambda f=foreigner: bool(f.partition_count_max), "it has a share")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: bool(f.partition_count_max), "an assignment")  # type: ignore[misc]
                 time.sleep(chance.uniform(0, 0.5))
             taken += foreigner.partition_count_max
             time.sleep(chance.uniform(0, 0.7))
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
     name = f"foreign members joined and left the group {visit_count} times, under load"
-    report(scene.judge(name, topic, f"{taken} times a partition was taken away; 12 partitions"))
+    report(scene.judge(name, topic, f"{taken} partition reassignments; 12 partitions"))
 
 
 @long_form
-def test_a_daemon_stands_still_while_others_have_its_partitions(
+def test_daemon_paused_past_session_timeout_applies_each_record_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 12)
@@ -185,11 +185,11 @@ def test_a_daemon_stands_still_while_others_have_its_partitions(
     scene.daemon.start()
     lose_partitions(scene, topic)
     note = f"{LOSS_COUNT} times, until the group had given all 12 partitions to another member"
-    report(scene.judge("daemon stood still longer than its session", topic, note))
+    report(scene.judge("daemon paused for longer than its session timeout", topic, note))
 
 
 @long_form
-def test_partitions_are_lost_with_batches_in_flight(
+def test_losing_partitions_with_batches_in_flight_applies_each_record_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 12)
@@ -197,12 +197,12 @@ def test_partitions_are_lost_with_batches_in_flight(
     scene.daemon.start()
     lose_partitions(scene, topic)
     refused_count = scene.daemon.stderr.count("another batch came first")
-    note = f"every sync took a second longer; stale batches were refused {refused_count} times"
+    note = f"every sync took a second longer; stale batches were rejected {refused_count} times"
     report(scene.judge("partitions lost with batches in flight", topic, note))
 
 
 @long_form
-def test_without_the_check_of_the_position_records_are_doubled(
+def test_records_are_duplicated_without_position_check(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account
 ) -> None:
     broker.create_topic(topic, 12)
@@ -213,23 +213,23 @@ def test_without_the_check_of_the_position_records_are_doubled(
     )
     scene.daemon.start()
     lose_partitions(scene, topic)
-    with pytest.raises(AssertionError, match=r"keys differ|[1-9]\d* (lost|doubled)") as caught:
+    with pytest.raises(AssertionError, match=r"keys differ|[1-9]\d* (lost|duplicated)") as caught:
         scene.judge("control", topic, "")
     print(caught.value)
 
 
 def slow(daemon: TopicDaemon) -> TopicDaemon:
-    """Make every sync of the daemon's data a second longer, when it has started."""
+    """Delay every sync of the daemon's data by a second, once startup is over."""
     if not can_trace():
-        pytest.skip("needs strace, and the right to trace")
-    delay = "inject=fdatasync:delay_enter=1000000:when=5+"  # of each thread
+        pytest.skip("needs strace and ptrace permission")
+    delay = "inject=fdatasync:delay_enter=1000000:when=5+"  # counted per thread
     options = ("-D", "-f", "--seccomp-bpf", "-qq", "-o", "/dev/null")
     daemon.command_prefix = ("strace", *options, "-e", "trace=fdatasync", "-e", delay)
     return daemon
 
 
 def lose_partitions(scene: Scene, topic: str) -> None:
-    """Let the daemon stand still, under load, until another member has its partitions."""
+    """Pause the daemon under load until another member has taken over its partitions."""
     daemon = scene.daemon
     with Stream(Writer(scene.broker.address, scene.account), topic, 12, 20_000):
         for _ in range(LOSS_COUNT):
@@ -237,13 +237,13 @@ def lose_partitions(scene: Scene, topic: str) -> None:
             time.sleep(0.5)
             with ForeignMember(scene.broker.address, daemon.group_id, topic) as foreigner:
                 os.kill(daemon.process_id, signal.SIGSTOP)
-                wait_until(lambda f=foreigner: f.partition_count_max == 12, "it has all")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: f.partition_count_max == 12, "a full takeover")  # type: ignore[misc]
                 os.kill(daemon.process_id, signal.SIGCONT)
                 time.sleep(0.5)
     scene.wait_until_consumed(topic)
 
 
-def test_a_compacted_topic_with_tombstones(
+def test_compacted_topic_with_tombstones_is_consumed(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 2, COMPACTED)
@@ -253,11 +253,11 @@ def test_a_compacted_topic_with_tombstones(
     for _ in range(turn_count):
         for partition in range(2):
             for key, value in records(chance, partition, 500, key_count=100):
-                if key:  # the broker takes no others here
+                if key:  # a compacted topic rejects records without a key
                     writer.send(topic, partition, key, value)
         writer.flush()
         time.sleep(0.05)
-    time.sleep(1)  # for the cleaner
+    time.sleep(1)  # let the log cleaner run
     daemon = daemon_of([topic])
     daemon.start()
     scene = Scene(broker, daemon, account)
@@ -268,7 +268,7 @@ def test_a_compacted_topic_with_tombstones(
     report(outcome.noted(f"{read:,} records were left to read after the broker's cleaner"))
 
 
-def test_aborted_transactions(
+def test_aborted_transactions_are_not_applied(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
@@ -288,11 +288,11 @@ def test_aborted_transactions(
         assert len(account.records) == sent_count - aborted_count, number
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
-    note = f"{aborted_count:,} more records were of transactions that were aborted"
+    note = f"{aborted_count:,} more records were in aborted transactions"
     report(scene.judge("producer with transactions", topic, note))
 
 
-def test_records_that_no_table_can_hold(
+def test_unstorable_records_are_skipped(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 2)
@@ -318,10 +318,10 @@ def test_records_that_no_table_can_hold(
     for reason in ("key is null", "key is empty", "key has 1,025 bytes", "has 2,097,153 bytes"):
         assert daemon.has_logged(reason)
     note = "values over 2 MiB, keys over 1,024 bytes, null and empty keys"
-    report(scene.judge("records that no table can hold in between", topic, note))
+    report(scene.judge("unstorable records among valid ones", topic, note))
 
 
-def test_a_topic_gets_more_partitions(
+def test_added_partitions_are_consumed(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 1)
@@ -331,7 +331,7 @@ def test_a_topic_gets_more_partitions(
     daemon.start()
     wait_until(lambda: bool(daemon.table(topic)), "something is consumed")
     broker.add_partitions(topic, 6)
-    # A producer that has known the topic learns of them late.
+    # Use a new producer: the existing one would discover the new partitions late.
     fill(Writer(broker.address, account), topic, 6, 1_000, 2)
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
@@ -339,7 +339,7 @@ def test_a_topic_gets_more_partitions(
 
 
 @pytest.mark.parametrize("running", [True, pytest.param(False, marks=long_form)])
-def test_a_topic_is_deleted_and_made_again(
+def test_recreated_topic_is_consumed_from_beginning(
     broker: Broker,
     daemon_of: DaemonOf,
     topic: str,
@@ -359,19 +359,19 @@ def test_a_topic_is_deleted_and_made_again(
     account.renew(topic)
     if running:
         time.sleep(2)
-        assert daemon.table(topic)  # it is survived, with all that was there
+        assert daemon.table(topic)  # the daemon survives and keeps its data
     broker.create_topic(topic, 2)
     # Fewer records than before, so that the old positions are beyond the end.
     fill(Writer(broker.address, account), topic, 2, 1_500, 2)
     if not running:
         daemon.start()
     scene.wait_until_equal(topic)
-    assert daemon.has_logged("made anew")
-    name = f"topic deleted and made again, daemon {'running' if running else 'stopped'}"
-    report(scene.judge(name, topic, "the new topic's records came on top of the table"))
+    assert daemon.has_logged("recreated")
+    name = f"topic deleted and recreated, daemon {'running' if running else 'stopped'}"
+    report(scene.judge(name, topic, "the new topic's records were applied on top of the table"))
 
 
-def test_a_topic_is_made_again_with_more_records_than_before(
+def test_recreated_topic_with_more_records_is_detected(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic)
@@ -387,12 +387,12 @@ def test_a_topic_is_made_again_with_more_records_than_before(
     fill(Writer(broker.address, account), topic, 1, 3_000, 2)
     daemon.start()
     scene.wait_until_equal(topic)
-    assert daemon.has_logged("made anew")
-    note = "the old position is one of the new topic, too; its id tells them apart"
-    report(scene.judge("topic made again with more records", topic, note))
+    assert daemon.has_logged("recreated")
+    note = "the old position is also valid in the new topic; only the topic id differs"
+    report(scene.judge("topic recreated with more records", topic, note))
 
 
-def test_records_are_deleted_while_the_daemon_is_down(
+def test_records_deleted_while_daemon_is_down_are_reported(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 2)
@@ -411,11 +411,11 @@ def test_records_are_deleted_while_the_daemon_is_down(
     scene.wait_until_consumed(topic)
     assert daemon.has_logged("partition 1: records 1000 to 1299 were removed")
     assert not daemon.has_logged("partition 0: records")
-    note = "300 records were gone before they were read, which a line of the log tells"
+    note = "300 records were deleted before they were read, as the log reports"
     report(scene.judge("records deleted below and above the position", topic, note))
 
 
-def test_two_daemons_share_a_group(
+def test_two_daemons_split_partitions_of_one_group(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 6)
@@ -427,8 +427,8 @@ def test_two_daemons_share_a_group(
     def shares() -> list[int]:
         return sorted(len(share) for share in broker.members(group_id).values())
 
-    # Each begins with what it reads first, so nothing is written before they have shared.
-    wait_until(lambda: shares() == [3, 3], "both have a share")
+    # Each daemon keeps whatever it reads first, so write nothing until the partitions are split.
+    wait_until(lambda: shares() == [3, 3], "both daemons have partitions")
     fill(Writer(broker.address, account), topic, 6, 1_000 * SCALE, 1)
     Scene(broker, daemons[0], account).wait_until_consumed(topic)
     tables = [daemon.table(topic) for daemon in daemons]
@@ -444,10 +444,10 @@ def test_two_daemons_share_a_group(
 
 
 @pytest.mark.long
-def test_the_nodes_of_a_cluster_share_a_group(
+def test_cluster_nodes_share_one_consumer_group(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
-    """Each reads some partitions, and all have the whole table, whoever is killed."""
+    """Each node reads some partitions, and all have the whole table, whichever node is killed."""
     broker.create_topic(topic, 6)
     nodes = [daemon_of([topic], name=f"node-{number}") for number in (1, 2, 3)]
     set_members([*nodes], lambda _, called: nodes[called - 1].raft_port)
@@ -475,10 +475,10 @@ def test_the_nodes_of_a_cluster_share_a_group(
 
 @pytest.mark.timeout(300 + 30 * SHARING_KILL_COUNT)
 @pytest.mark.long
-def test_two_nodes_of_a_cluster_share_a_group_and_are_killed_while_they_catch_up(
+def test_cluster_nodes_killed_during_catch_up_apply_each_record_once(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
-    """A third node keeps the cluster going."""
+    """Two nodes share a consumer group, and a third keeps the quorum."""
     broker.create_topic(topic, 6)
     writer = Writer(broker.address, account, {"batch.num.messages": 100})
     nodes = [daemon_of([topic], *READS_SLOWLY, name=name) for name in ("one", "other", "third")]
@@ -504,13 +504,13 @@ def test_two_nodes_of_a_cluster_share_a_group_and_are_killed_while_they_catch_up
     for scene in scenes:
         scene.wait_until_equal(topic)
     assert kills_on_the_way
-    name = "two nodes of a cluster in one group, killed with -9 while they caught up"
+    name = "two cluster nodes in one group, killed with SIGKILL during catch-up"
     note = f"{SHARING_KILL_COUNT} kills, {kills_on_the_way} of them before the end was reached"
     outcomes = [scene.judge(name, topic, note) for scene in scenes]
     report(outcomes[0])
 
 
-def test_a_table_is_emptied_while_it_is_filled(
+def test_table_reset_during_catch_up_is_refilled(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
@@ -518,7 +518,7 @@ def test_a_table_is_emptied_while_it_is_filled(
     daemon = daemon_of([topic])
     reset_count = empty_on_the_way(Scene(broker, daemon, account), topic)
     name = "table emptied in the middle of catching up"
-    note = f"{reset_count} times; each time it is filled anew from the oldest record"
+    note = f"{reset_count} times; each time it was refilled from the oldest record"
     report(Scene(broker, daemon, account).judge(name, topic, note))
 
 
@@ -528,14 +528,14 @@ def empty_on_the_way(scene: Scene, topic: str) -> int:
     reset_count = 3
     with scene.daemon.channel() as channel:
         for _ in range(reset_count):
-            wait_until(lambda: len(scene.daemon.table(topic)) > 200, "it has begun")
+            wait_until(lambda: len(scene.daemon.table(topic)) > 200, "consumption has begun")
             Maintenance(channel).reset()
     scene.wait_until_consumed(topic)
     return reset_count
 
 
 @pytest.mark.long
-def test_without_the_check_of_the_position_records_are_lost(
+def test_records_are_lost_without_position_check(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
@@ -549,7 +549,7 @@ def test_without_the_check_of_the_position_records_are_lost(
     print(caught.value)
 
 
-def test_tls_with_a_client_certificate(
+def test_consumer_connects_with_tls_client_certificate(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic)
@@ -565,11 +565,11 @@ def test_tls_with_a_client_certificate(
     daemon.start()
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
-    note = "client certificate demanded, the broker's is of another host name"
+    note = "client certificate required; the broker's certificate is for another host name"
     report(scene.judge("TLS", topic, note))
 
 
-def test_a_broker_of_another_authority_is_not_trusted(
+def test_broker_signed_by_another_ca_is_not_trusted(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account
 ) -> None:
     broker.create_topic(topic)
@@ -588,7 +588,7 @@ def test_a_broker_of_another_authority_is_not_trusted(
     assert daemon.stop() == 0
 
 
-def test_a_password(
+def test_consumer_authenticates_with_sasl_password(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic)
@@ -604,15 +604,15 @@ def test_a_password(
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
     assert PASSWORD not in daemon.stderr
-    report(scene.judge("SASL PLAIN", topic, "by way of kafka.property"))
+    report(scene.judge("SASL PLAIN", topic, "configured through kafka.property"))
 
 
 @pytest.mark.long
-def test_a_stop_leaves_the_group_at_once(
+def test_stopping_daemon_leaves_group_immediately(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 4)
-    # The broker would keep a member that hasn't left for five minutes.
+    # Without an explicit leave, the broker would keep the member for about five minutes.
     daemon = daemon_of([topic], "--kafka.property=session.timeout.ms=290000")
     fill(Writer(broker.address, account, {"batch.num.messages": 100}), topic, 4, 50_000, 1)
     flags, daemon.flags = daemon.flags, (*daemon.flags, *READS_SLOWLY)
@@ -624,18 +624,18 @@ def test_a_stop_leaves_the_group_at_once(
     stop_s = time.monotonic() - began_s
     assert not broker.members(daemon.group_id)
     stored = positions_of(daemon, topic)
-    assert stored != account.ends(topic), "it had read everything"
+    assert stored != account.ends(topic), "the daemon caught up before it was stopped"
     assert broker.committed(daemon.group_id, topic) == stored
     daemon.flags = flags
     daemon.start()
     scene = Scene(broker, daemon, account)
     scene.wait_until_consumed(topic)
-    note = f"the stop took {stop_s:.1f} s, and there was no member right after it"
+    note = f"shutdown took {stop_s:.1f} s, and the group was empty immediately afterwards"
     report(scene.judge("stopped in the middle of catching up", topic, note))
 
 
 @long_form
-def test_a_table_is_emptied_while_members_come_and_go(
+def test_table_reset_during_rebalances_is_refilled(
     broker: Broker, daemon_of: DaemonOf, topic: str, account: Account, report: Report
 ) -> None:
     broker.create_topic(topic, 12)
@@ -648,7 +648,7 @@ def test_a_table_is_emptied_while_members_come_and_go(
             scene.daemon.wait_until_assigned()
             with ForeignMember(broker.address, scene.daemon.group_id, topic) as foreigner:
                 Maintenance(channel).reset()
-                wait_until(lambda f=foreigner: bool(f.partition_count_max), "it has a share")  # type: ignore[misc]
+                wait_until(lambda f=foreigner: bool(f.partition_count_max), "an assignment")  # type: ignore[misc]
     scene.wait_until_consumed(topic)
     note = f"{visit_count} times, with batches in flight; every sync took a second longer"
-    report(scene.judge("table emptied while members come and go", topic, note))
+    report(scene.judge("table emptied while members join and leave", topic, note))

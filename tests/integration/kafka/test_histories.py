@@ -1,4 +1,4 @@
-"""Topics that have lost or dropped records when a node looks again, with a real broker."""
+"""Tests with a real broker whose topic loses or removes records between a node's reads."""
 
 import asyncio
 import time
@@ -24,7 +24,7 @@ from tests.unit.cluster.replica.nodes import engine_in, pairs
 pytestmark = pytest.mark.long
 
 SMALL_BATCHES = {"batch.num.messages": 50}
-MARKERS_S = 5.0  # the least that the tests' consumers reckon with
+MARKERS_S = 5.0  # the minimum tombstone retention that consumers assume in these tests
 
 
 def numbered(name: str, count: int) -> list[Pair]:
@@ -32,7 +32,7 @@ def numbered(name: str, count: int) -> list[Pair]:
 
 
 @pytest.mark.parametrize("is_running", [True, False], ids=["running", "stopped"])
-def test_a_broker_loses_its_newest_records(
+def test_consumer_recovers_when_broker_loses_newest_records(
     broker: Broker,
     daemon_of: Callable[..., TopicDaemon],
     topic: str,
@@ -49,13 +49,13 @@ def test_a_broker_loses_its_newest_records(
     broker.kill_9()
     broker.lose_records(topic)
     broker.start()
-    # More than were lost: the table's position is one of the new history, too.
+    # Write more than were lost, so that the stored position is also valid in the new log.
     Writer(broker.address, account, SMALL_BATCHES).send_all(topic, 0, numbered("new", 2_000))
     if not is_running:
         daemon.start()
     expected = dict(numbered("old", 1_000) + numbered("new", 2_000))
     wait_until(lambda: daemon.table(topic) == expected, lambda: daemon.stderr)
-    assert daemon.has_logged("partition 0: the brokers have lost records ")
+    assert daemon.has_logged("partition 0: the brokers lost records ")
     assert daemon.has_logged("to 999 after they were read")
     assert daemon.stop() == 0
 
@@ -64,7 +64,7 @@ class Node:
     """A node that consumes one compacted topic, in this process."""
 
     def __init__(self, directory: Path, broker: Broker, topic: str) -> None:
-        self.refill_count = 0  # of its last run
+        self.refill_count = 0  # refills during the last run
         self._directory, self._topic = directory, topic
         self._properties = client_properties([broker.address], f"of-{topic}", 10.0, None, {})
 
@@ -86,7 +86,7 @@ class Node:
             self.refill_count = consumer._topics[self._topic].refill_count
 
 
-def test_the_table_of_a_compacted_topic_drops_what_brokers_have_lost(
+def test_compacted_topic_table_drops_records_lost_by_broker(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broker: Broker, topic: str, account: Account
 ) -> None:
     monkeypatch.setattr(regatta.kafka.descriptions, "interval_s", 0.3)
@@ -105,19 +105,19 @@ def test_the_table_of_a_compacted_topic_drops_what_brokers_have_lost(
 
 
 def drop_markers(broker: Broker, writer: Writer, topic: str) -> None:
-    """Write until the broker's cleaner has dropped the markers of deleted keys."""
+    """Write records until the broker's log cleaner has removed all tombstones."""
 
     def have_gone() -> bool:
-        for _ in range(2):  # ends a segment: only such are cleaned
+        for _ in range(2):  # rolls the segment; only closed segments are cleaned
             writer.send_all(topic, 0, [(b"last", b"value")])
         oldest = {"auto.offset.reset": "earliest"}
         found = read(broker.address, topic, 10_000, properties=oldest, timeout_s=1.0)
         return not any(record.value is None for record in found)
 
-    wait_until(have_gone, "the markers are gone")
+    wait_until(have_gone, "the tombstones are removed")
 
 
-def test_markers_of_deleted_keys_go_while_a_node_is_down(
+def test_table_is_refilled_if_tombstones_are_removed_while_node_is_down(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broker: Broker, topic: str, writer: Writer
 ) -> None:
     monkeypatch.setattr(regatta.kafka.topic, "markers_s_min", MARKERS_S)
@@ -132,7 +132,7 @@ def test_markers_of_deleted_keys_go_while_a_node_is_down(
     time.sleep(max(0.0, stopped_s + MARKERS_S + 1 - time.monotonic()))
 
     expected = dict([*numbered("kept", 100), (b"last", b"value")])
-    counts: list[int] = []  # of pairs, as readers find them
+    counts: list[int] = []  # key counts as seen by readers
 
     def is_filled_anew(engine: Engine) -> bool:
         found = pairs(engine, table)
@@ -141,7 +141,7 @@ def test_markers_of_deleted_keys_go_while_a_node_is_down(
 
     node.run_until(is_filled_anew)
     assert node.refill_count == 1
-    # The old table gets what is new and keeps what is deleted, until the new one is there.
+    # Until it is replaced, the old table applies new records and keeps the deleted keys.
     assert counts[-2] == 201
     assert set(counts) <= {200, 201, 101}
 

@@ -30,13 +30,13 @@ from tests.integration.kafka.mock_cluster import MockCluster
 from tests.unit.cluster.replica.neighbours import Neighbours
 from tests.unit.cluster.replica.nodes import apply_batch, engine_in, pairs
 
-KEY_COUNT = 1_500  # that move in each direction; more than one poll returns
+KEY_COUNT = 1_500  # keys that move in each direction; more than one poll returns
 RECORD_COUNT = 4 * KEY_COUNT
 NOW_MS, HOUR_MS = 1_800_000_000_000, 3_600_000
 
 
 def move_keys(cluster: MockCluster, prefix: bytes = b"") -> dict[bytes, bytes]:
-    """Move keys from partition 0 to 3 and from 3 to 0, deleting half; return what is left."""
+    """Move keys between partitions 0 and 3, deleting half; return the expected contents."""
     now_ms, expected = int(time.time() * 1000), {}
     keys = {one: [b"%s%d/%d" % (prefix, one, n) for n in range(KEY_COUNT)] for one in (0, 3)}
     for partition, moving in keys.items():
@@ -91,7 +91,7 @@ def test_import_reset_and_catch_up_keep_the_newest_values(
 
 @pytest.mark.long
 @pytest.mark.parametrize(("wrong_count", "warning_count"), [(1, 0), (100, 1)])
-def test_an_import_passes_a_wrong_clock_or_warns_once(
+def test_import_tolerates_wrong_clock_or_warns_once(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
@@ -118,7 +118,7 @@ def test_an_import_passes_a_wrong_clock_or_warns_once(
 
 @pytest.mark.long
 @pytest.mark.parametrize("has_lost", [False, True])
-def test_a_refill_keeps_the_newest_values(tmp_path: Path, *, has_lost: bool) -> None:
+def test_refill_keeps_newest_values(tmp_path: Path, *, has_lost: bool) -> None:
     cluster = MockCluster()
     expected = move_keys(cluster)
 
@@ -135,7 +135,9 @@ def test_a_refill_keeps_the_newest_values(tmp_path: Path, *, has_lost: bool) -> 
 
 @pytest.mark.long
 @pytest.mark.parametrize("time_ms", [-1, 1_000])
-def test_a_refill_keeps_what_only_the_table_knows(tmp_path: Path, time_ms: int) -> None:
+def test_refill_preserves_moves_and_deletes_known_only_to_table(
+    tmp_path: Path, time_ms: int
+) -> None:
     cluster = MockCluster()
     cluster.produce(TOPIC, [(b"moved", b"old"), (b"deleted", b"old")], 3, time_ms)
 
@@ -155,7 +157,7 @@ def test_a_refill_keeps_what_only_the_table_knows(tmp_path: Path, time_ms: int) 
     run(scene)
 
 
-def test_a_refill_does_not_copy_from_a_table_that_was_reset(tmp_path: Path) -> None:
+def test_refill_does_not_copy_from_reset_table(tmp_path: Path) -> None:
     async def scene() -> None:
         async with engine_in(tmp_path) as engine:
             put = Command(type=Command.PUT_BATCH, batch=[KeyValue(key=b"a", value=b"1")])
@@ -170,7 +172,7 @@ def test_a_refill_does_not_copy_from_a_table_that_was_reset(tmp_path: Path) -> N
 
 
 @pytest.mark.long
-def test_nodes_that_share_a_topic_keep_the_newest_values_after_a_reset(tmp_path: Path) -> None:
+def test_nodes_sharing_topic_keep_newest_values_after_reset(tmp_path: Path) -> None:
     cluster = MockCluster()
     expected = move_keys(cluster)
 
@@ -205,7 +207,7 @@ def test_nodes_that_share_a_topic_keep_the_newest_values_after_a_reset(tmp_path:
 
 
 @pytest.mark.long
-def test_a_cluster_keeps_the_newest_values_after_partitions_were_added(
+def test_cluster_keeps_newest_values_after_partitions_are_added(
     broker: Broker, daemon_of: Callable[..., TopicDaemon], topic: str
 ) -> None:
     keys, ends = [b"key %d" % number for number in range(200)], {}
@@ -230,7 +232,7 @@ def test_a_cluster_keeps_the_newest_values_after_partitions_were_added(
         node.launch()
     for node in nodes:
         node.wait_until_serving()
-    wait_until(lambda: broker.committed(nodes[0].group_id, topic) == ends, "all is imported")
+    wait_until(lambda: broker.committed(nodes[0].group_id, topic) == ends, "the import is done")
     wait_until(lambda: nodes[0].table(topic) == expected, "the import has the newest values")
     wait_until(lambda: len(broker.members(nodes[0].group_id)) == 3, "all nodes have joined")
     with nodes[0].channel() as channel:
@@ -239,11 +241,11 @@ def test_a_cluster_keeps_the_newest_values_after_partitions_were_added(
     assert nodes[0].stop() == 0
 
 
-# The parts.
+# Unit tests of the components.
 
 
 @given(st.lists(st.lists(st.integers(0, 9), max_size=8), min_size=1, max_size=4), st.randoms())
-def test_a_merge_does_not_depend_on_the_order_of_arrival(times, chance) -> None:
+def test_merge_is_independent_of_arrival_order(times, chance) -> None:
     queues = {
         partition: [record(b"a", b"", n, partition, time_ms=ms) for n, ms in enumerate(sorted(one))]
         for partition, one in enumerate(times)
@@ -292,7 +294,7 @@ def test_wrong_clocks_do_not_misplace_other_records(
     assert right == sorted(right)
 
 
-def test_a_wrong_clock_does_not_hold_back_a_partition_with_few_records() -> None:
+def test_wrong_clock_does_not_hold_back_partition_with_few_records() -> None:
     times = [[NOW_MS + HOUR_MS, NOW_MS, *(NOW_MS + n * HOUR_MS for n in (2, 3, 4))], [NOW_MS + 1]]
     assert [one.partition() for one in merged(times)] == [0, 0, 1, 0, 0, 0]
 
@@ -319,7 +321,7 @@ CHANGES = st.tuples(
 
 
 @given(st.lists(st.lists(CHANGES, max_size=6), max_size=6))
-def test_the_last_records_of_a_key_in_each_partition_compete(chunks) -> None:
+def test_latest_of_last_records_per_partition_wins(chunks) -> None:
     keys, table, last, offsets = RecentKeys(1 << 20), {}, {}, itertools.count()
     for chunk in chunks:
         messages = []
@@ -334,7 +336,7 @@ def test_the_last_records_of_a_key_in_each_partition_compete(chunks) -> None:
 
 
 @pytest.mark.parametrize(("value", "expected"), [(None, None), (bytes(5_000), b"old")])
-def test_a_tombstone_competes_for_longer_than_a_value(
+def test_tombstone_stays_cached_longer_than_value(
     value: bytes | None, expected: bytes | None
 ) -> None:
     keys, table = RecentKeys(10_000), {}
@@ -355,7 +357,9 @@ def test_a_tombstone_competes_for_longer_than_a_value(
         ([(b"b", 0, 9), (b"a", 0, -1), (b"a", 1, 5)], 1),
     ],
 )
-def test_which_record_of_a_key_wins(records: list[tuple[bytes, int, int]], winner: int) -> None:
+def test_winning_record_follows_offset_timestamp_and_partition_rules(
+    records: list[tuple[bytes, int, int]], winner: int
+) -> None:
     messages = [
         record(key, b"", offset, partition, time_ms=time_ms)
         for offset, (key, partition, time_ms) in enumerate(records)
@@ -383,7 +387,7 @@ class FetchingClient:
         self.paused -= {place.partition for place in places}
 
 
-def test_a_silent_partition_holds_up_the_others_for_a_limited_time() -> None:
+def test_silent_partition_blocks_others_only_for_limited_time() -> None:
     client = FetchingClient()
     order = Ordering(client, TOPIC, {0: 0, 1: 0}, size_max=1_000)
     end = Message(topic=TOPIC, partition=0, offset=1, error=KafkaError(KafkaError._PARTITION_EOF))
@@ -395,7 +399,7 @@ def test_a_silent_partition_holds_up_the_others_for_a_limited_time() -> None:
     assert (order.is_over, client.paused) == (True, set())
 
 
-def test_the_node_with_partition_0_reads_a_backlog_until_it_ends_or_stalls() -> None:
+def test_node_with_partition_0_reads_backlog_until_it_ends_or_stalls() -> None:
     ends = {0: 10, 1: 10, 2: 10}
     reader, other = TopicBacklog(ends, [0, 1], 0.0), TopicBacklog(ends, [2], 0.0)
     assert (reader.borrowed, other.borrowed) == ([2], [])

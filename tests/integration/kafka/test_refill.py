@@ -1,4 +1,4 @@
-"""A table that is filled anew while its topic goes on, with the broker inside librdkafka."""
+"""Tests refilling a table while its topic receives records, with librdkafka's mock broker."""
 
 import asyncio
 import threading
@@ -46,7 +46,7 @@ def key_count(engine: Engine) -> int:
 
 @contextmanager
 def steady(cluster: MockCluster, first: int, pause_s: float) -> Iterator[list[int]]:
-    """Have records come all the time, the first one with the number *first*; tell how many came."""
+    """Produce records continuously, numbered from *first*; yield a list holding the next number."""
     ends, written = threading.Event(), [first]
 
     def write() -> None:
@@ -66,7 +66,7 @@ def steady(cluster: MockCluster, first: int, pause_s: float) -> Iterator[list[in
 
 
 @pytest.mark.parametrize("pause_s", [0.0, 0.05])
-def test_a_table_is_filled_anew_while_records_come(
+def test_table_is_refilled_while_records_arrive(
     tmp_path: Path, cluster: MockCluster, pause_s: float
 ) -> None:
     cluster.produce(TOPIC, numbered(0, 20_000))
@@ -75,7 +75,7 @@ def test_a_table_is_filled_anew_while_records_come(
         async with engine_in(tmp_path) as engine, consuming(engine, cluster.address):
             await wait_until_async(lambda: position(engine).next == 20_000)
             await apply_batch(engine, TABLE, foreign_batch(20_000, 20_000))
-            assert b"foreign" in pairs(engine, TABLE)  # which the topic doesn't have
+            assert b"foreign" in pairs(engine, TABLE)  # this key is not in the topic
             with steady(cluster, 20_000, pause_s) as written:
                 loop, stored = asyncio.get_running_loop(), engine.positions(TABLE)
                 refill = Refill(engine, loop, properties_of(cluster), stored, b"", 1e9)
@@ -88,7 +88,7 @@ def test_a_table_is_filled_anew_while_records_come(
     run(scene)
 
 
-def test_a_table_is_filled_anew_that_two_nodes_fill(tmp_path: Path, cluster: MockCluster) -> None:
+def test_table_consumed_by_two_nodes_is_refilled(tmp_path: Path, cluster: MockCluster) -> None:
     for partition in range(partition_count):
         cluster.produce(TOPIC, list(pairs_of(partition).items()), partition)
     expected = {key: value for n in range(partition_count) for key, value in pairs_of(n).items()}

@@ -1,7 +1,7 @@
-"""A batch whose partition others have by now is refused, since its position is not the stored one.
+"""A batch for a reassigned partition is rejected, because it does not match the stored position.
 
-Two nodes of a cluster read a topic in one group. What the first one has read is held back until the
-group has given some of its partitions to the other one, and that has applied the same records.
+Two nodes of a cluster read a topic in one group. The first node's batches are held back until the
+group has moved some of its partitions to the second node, and that node has applied their records.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ from tests.unit.cluster.replica.nodes import pairs
 
 
 def hold_back(engine: Engine) -> asyncio.Event:
-    """Let no batch of a topic into a log until the event that is returned is set."""
+    """Block the engine's Kafka batch proposals until the returned event is set."""
     propose, may_go = engine.propose_batch, asyncio.Event()
 
     async def held(table: bytes, command: bytes, **options: bool) -> asyncio.Future[Applied]:
@@ -36,7 +36,7 @@ def applied(engine: Engine) -> dict[int, int]:
 
 
 async def share_and_be_late(nodes: Neighbours, address: str) -> None:
-    """Have both nodes read all partitions, of which the first one loses some on the way."""
+    """Let the first node read all partitions, then lose some before its batches are applied."""
     late, other = nodes.engines[1], nodes.engines[2]
     may_go = hold_back(late)
     expected = {key: value for n in range(partition_count) for key, value in pairs_of(n).items()}
@@ -60,10 +60,10 @@ async def share_and_be_late(nodes: Neighbours, address: str) -> None:
 
 
 @pytest.mark.long
-def test_a_batch_of_a_lost_partition_is_refused(
+def test_batch_of_lost_partition_is_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(regatta.kafka.consumer, "settle_s", 0.1)  # nothing will come of waiting
+    monkeypatch.setattr(regatta.kafka.consumer, "settle_s", 0.1)  # held batches cannot settle
     # As with a live topic, each node reads only the partitions that the group assigns to it.
     monkeypatch.setattr(regatta.kafka.consumer, "ends_of", lambda client, topic: {})
     broker = MockCluster()

@@ -21,17 +21,17 @@ def stored(next_offset: int, topic_id: bytes = b"") -> Position:
     return Position("orders", 0, next_offset, 0, 0, topic_id)
 
 
-def test_without_a_position_a_partition_is_read_from_its_beginning(topic):
+def test_partition_without_position_is_read_from_beginning(topic):
     cursor = topic.set_cursor(0, None)
     assert (cursor.previous, cursor.position, topic.done(0)) == (0, 0, 0)
 
 
-def test_reading_goes_on_from_the_stored_position(topic):
+def test_reading_resumes_from_stored_position(topic):
     cursor = topic.set_cursor(0, stored(500))
     assert (cursor.previous, cursor.position, topic.done(0)) == (500, 500, 500)
 
 
-def test_a_topic_made_anew_is_read_from_its_beginning(topic):
+def test_recreated_topic_is_read_from_beginning(topic):
     topic.id = NEW
     position = stored(500, OLD)
     assert topic.is_of_another(position)
@@ -40,28 +40,28 @@ def test_a_topic_made_anew_is_read_from_its_beginning(topic):
 
 
 @pytest.mark.parametrize(("now", "then"), [(NEW, b""), (b"", OLD), (OLD, OLD)])
-def test_a_topic_is_the_same_unless_both_ids_are_known(topic, now, then):
+def test_topic_counts_as_recreated_only_if_known_ids_differ(topic, now, then):
     topic.id = now
     assert not topic.is_of_another(stored(500, then))
     assert topic.set_cursor(0, stored(500, then)).position == 500
 
 
-def test_only_a_first_refusal_is_tried_again_at_once(topic):
+def test_only_first_conflict_is_retried_immediately(topic):
     assert topic.fail(10.0, retry_at_once=True) == 0.0
     assert topic.resume_at_s == 10.0
     assert 0.25 <= topic.fail(10.0, retry_at_once=True) <= 0.75
     assert topic.held
 
 
-def test_any_other_trouble_waits(topic):
+def test_other_failures_back_off(topic):
     assert topic.fail(10.0, retry_at_once=False) >= 0.25
 
 
-def test_the_end_of_a_partition_counts_as_done_only_when_all_before_is(topic):
+def test_partition_end_is_committed_only_after_all_records_are_applied(topic):
     cursor = topic.set_cursor(0, stored(500))
     topic.reach_end(0, 503)
     assert topic.uncommitted() == {0: 503}
-    cursor.position = 504  # another record came
+    cursor.position = 504  # another record arrived
     assert topic.uncommitted() == {0: 500}
 
 
@@ -71,24 +71,24 @@ def test_offsets_are_committed_once(topic):
     assert topic.uncommitted() == {}
 
 
-def test_an_empty_topic_commits_nothing(topic):
+def test_empty_topic_commits_nothing(topic):
     topic.set_cursor(0, None)
     assert topic.uncommitted() == {}
 
 
-# Whether the table has everything.
+# Completeness.
 
 DAY_MS = 86_400_000
 NOW_MS = 20_000 * DAY_MS
 
 
 def compacted(topic: Topic, complete_ms: int) -> Cursor:
-    """Have the topic drop markers after a day, and its table complete at that time."""
+    """Set a tombstone retention of one day, and mark the table complete at *complete_ms*."""
     topic.markers_s = 86_400.0
     return topic.set_cursor(0, stored(500)._replace(complete_ms=complete_ms))
 
 
-def test_a_table_is_complete_when_it_has_what_was_the_end(topic):
+def test_table_is_complete_once_it_reaches_recorded_end_offset(topic):
     cursor = compacted(topic, 0)
     topic.add_marks(NOW_MS, {0: 510, 1: 3}, [])
     topic.update_completeness(NOW_MS + 1)
@@ -100,7 +100,7 @@ def test_a_table_is_complete_when_it_has_what_was_the_end(topic):
 
 
 @pytest.mark.parametrize(("gap_ms", "is_complete"), [(DAY_MS - 1, True), (DAY_MS + 1, False)])
-def test_a_table_that_has_missed_markers_stays_incomplete(topic, gap_ms, is_complete):
+def test_table_that_missed_tombstones_stays_incomplete(topic, gap_ms, is_complete):
     cursor = compacted(topic, NOW_MS - gap_ms)
     topic.add_marks(NOW_MS - 1000, {0: 500}, [])
     topic.update_completeness(NOW_MS)
@@ -108,19 +108,19 @@ def test_a_table_that_has_missed_markers_stays_incomplete(topic, gap_ms, is_comp
     assert topic.has_missed(NOW_MS - gap_ms, NOW_MS) != is_complete
 
 
-def test_a_table_that_was_filled_anew_is_complete(topic):
+def test_refilled_table_is_complete(topic):
     cursor = compacted(topic, NOW_MS - 2 * DAY_MS)
     topic.add_marks(NOW_MS, {0: 500}, [stored(500)._replace(complete_ms=NOW_MS - 5)])
     topic.update_completeness(NOW_MS + 1)
     assert cursor.complete_ms == NOW_MS
 
 
-def test_markers_that_stay_for_ever_are_not_missed(topic):
+def test_tombstones_with_unlimited_retention_are_never_missed(topic):
     topic.set_cursor(0, stored(500))
     assert not topic.has_missed(1, NOW_MS)
 
 
-def test_a_table_is_told_now_and_then_that_it_is_complete(topic):
+def test_completeness_time_is_proposed_periodically(topic):
     cursor = compacted(topic, NOW_MS)
     assert topic.unproposed() == []
     cursor.complete_ms = NOW_MS + 599_000
@@ -135,7 +135,7 @@ def test_a_table_is_told_now_and_then_that_it_is_complete(topic):
     assert topic.unproposed() == []
 
 
-def test_a_table_is_told_at_once_that_reading_has_gone_back(topic):
+def test_rewound_position_is_proposed_immediately(topic):
     cursor = topic.set_cursor(0, stored(500)._replace(leader_epoch=3))
     assert cursor.leader_epoch == 3
     topic.move(cursor, 400)

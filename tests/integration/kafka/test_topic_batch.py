@@ -1,4 +1,4 @@
-"""Records into commands, held to a model made of dictionaries and the protobuf package."""
+"""Tests the encoding of records as commands against the reference model in batch_model.py."""
 
 import random
 import threading
@@ -30,7 +30,7 @@ from tests.integration.kafka.batch_model import (
 from tests.integration.kafka.mock_cluster import MockCluster, partition_count
 from tests.unit.storage.storage import GROUP, Applier, running
 
-# Lengths and numbers of what a batch is made of are reckoned at their longest.
+# The encoder estimates a batch's size with the maximum width of each length and number.
 PIECE_SLACK_BYTES, RUN_SLACK_BYTES = 77, 10
 
 
@@ -56,7 +56,7 @@ records = st.builds(
     leader_epoch=st.sampled_from([-1, 0, 7, 2**31 - 1]),
     time_ms=st.sampled_from([None, -5000, -1, 0, 1_700_000_000_000, 2**62]),
 )
-# Of these, a consumer that lost a partition or is new to it knows nothing.
+# Records of a partition for which the consumer has no cursor, as after a revocation.
 strangers = st.builds(record, keys, values, st.integers(0, 9), st.just(7), st.just("orders"))
 events = st.builds(
     event, st.sampled_from([KafkaError._PARTITION_EOF, KafkaError._ALL_BROKERS_DOWN])
@@ -66,7 +66,7 @@ unordered = st.lists(st.one_of(records, records, records, strangers, events), ma
 
 @st.composite
 def consumed(draw: st.DrawFn) -> list[Message]:
-    """Records as they are polled: in runs of one partition, mostly in ascending order."""
+    """Draw records as a poll returns them: in runs per partition, mostly in ascending order."""
     found: list[Message] = []
     offset = 0
     for _ in range(draw(st.integers(0, 4))):
@@ -87,7 +87,7 @@ topic_ids = st.sampled_from([b"", bytes(range(16))])
 
 @st.composite
 def assignments(draw: st.DrawFn) -> list[Cursor]:
-    """Cursors, of which some begin anew whatever position is stored."""
+    """Draw cursors, some of which differ from their stored position."""
     found = [
         Cursor(topic, partition, draw(positions), draw(topic_ids))
         for topic in ("orders", "invoices.eu")
@@ -102,7 +102,7 @@ def assignments(draw: st.DrawFn) -> list[Cursor]:
 
 
 @given(polls, assignments(), st.sampled_from([0, 1, 1_700_000_000_000, 1_700_000_000_001]))
-def test_a_poll_is_one_command_for_each_topic(messages, assignment, now_ms):
+def test_poll_yields_one_command_per_topic(messages, assignment, now_ms):
     model = model_of(assignment, now_ms)
     polled = encode(messages, cursors_of(*assignment), UNBOUNDED, now_ms=now_ms)
     model.poll(messages, ids_of(assignment))
@@ -116,7 +116,7 @@ def test_a_poll_is_one_command_for_each_topic(messages, assignment, now_ms):
 
 
 def check_counts(batch: TopicBatch) -> None:
-    """See that a batch tells of itself what its command holds."""
+    """Assert that a batch's counts match the contents of its command."""
     pieces = command_of(batch).sequence
     assert batch.record_count == sum(len(operations(piece)) for piece in pieces)
     assert batch.skipped_count == sum(piece.source.skipped for piece in pieces)
@@ -128,7 +128,7 @@ def check_counts(batch: TopicBatch) -> None:
 
 
 @given(polls, assignments(), st.integers(0, 2000))
-def test_batches_are_split_at_their_bound(messages, assignment, bytes_max):
+def test_batches_are_split_at_size_limit(messages, assignment, bytes_max):
     model = model_of(assignment)
     polled = encode(messages, cursors_of(*assignment), bytes_max)
     model.poll(messages, ids_of(assignment))
@@ -147,7 +147,7 @@ def test_batches_are_split_at_their_bound(messages, assignment, bytes_max):
 
 
 def join(pieces: dict[int, Command], piece: Command) -> None:
-    """Put a partition's piece behind the one from the batch before, where it must begin."""
+    """Append a partition's command to that of the previous batch, checking they are contiguous."""
     before = pieces.setdefault(piece.source.partition, piece)
     if before is piece:
         return
@@ -165,21 +165,21 @@ def join(pieces: dict[int, Command], piece: Command) -> None:
 
 
 def first_bytes(batch: TopicBatch) -> int:
-    """Return what the first record of a batch adds at most, with a piece and a run of its own."""
+    """Return the maximum size of a batch's first record, including its own Piece and run."""
     piece = command_of(batch).sequence[0]
     pair_bytes = sum(pair.ByteSize() for run in piece.sequence[:1] for pair in run.batch[:1])
     return pair_bytes + piece.source.ByteSize() + PIECE_SLACK_BYTES + RUN_SLACK_BYTES
 
 
 def slack_bytes(batch: TopicBatch) -> int:
-    """Return by how much a batch may be reckoned larger than it is."""
+    """Return by how much the encoder may overestimate a batch's size."""
     pieces = command_of(batch).sequence
     run_count = sum(len(piece.sequence) for piece in pieces)
     return PIECE_SLACK_BYTES * len(pieces) + RUN_SLACK_BYTES * run_count
 
 
 @given(st.lists(polls, max_size=4), assignments(), st.sampled_from([100, 1000, UNBOUNDED]))
-def test_each_poll_goes_on_where_the_one_before_ended(several, assignment, bytes_max):
+def test_each_poll_continues_where_previous_one_ended(several, assignment, bytes_max):
     cursors, stored = cursors_of(*assignment), model_of(assignment).stored
     tables: dict[str, dict[bytes, bytes | None]] = {}
     model = model_of(assignment)
@@ -195,10 +195,10 @@ def test_each_poll_goes_on_where_the_one_before_ended(several, assignment, bytes
     assert set(tables) == set(model.pieces)
 
 
-# What the contract says in so many words.
+# Specific cases.
 
 
-def test_a_time_beyond_all_others_is_as_late_as_can_be():
+def test_huge_timestamp_is_clamped():
     cursor = Cursor("orders", 0, 0)
     cursor.ttl_ms = 1000
     message = record(b"a", time_ms=2**63 - 1)
@@ -206,7 +206,7 @@ def test_a_time_beyond_all_others_is_as_late_as_can_be():
     assert piece.sequence[0].batch[0].deadline_ms == 2**62 + 1000
 
 
-def test_a_superseded_record_only_advances_the_position():
+def test_superseded_record_only_advances_position():
     messages = [record(b"a", offset=0), record(b"b", offset=1), record(b"c", None, 2)]
     cursors = cursors_of(Cursor("orders", 0, 0))
     polled = encode(messages, cursors, UNBOUNDED, superseded={(0, 0), (0, 2), (1, 1)})
@@ -216,7 +216,7 @@ def test_a_superseded_record_only_advances_the_position():
     assert polled.batches[0].superseded_count == 2
 
 
-def test_a_null_value_deletes_and_an_empty_one_is_stored():
+def test_null_value_deletes_and_empty_value_is_stored():
     messages = [record(b"a", None, 0), record(b"b", b"", 1), record(b"a", b"", 2)]
     (piece,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
     assert operations(piece) == [(b"a", None), (b"b", b""), (b"a", b"")]
@@ -225,7 +225,7 @@ def test_a_null_value_deletes_and_an_empty_one_is_stored():
 
 @pytest.mark.parametrize("key_bytes", [1, limits.key_bytes_max])
 @pytest.mark.parametrize("value_bytes", [0, limits.value_bytes_max])
-def test_what_is_just_within_the_limits_is_stored(key_bytes, value_bytes):
+def test_records_at_size_limits_are_stored(key_bytes, value_bytes):
     pair = bytes(key_bytes), bytes(value_bytes)
     polled = encode([record(*pair)], cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)
     (piece,) = only_batch(polled).sequence
@@ -245,7 +245,7 @@ def test_what_is_just_within_the_limits_is_stored(key_bytes, value_bytes):
         (b"k", bytes(2_097_153), "its value has 2,097,153 bytes"),
     ],
 )
-def test_what_can_not_be_stored_is_skipped_and_moves_the_position(key, value, reason):
+def test_unstorable_record_is_skipped_and_advances_position(key, value, reason):
     cursor = Cursor("orders", 5, 7)
     polled = encode([record(key, value, 9, 5)], cursors_of(cursor), UNBOUNDED)
     (batch,) = polled.batches
@@ -258,13 +258,13 @@ def test_what_can_not_be_stored_is_skipped_and_moves_the_position(key, value, re
     assert cursor.position == 10
 
 
-def test_skips_do_not_part_a_run():
+def test_skipped_records_do_not_split_run():
     messages = [record(b"a", b"1", 0), record(None, b"", 1), record(b"b", b"2", 2)]
     (piece,) = only_batch(encode(messages, cursors_of(Cursor("orders", 0, 0)), UNBOUNDED)).sequence
     assert len(piece.sequence) == 1
 
 
-def test_records_of_a_stale_fetch_are_passed_over():
+def test_records_from_stale_fetch_are_ignored():
     cursor = Cursor("orders", 0, 5)
     messages = [record(b"a", b"1", offset) for offset in (3, 4, 5, 5, 4, 6)]
     polled = encode(messages, cursors_of(cursor), UNBOUNDED)
@@ -275,7 +275,7 @@ def test_records_of_a_stale_fetch_are_passed_over():
     assert cursor.position == 7
 
 
-def test_records_without_a_cursor_are_passed_over():
+def test_records_without_cursor_are_ignored():
     messages = [record(b"a"), record(b"a", partition=1), record(b"a", topic="other"), Message()]
     cursor = Cursor("orders", 2, 0)
     assert encode(messages, cursors_of(cursor), UNBOUNDED).batches == []
@@ -283,14 +283,14 @@ def test_records_without_a_cursor_are_passed_over():
     assert cursor.position == 0
 
 
-def test_a_record_larger_than_a_batch_has_one_of_its_own():
+def test_oversized_record_gets_its_own_batch():
     messages = [record(b"a", bytes(size), offset) for offset, size in enumerate((9, 9000, 9))]
     polled = encode(messages, cursors_of(Cursor("orders", 0, 0)), 1000)
     assert [batch.record_count for batch in polled.batches] == [1, 1, 1]
     assert [batch.partitions for batch in polled.batches] == [((0, 1),), ((0, 2),), ((0, 3),)]
 
 
-def test_a_cursor_that_is_moved_is_where_the_next_poll_begins():
+def test_next_poll_starts_at_moved_cursor():
     cursor = Cursor("orders", 0, 5)
     messages = [record(b"a", b"1", offset) for offset in range(10)]
     encode(messages, cursors_of(cursor), UNBOUNDED)
@@ -302,7 +302,7 @@ def test_a_cursor_that_is_moved_is_where_the_next_poll_begins():
     assert piece.source.topic_id == b"another"
 
 
-def test_a_source_tells_the_epoch_of_its_last_record_and_when_the_table_was_complete():
+def test_source_has_last_leader_epoch_and_completeness_time():
     cursor = Cursor("orders", 0, 5)
     cursor.complete_ms = 1_700_000_000_000
     messages = [record(b"a", offset=5, leader_epoch=3), record(b"b", offset=6, leader_epoch=0)]
@@ -312,11 +312,11 @@ def test_a_source_tells_the_epoch_of_its_last_record_and_when_the_table_was_comp
     assert cursor.leader_epoch == 0
     later = [record(b"a", offset=7, leader_epoch=4)]
     (piece,) = only_batch(encode(later, cursors_of(cursor), UNBOUNDED, False)).sequence
-    assert not piece.source.HasField("leader_epoch")  # not all nodes know it
+    assert not piece.source.HasField("leader_epoch")  # not all nodes support epochs
     assert cursor.leader_epoch == 4
 
 
-def test_a_cursor_keeps_its_place():
+def test_cursor_topic_and_partition_are_read_only():
     cursor = Cursor("orders", 3, 4, b"id")
     assert (cursor.topic, cursor.partition) == ("orders", 3)
     assert (cursor.position, cursor.topic_id) == (4, b"id")
@@ -330,14 +330,14 @@ def test_a_cursor_keeps_its_place():
 @pytest.mark.parametrize(
     ("bad", "complaint"),
     [
-        (record("text", offset=1), "are bytes, not str"),  # type: ignore[arg-type]
-        (record(b"k", 5, offset=1), "are bytes, not int"),  # type: ignore[arg-type]
+        (record("text", offset=1), "bytes, not str"),  # type: ignore[arg-type]
+        (record(b"k", 5, offset=1), "bytes, not int"),  # type: ignore[arg-type]
         (Message(topic="orders", partition=0, key=b"k"), "integer"),
         ("no message", "'str'"),
         (None, "NoneType"),
     ],
 )
-def test_what_is_no_record_of_bytes_moves_no_cursor(bad, complaint):
+def test_invalid_message_raises_without_moving_cursor(bad, complaint):
     cursor = Cursor("orders", 0, 0)
     with pytest.raises(TypeError, match=complaint):
         encode([record(b"a"), bad], cursors_of(cursor), UNBOUNDED)
@@ -345,8 +345,8 @@ def test_what_is_no_record_of_bytes_moves_no_cursor(bad, complaint):
 
 
 @pytest.mark.long
-def test_a_list_that_another_thread_empties_does_no_harm():
-    # Values so large that the copying, which is done without the GIL, takes milliseconds.
+def test_encode_is_safe_when_another_thread_clears_list():
+    # The values are large enough that copying them, without the GIL, takes milliseconds.
     stop = threading.Event()
     messages: list[Message] = []
 
@@ -367,11 +367,11 @@ def test_a_list_that_another_thread_empties_does_no_harm():
         thread.join()
 
 
-# The state machine, and what it makes of the batches.
+# Applying the batches to the state machine.
 
 
 @given(st.lists(polls, max_size=4), st.sampled_from([100, 1000, UNBOUNDED]))
-def test_the_state_machine_takes_every_batch_once(several, bytes_max):
+def test_state_machine_applies_each_batch_once(several, bytes_max):
     assignment = [
         Cursor(topic, part) for topic in ("orders", "invoices.eu") for part in (0, 1, 300)
     ]
@@ -400,14 +400,14 @@ def test_the_state_machine_takes_every_batch_once(several, bytes_max):
 
 
 def put_all(table: dict[bytes, bytes], pairs: list[tuple[bytes, bytes | None]]) -> None:
-    """Put and delete in order."""
+    """Apply puts and deletes in order."""
     for key, value in pairs:
         table.pop(key, None)
         if value is not None:
             table[key] = value
 
 
-# Messages of librdkafka itself, from the cluster that it can play.
+# Real librdkafka messages, from its mock cluster.
 
 
 def test_consumed_records_are_encoded():

@@ -1,4 +1,4 @@
-"""Records of a topic expire by their timestamps, however they come into the table."""
+"""Records expire by their timestamps, whether they are consumed or refilled."""
 
 import asyncio
 import time
@@ -62,7 +62,7 @@ def test_records_expire_by_their_timestamps(tmp_path: Path, *, is_refilled: bool
     run(scene)
 
 
-def test_a_timestamp_in_microseconds_gets_a_valid_time_to_live() -> None:
+def test_microsecond_timestamp_gets_valid_ttl() -> None:
     now_ms = 1_800_000_000_000
     messages, cursor = [record(b"a", time_ms=now_ms * 1000)], Cursor(TOPIC, 0)
     cursor.ttl_ms = HOUR_MS
@@ -72,7 +72,7 @@ def test_a_timestamp_in_microseconds_gets_a_valid_time_to_live() -> None:
         assert put.batch[0].deadline_ms - now_ms == limits.ttl_ms_max - 24 * HOUR_MS
 
 
-def test_a_daemon_forgets_the_old_records_of_a_real_broker(
+def test_daemon_expires_old_records_from_real_broker(
     broker: Broker, daemon_of: Callable[..., TopicDaemon], topic: str
 ) -> None:
     broker.create_topic(topic)
@@ -85,7 +85,7 @@ def test_a_daemon_forgets_the_old_records_of_a_real_broker(
     wait_until(lambda: daemon.table(topic) == {b"new": b"1"}, "the old record is gone")
 
 
-def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
+def test_records_without_ttl_do_not_expire(tmp_path: Path) -> None:
     cluster = MockCluster()
     cluster.produce(TOPIC, [(b"old", b"1")], time_ms=1)
 
@@ -102,7 +102,7 @@ def test_records_without_a_time_to_live_have_no_end(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("before_ms", "after_ms"), [(0, HOUR_MS), (HOUR_MS, 2 * HOUR_MS), (HOUR_MS, 0)]
 )
-def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
+def test_changed_ttl_is_reported_until_table_is_reloaded(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, before_ms: int, after_ms: int
 ) -> None:
     cluster, now_ms = MockCluster(), int(time.time() * 1000)
@@ -143,7 +143,7 @@ def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
         (5, True, 5, False),
         (NO_TTL, False, 0, False),
         (SEVERAL, True, 5, True),
-        # Positions of an older version:
+        # Positions stored by an older version:
         (UNKNOWN, False, 0, False),
         (UNKNOWN, False, 5, True),
         (UNKNOWN, True, 0, True),
@@ -151,7 +151,7 @@ def test_a_changed_ttl_is_reported_until_the_table_is_read_again(
         (UNKNOWN, None, 5, False),
     ],
 )
-def test_the_stored_ttl_is_compared_with_the_flag(
+def test_stored_ttl_is_compared_with_flag(
     stored_ms: int, has_deadlines: bool | None, ttl_ms: int, differs: bool
 ) -> None:
     positions = [Position(TOPIC, 0, 9, 9, 0, b"", ttl_ms=stored_ms)]

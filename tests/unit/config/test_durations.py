@@ -1,4 +1,4 @@
-"""Durations are read as Go reads them."""
+"""Durations are parsed as in Go."""
 
 import re
 
@@ -24,7 +24,7 @@ from regatta.config.durations import parse_duration
         ("0", 0.0),
     ],
 )
-def test_durations_are_read_as_go_reads_them(text: str, seconds: float) -> None:
+def test_durations_are_parsed_as_in_go(text: str, seconds: float) -> None:
     assert parse_duration(text) == seconds
 
 
@@ -32,6 +32,6 @@ def test_durations_are_read_as_go_reads_them(text: str, seconds: float) -> None:
     "text",
     ["", "1", "s", "1 s", "1h 2m", "1d", ".s", "+", "--1s", "\u0663s", "2562048h", "9" * 5000],
 )
-def test_what_go_does_not_read_is_no_duration(text: str) -> None:
+def test_durations_that_go_rejects_are_rejected(text: str) -> None:
     with pytest.raises(ValueError, match=f"^{re.escape(text)}$"):
         parse_duration(text)

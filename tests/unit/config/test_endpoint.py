@@ -1,4 +1,4 @@
-"""What --api.address takes: host:port and URLs."""
+"""Parsing of --api.address: host:port and URLs."""
 
 from pathlib import Path
 
@@ -25,7 +25,7 @@ from regatta.config.flags import Address
         ("unixs:/run/a b", Path("/run/a b"), "unixs:///run/a b"),
     ],
 )
-def test_an_endpoint_is_read_and_written(text: str, where: Address | Path, url: str) -> None:
+def test_endpoint_round_trips_through_url(text: str, where: Address | Path, url: str) -> None:
     endpoint = parse_endpoint(text)
     assert endpoint.where == where
     assert str(endpoint) == url
@@ -59,6 +59,6 @@ def test_an_endpoint_is_read_and_written(text: str, where: Address | Path, url: 
         "",
     ],
 )
-def test_what_names_no_endpoint_is_refused(text: str) -> None:
+def test_invalid_endpoint_is_rejected(text: str) -> None:
     with pytest.raises(ValueError):  # noqa: PT011
         parse_endpoint(text)

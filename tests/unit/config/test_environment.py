@@ -17,7 +17,7 @@ def test_no_two_flags_share_a_variable() -> None:
     "name", ["REGATTA_RAFT_INITIAL_MEMBERS", "RAFT_INITIAL_MEMBERS", "RAFT.INITIAL-MEMBERS"]
 )
 @pytest.mark.parametrize("text", ["1=a:1,2=b:2", "1=a:1 2=b:2", " 1=a:1,\n 2=b:2 "])
-def test_every_form_of_a_name_is_read_and_lists_split_at_commas_and_space(
+def test_all_name_forms_are_read_and_lists_split_at_commas_and_whitespace(
     name: str, text: str
 ) -> None:
     source, warnings = read_environment(FLAGS, {name: text})
@@ -37,25 +37,23 @@ def test_every_form_of_a_name_is_read_and_lists_split_at_commas_and_space(
         ("\n  a=1, 2 \r\n\n b=x y\n", {"a": "1, 2", "b": "x y"}),
     ],
 )
-def test_properties_stand_one_a_line_or_between_white_space(
+def test_properties_are_split_at_line_breaks_or_whitespace(
     text: str, properties: dict[str, str]
 ) -> None:
     source, _ = read_environment(FLAGS, {"KAFKA_PROPERTY": text})
     assert load(source).kafka.properties == properties
 
 
-def test_a_wrong_property_in_the_environment_is_not_shown() -> None:
+def test_invalid_property_is_not_shown_in_error() -> None:
     source, _ = read_environment(
         FLAGS, {"KAFKA_PROPERTY": "sasl.username=me sasl.password hunter2"}
     )
     with pytest.raises(StartError) as caught:
         load(source)
-    assert str(caught.value) == (
-        "KAFKA_PROPERTY in the environment: what is given is not key=value"
-    )
+    assert str(caught.value) == ("KAFKA_PROPERTY in the environment: the value is not key=value")
 
 
-def test_the_longest_name_counts_most() -> None:
+def test_prefixed_name_overrides_plain_and_dotted_names() -> None:
     environment = {"RAFT.NODE-ID": "1", "RAFT_NODE_ID": "2", "REGATTA_RAFT_NODE_ID": "3"}
     for name, node_id in (("REGATTA_RAFT_NODE_ID", 3), ("RAFT_NODE_ID", 2), ("RAFT.NODE-ID", 1)):
         source, _ = read_environment(FLAGS, environment)
@@ -71,7 +69,7 @@ def test_empty_variables_are_ignored(text: str) -> None:
     assert load(source).kafka.brokers == (Address("b", 2),)
 
 
-def test_the_file_is_named_by_the_long_name_alone() -> None:
+def test_config_file_is_set_only_by_prefixed_variable() -> None:
     source, _ = read_environment(FLAGS, {"CONFIG": "/other", "config": "/other"})
     assert source == {}
     source, _ = read_environment(FLAGS, {"CONFIG": "/other", "REGATTA_CONFIG": "/mine"})
@@ -81,20 +79,20 @@ def test_the_file_is_named_by_the_long_name_alone() -> None:
 @pytest.mark.parametrize(
     ("name", "text", "problem"),
     [
-        ("RAFT_NODE_ID", "x", 'RAFT_NODE_ID in the environment: "x" is not a whole number'),
+        ("RAFT_NODE_ID", "x", 'RAFT_NODE_ID in the environment: "x" is not an unsigned 64-bit'),
         ("RAFT.NODE-ID", "0", "RAFT.NODE-ID in the environment must not be 0"),
         ("LOG_LEVEL", "loud", 'LOG_LEVEL in the environment: "loud" is not a log level'),
         ("DEV_MODE", "yes\n", 'DEV_MODE in the environment: "yes" is not true or false'),
-        ("KAFKA_TIMEOUT", "-1s", "KAFKA_TIMEOUT in the environment must be longer than nothing"),
+        ("KAFKA_TIMEOUT", "-1s", "KAFKA_TIMEOUT in the environment must be positive"),
         ("KAFKA_BROKERS", "a", 'KAFKA_BROKERS in the environment: "a" is not host:port'),
         ("KAFKA_TOPICS", "a/b", 'KAFKA_TOPICS in the environment: "a/b" is not a topic'),
         ("API_ADDRESS", "ftp://a", 'API_ADDRESS in the environment: "ftp://a" is not host:port'),
-        ("RAFT_ADDRESS", "a:0", "RAFT_ADDRESS in the environment: a:0 is not an address"),
+        ("RAFT_ADDRESS", "a:0", "RAFT_ADDRESS in the environment: a:0 is not reachable"),
         ("RAFT_INITIAL_MEMBERS", "1=a:1", "raft address must be set with RAFT_INITIAL_MEMBERS in"),
-        ("KAFKA_TLS", "1", "KAFKA_TLS in the environment is on, and --kafka.server-cert-filename"),
+        ("KAFKA_TLS", "1", "KAFKA_TLS in the environment requires --kafka.server-cert-filename"),
     ],
 )
-def test_a_mistake_names_its_variable(name: str, text: str, problem: str) -> None:
+def test_error_names_variable(name: str, text: str, problem: str) -> None:
     source, _ = read_environment(FLAGS, {name: text})
     with pytest.raises(StartError) as caught:
         load(source)
@@ -104,16 +102,16 @@ def test_a_mistake_names_its_variable(name: str, text: str, problem: str) -> Non
     assert "\n" not in f"{caught.value}{caught.value.remedy}"
 
 
-def test_a_variable_that_others_read_too_can_be_overruled() -> None:
+def test_variable_shared_with_other_programs_can_be_overridden() -> None:
     environment = {"LOG_LEVEL": "verbose"}
     with pytest.raises(StartError) as caught:
         load(read_environment(FLAGS, environment)[0])
-    assert "set REGATTA_LOG_LEVEL, which counts more" in caught.value.remedy
+    assert "set REGATTA_LOG_LEVEL, which takes precedence" in caught.value.remedy
     environment["REGATTA_LOG_LEVEL"] = "INFO"
     assert load(read_environment(FLAGS, environment)[0]).log_level == "INFO"
 
 
-def test_only_a_slip_of_the_pen_is_warned_of() -> None:
+def test_only_likely_typos_cause_warning() -> None:
     others = {
         "REGATTA_CLIENT_ADDRESS": "a",
         "REGATTA_SERVICE_HOST": "a",

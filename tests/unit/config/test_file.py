@@ -1,4 +1,4 @@
-"""The configuration file in all of its forms, and which source of settings counts most."""
+"""Tests every configuration file format, and the precedence among sources of settings."""
 
 import os
 from itertools import combinations
@@ -18,7 +18,7 @@ from regatta.config.file_formats import PARSERS
 from regatta.config.flags import Address, Flag, Given, resolve_flag
 from testing.selection import examples
 
-fuzz_examples = int(os.environ.get("REGATTA_FUZZ_EXAMPLES", "40"))  # of each form
+fuzz_examples = int(os.environ.get("REGATTA_FUZZ_EXAMPLES", "40"))  # per format
 
 ALL_SAY_THE_SAME = {
     "yaml": """
@@ -100,7 +100,7 @@ ALL_SAY_THE_SAME = {
 
 
 def written(directory: Path, form: str, text: str) -> Path:
-    """Return a file with *text*, free of the indent that it has in this module."""
+    """Write *text* to a file without this module's indentation, and return the path."""
     path = directory / f"config.{form}"
     path.write_text("\n".join(line.removeprefix("        ") for line in text.split("\n")))
     return path
@@ -112,7 +112,7 @@ def raft_settings_of(path: Path) -> Settings:
 
 
 def refusal(path: Path) -> StartError:
-    """Return the error that reading the settings in a file meets."""
+    """Return the error raised by reading the settings in a file."""
     with pytest.raises(StartError) as caught:
         raft_settings_of(path)
     assert caught.value.usage
@@ -123,7 +123,7 @@ def refusal(path: Path) -> StartError:
 
 
 @pytest.mark.parametrize("form", ALL_SAY_THE_SAME)
-def test_every_form_says_the_same(tmp_path: Path, form: str) -> None:
+def test_all_formats_yield_same_settings(tmp_path: Path, form: str) -> None:
     source, warnings = read_file(FLAGS, written(tmp_path, form, ALL_SAY_THE_SAME[form]))
     values = FLAGS.resolve(source)
     assert warnings == []
@@ -166,9 +166,7 @@ ONE_OF_EACH_KIND = {flag.kind.name: name for name, flag in known_flags(FLAGS).it
         for name, flag in known_flags(FLAGS).items()
     ],
 )
-def test_a_flag_counts_more_than_the_environment_that_more_than_the_file(
-    tmp_path: Path, flag: Flag
-) -> None:
+def test_precedence_is_flag_environment_file_default(tmp_path: Path, flag: Flag) -> None:
     texts = dict(zip(SOURCES, [*SAMPLES[flag.kind.name], flag.default], strict=True))
     path = written(tmp_path, "yaml", f'{flag.name}: "{texts["file"]}"')
     sources = {
@@ -198,24 +196,24 @@ def test_a_flag_counts_more_than_the_environment_that_more_than_the_file(
         ("ini", "[kafka.property]\na.b = 1, 2\nc = d=e"),
     ],
 )
-def test_properties_of_kafka_are_a_map_or_a_list(tmp_path: Path, form: str, text: str) -> None:
+def test_kafka_properties_may_be_map_or_list(tmp_path: Path, form: str, text: str) -> None:
     found = raft_settings_of(written(tmp_path, form, text))
     assert found.kafka.properties == {"a.b": "1, 2", "c": "d=e"}
     assert [one for one in found.warnings if "without --kafka.topics" not in one] == []
 
 
-def test_a_property_in_a_file_of_variables_stands_between_white_space(tmp_path: Path) -> None:
+def test_properties_in_env_file_are_split_at_whitespace(tmp_path: Path) -> None:
     found = raft_settings_of(written(tmp_path, "env", 'KAFKA_PROPERTY="a.b=1,2 c=d=e"'))
     assert found.kafka.properties == {"a.b": "1,2", "c": "d=e"}
 
 
-def test_numbers_and_truths_in_a_map_of_properties_become_texts(tmp_path: Path) -> None:
+def test_numbers_and_booleans_in_property_map_become_strings(tmp_path: Path) -> None:
     text = '{"kafka.property": {"session.timeout.ms": 9000, "check.crcs": true}}'
     found = raft_settings_of(written(tmp_path, "json", text))
     assert found.kafka.properties == {"session.timeout.ms": "9000", "check.crcs": "true"}
 
 
-def test_lists_of_different_sources_do_not_add_up(tmp_path: Path) -> None:
+def test_lists_from_different_sources_are_not_merged(tmp_path: Path) -> None:
     file, _ = read_file(FLAGS, written(tmp_path, "yaml", "kafka: {brokers: [c:3, d:4]}"))
     flag, _ = FLAGS.read(["--kafka.brokers=a:1", "--kafka.brokers=b:2"])
     assert load(flag, file).kafka.brokers == (Address("a", 1), Address("b", 2))
@@ -237,14 +235,16 @@ def test_lists_of_different_sources_do_not_add_up(tmp_path: Path) -> None:
         ("\ufeffraft: {wal-dir: /a}", "raft.wal-dir", "/a"),
     ],
 )
-def test_yaml_is_read_as_it_is_meant(tmp_path: Path, text: str, key: str, value: Any) -> None:
+def test_yaml_keys_and_scalars_are_read_as_intended(
+    tmp_path: Path, text: str, key: str, value: Any
+) -> None:
     source, warnings = read_file(FLAGS, written(tmp_path, "yaml", text))
     found = FLAGS.resolve(source)[key]
     assert found == (tuple(value.split()) if key == "kafka.topics" else value)
     assert warnings == []
 
 
-def test_unknown_keys_are_warned_of_with_the_nearest_known_one(tmp_path: Path) -> None:
+def test_unknown_key_warning_suggests_closest_key(tmp_path: Path) -> None:
     text = "raft: {adress: a:1, wal-dir: /a}\nzzz: {yyy: 1}\nconfig: b"
     assert raft_settings_of(written(tmp_path, "yaml", text)).warnings == (
         f'unknown key "raft.adress" in {tmp_path}/config.yaml: did you mean raft.address?',
@@ -258,7 +258,7 @@ def test_unknown_keys_are_warned_of_with_the_nearest_known_one(tmp_path: Path) -
     )
 
 
-def test_a_foreign_file_is_not_warned_of_without_end(tmp_path: Path) -> None:
+def test_unknown_key_warnings_are_capped(tmp_path: Path) -> None:
     text = "\n".join(f"xyz{number}: 1" for number in range(1000))
     warnings = raft_settings_of(written(tmp_path, "yaml", text)).warnings
     assert len(warnings) == 11
@@ -268,49 +268,69 @@ def test_a_foreign_file_is_not_warned_of_without_end(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("form", "text", "problem"),
     [
-        ("yaml", "raft: {node-id: x}", 'raft.node-id in PATH: "x" is not a whole number below'),
+        ("yaml", "raft: {node-id: x}", 'raft.node-id in PATH: "x" is not an unsigned 64-bit'),
         ("yaml", "raft: {node-id: 0}", "raft.node-id in PATH must not be 0"),
-        ("yaml", "raft: {node-id: 0x}", 'raft.node-id in PATH: "0x" is not a whole number'),
-        ("yaml", "raft: {node-id: [1]}", "raft.node-id in PATH: a list is not a whole number"),
-        ("yaml", "raft: {node-id: {a: 1}}", "raft.node-id in PATH: a map is not a whole number"),
+        ("yaml", "raft: {node-id: 0x}", 'raft.node-id in PATH: "0x" is not an unsigned 64-bit'),
+        (
+            "yaml",
+            "raft: {node-id: [1]}",
+            "raft.node-id in PATH: expected an unsigned 64-bit integer, found a list",
+        ),
+        (
+            "yaml",
+            "raft: {node-id: {a: 1}}",
+            "raft.node-id in PATH: expected an unsigned 64-bit integer, found a map",
+        ),
         ("yaml", 'raft: {wal-dir: "a\\0b"}', 'raft.wal-dir in PATH: "a\\u0000b" is not a path'),
         ("json", '{"raft.wal-dir": "\\ud800"}', 'raft.wal-dir in PATH: "\ud800" is not a path'),
-        ("yaml", "kafka: {topics: [[a]]}", "kafka.topics in PATH: a list of lists or maps is not"),
-        ("yaml", "raft: {initial-members: {1: [a]}}", "raft.initial-members in PATH: a list is"),
+        (
+            "yaml",
+            "kafka: {topics: [[a]]}",
+            "kafka.topics in PATH: expected a list, found a list of lists or maps",
+        ),
+        (
+            "yaml",
+            "raft: {initial-members: {1: [a]}}",
+            "raft.initial-members in PATH: expected a list of id=host:port, found a list",
+        ),
         ("yaml", "raft: {initial-members: {1: a}}", 'raft.initial-members in PATH: "1=a" is not'),
         ("yaml", "log-level: loud", 'log-level in PATH: "loud" is not a log level'),
-        ("yaml", "raft.node-id: 1\nraft: {node-id: 2}", '"raft.node-id" is there twice in PATH'),
-        ("yaml", "raft: {node-id: 1}\nraft: {}", "PATH is not yaml: the key raft is there twice"),
-        ("yaml", "a: [1", "PATH is not yaml: expected ',' or ']', but got '<stream end>' (line 1)"),
-        ("yaml", "a: *b", "PATH is not yaml: found undefined alias"),
+        ("yaml", "raft.node-id: 1\nraft: {node-id: 2}", 'duplicate key "raft.node-id" in PATH'),
+        ("yaml", "raft: {node-id: 1}\nraft: {}", "PATH is not valid yaml: duplicate key raft"),
+        (
+            "yaml",
+            "a: [1",
+            "PATH is not valid yaml: expected ',' or ']', but got '<stream end>' (line 1)",
+        ),
+        ("yaml", "a: *b", "PATH is not valid yaml: found undefined alias"),
         ("yaml", "raft: !!python/object:os.system {node-id: 0}", "raft.node-id in PATH must not"),
-        ("yaml", "raft: &a [*a]", "PATH is not yaml: found unconstructable recursive node"),
-        ("yaml", "? [a]\n: 1", "PATH is not yaml: a key is no text (line 1)"),
-        ("yaml", "- a", "PATH is not yaml: it holds no keys"),
-        ("yaml", "a: 1\n---\nb: 1", "PATH is not yaml: but found another document (line 2)"),
-        ("yaml", "a: \x01", "PATH is not yaml: unacceptable character"),
-        ("yaml", "[" * 1_000, "PATH is not yaml: it is nested too deeply"),
-        ("json", "[" * 100_000, "PATH is not json: it is nested too deeply"),
-        ("json", '{"a": 1,}', "PATH is not json: "),
-        ("json", '{"a": 1, "a": 2}', "PATH is not json: the key a is there twice"),
-        ("json", "3", "PATH is not json: it holds no keys"),
-        ("json", "", "PATH is not json: Expecting value: line 1 column 1"),
-        ("toml", "a = ", "PATH is not toml: Invalid value (at "),
-        ("toml", "a = 1\na = 2", "PATH is not toml: Cannot overwrite a value"),
-        ("toml", "raft.node-id = " + "1" * 5000, "PATH is not toml: Exceeds the limit"),
-        ("ini", "[raft", "PATH is not ini: a section's name ends with ] (line 1)"),
-        ("ini", "[raft]\nnode-id", "PATH is not ini: this is no key with a value (line 2)"),
-        ("ini", "a = 'b", "PATH is not ini: a quote is not closed (line 1)"),
-        ("ini", "a = 1\na = 2", "PATH is not ini: the key a is there twice"),
+        ("yaml", "raft: &a [*a]", "PATH is not valid yaml: found unconstructable recursive node"),
+        ("yaml", "? [a]\n: 1", "PATH is not valid yaml: a key is not a string (line 1)"),
+        ("yaml", "- a", "PATH is not valid yaml: it contains no keys"),
+        ("yaml", "a: 1\n---\nb: 1", "PATH is not valid yaml: but found another document (line 2)"),
+        ("yaml", "a: \x01", "PATH is not valid yaml: unacceptable character"),
+        ("yaml", "[" * 1_000, "PATH is not valid yaml: nesting is too deep"),
+        ("json", "[" * 100_000, "PATH is not valid json: nesting is too deep"),
+        ("json", '{"a": 1,}', "PATH is not valid json: "),
+        ("json", '{"a": 1, "a": 2}', "PATH is not valid json: duplicate key a"),
+        ("json", "3", "PATH is not valid json: it contains no keys"),
+        ("json", "", "PATH is not valid json: Expecting value: line 1 column 1"),
+        ("toml", "a = ", "PATH is not valid toml: Invalid value (at "),
+        ("toml", "a = 1\na = 2", "PATH is not valid toml: Cannot overwrite a value"),
+        ("toml", "raft.node-id = " + "1" * 5000, "PATH is not valid toml: Exceeds the limit"),
+        ("ini", "[raft", "PATH is not valid ini: missing ] after the section name (line 1)"),
+        ("ini", "[raft]\nnode-id", "PATH is not valid ini: expected a key and a value (line 2)"),
+        ("ini", "a = 'b", "PATH is not valid ini: unterminated quote (line 1)"),
+        ("ini", "a = 1\na = 2", "PATH is not valid ini: duplicate key a"),
         ("ini", "[raft]\nnode-id = 0", "raft.node-id in PATH must not be 0"),
         ("env", "RAFT_NODE_ID=0", "RAFT_NODE_ID in PATH must not be 0"),
-        ("env", "A", "PATH is not env: this is no key with a value (line 1)"),
+        ("env", "A", "PATH is not valid env: expected a key and a value (line 1)"),
         ("properties", "raft.node-id = 0", "raft.node-id in PATH must not be 0"),
-        ("properties", "= 0", "PATH is not properties: this is no key with a value (line 1)"),
-        ("hcl", 'raft { address = "a:1" }', "PATH: this form of file is not read"),
+        ("properties", "= 0", "PATH is not valid properties: expected a key and a value (line 1)"),
+        ("hcl", 'raft { address = "a:1" }', "PATH: unsupported file format"),
     ],
 )
-def test_a_mistake_names_file_and_key(tmp_path: Path, form: str, text: str, problem: str) -> None:
+def test_error_names_file_and_key(tmp_path: Path, form: str, text: str, problem: str) -> None:
     path = written(tmp_path, form, text)
     assert str(refusal(path)).startswith(problem.replace("PATH", str(path)))
 
@@ -325,7 +345,9 @@ WORDS = (
 
 @pytest.mark.hypothesis
 @pytest.mark.parametrize("form", PARSERS)
-def test_no_text_is_too_strange(tmp_path_factory: pytest.TempPathFactory, form: str) -> None:
+def test_arbitrary_content_yields_settings_or_one_line_error(
+    tmp_path_factory: pytest.TempPathFactory, form: str
+) -> None:
     path = tmp_path_factory.mktemp("strange") / f"config.{form}"
 
     @settings(max_examples=examples(fuzz_examples), database=None)
@@ -342,7 +364,7 @@ def test_no_text_is_too_strange(tmp_path_factory: pytest.TempPathFactory, form: 
     makes_settings_or_one_line()
 
 
-def test_files_that_can_not_be_read_are_refused(tmp_path: Path) -> None:
+def test_unreadable_files_are_rejected(tmp_path: Path) -> None:
     assert "No such file or directory" in str(refusal(tmp_path / "none.yaml"))
     (tmp_path / "folder.yaml").mkdir()
     assert "Is a directory" in str(refusal(tmp_path / "folder.yaml"))
@@ -351,10 +373,10 @@ def test_files_that_can_not_be_read_are_refused(tmp_path: Path) -> None:
     (tmp_path / "large.yaml").write_text("#" * (1 << 20) + "#")
     assert "larger than 1 MiB" in str(refusal(tmp_path / "large.yaml"))
     error = refusal(tmp_path / "plain")
-    assert error.remedy == "Write it as yaml, yml, json, toml, properties, ini or env."
+    assert error.remedy == "Use yaml, yml, json, toml, properties, ini or env."
 
 
-def test_the_first_file_of_the_search_is_taken(
+def test_first_file_in_search_order_is_used(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     home, here = tmp_path / "home", tmp_path / "here"
@@ -381,15 +403,15 @@ def test_the_first_file_of_the_search_is_taken(
     assert find_files({})[0] == Path("config.yml")
 
 
-def test_a_file_that_others_may_have_written_counts_only_if_it_is_named(
+def test_file_writable_by_others_is_used_only_if_named_explicitly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Else who starts a node in /tmp runs whatever library somebody has named there."""
+    """Otherwise a node started in /tmp would load any library that another user names there."""
     monkeypatch.chdir(tmp_path)
     path = Path("config.yaml")
     path.write_text("kafka: {property: {plugin.library.paths: theirs.so}}")
     path.chmod(0o666)
-    with pytest.raises(StartError, match="another user can write to it") as caught:
+    with pytest.raises(StartError, match="is writable by another user") as caught:
         gather({}, {})
     assert "--config=config.yaml" in caught.value.remedy
     named = {"config": Given(["config.yaml"], "--config")}
