@@ -1,4 +1,4 @@
-"""Fixtures of the tests that look at the console."""
+"""Fixtures for the console tests."""
 
 from collections.abc import Iterator
 
@@ -12,12 +12,12 @@ from testing.daemon import KV, Certificate, Daemon
 certificate, stopped_daemon = fixtures.certificate, fixtures.stopped_daemon
 shared_broker, broker = fixtures.shared_broker, fixtures.broker
 
-expect.set_options(timeout=60_000)  # a busy machine may take long
+expect.set_options(timeout=60_000)  # a busy machine may be slow
 
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    """Chromium, which the tests of a module share."""
+    """A Chromium instance shared by the tests of a module."""
     if browser_path() is None:
         pytest.skip("needs Chromium")
     with running_browser() as found:
@@ -26,7 +26,7 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A node whose console may write."""
+    """A node with --console.write."""
     directory = tmp_path_factory.mktemp("node")
     with Daemon(directory, certificate, "--console.write") as node:
         yield node
@@ -34,6 +34,6 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 
 @pytest.fixture(scope="module")
 def kv(node: Daemon) -> Iterator[KV]:
-    """The node's KV as clients call it."""
+    """A client of the node's KV service."""
     with node.channel() as channel:
         yield KV(channel)

@@ -1,4 +1,4 @@
-"""Pages of the console as somebody sees them, with pictures that are kept."""
+"""Helpers that open console pages in a browser and save screenshots."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ from testing.daemon import KV, Daemon
 
 PICTURES = Path(__file__).parents[3] / "build/console"
 WIDTHS = {"desktop": (1280, 800), "phone": (390, 844)}
-# Where a page deletes the key that it shows, it can hear of that before it has left the key.
+# A page that deletes the displayed key may be notified of the delete before it has navigated away.
 NO_KEY = "404 (Not Found) /console/api/pair"
 
 
@@ -25,9 +25,9 @@ def opened(
     width: str = "desktop",
     fails: tuple[str, ...] = (),
 ) -> Iterator[Page]:
-    """Open a page of the console; nothing may be wrong with it in the browser's eyes.
+    """Open a console page, and fail the test if the browser reports any problem.
 
-    It notes calls that fail; what it says of those that are meant to has one of *fails* in it.
+    The browser logs failed requests. Messages that contain one of *fails* are expected.
     """
     size = WIDTHS[width]
     context = browser.new_context(
@@ -46,24 +46,24 @@ def opened(
 
 
 def place_of(message: ConsoleMessage) -> str:
-    """Return the path of the call or script that a message of the browser is about."""
+    """Return the path of the request or script that a browser message refers to."""
     return urlsplit(message.location["url"]).path
 
 
 def wait_for(page: Page, held: list[Route], count: int) -> None:
-    """Wait until so many calls were made; the test's own time limit ends it."""
+    """Wait until *count* requests were intercepted; only the test's own timeout limits the wait."""
     while len(held) < count:
         page.wait_for_timeout(20)
 
 
 def keep_picture(page: Page, name: str) -> None:
-    """Keep what is seen, in build/console."""
+    """Save a screenshot in build/console."""
     PICTURES.mkdir(parents=True, exist_ok=True)
     page.screenshot(path=PICTURES / f"{name}.png")
 
 
 def fill(kv: KV, table: bytes, pairs: Mapping[str, str]) -> None:
-    """Store pairs, a thousand at a time."""
+    """Store keys and values, a thousand per transaction."""
     puts = [RequestOp.Put(key=key.encode(), value=value.encode()) for key, value in pairs.items()]
     for begin in range(0, len(puts), 1_000):
         some = [RequestOp(request_put=put) for put in puts[begin : begin + 1_000]]
@@ -71,17 +71,17 @@ def fill(kv: KV, table: bytes, pairs: Mapping[str, str]) -> None:
 
 
 class Work:
-    """Counts the blocks of the pages' own code that run: what a script costs on any machine."""
+    """Counts executed blocks of the console's code: a machine-independent measure of cost."""
 
     def __init__(self, page: Page) -> None:
         self._page = page
         self._session = page.context.new_cdp_session(page)
         self._session.send("Profiler.enable")
         self._session.send("Profiler.startPreciseCoverage", {"callCount": True, "detailed": True})
-        page.reload()  # only what is compiled from now on is counted
+        page.reload()  # only code compiled from now on is counted
 
     def of(self, script: str) -> int:
-        """Run a script in the page; return its count."""
+        """Run a script in the page; return the number of blocks executed."""
         self._session.send("Profiler.takePreciseCoverage")
         self._page.evaluate(script)
         files = self._session.send("Profiler.takePreciseCoverage")["result"]

@@ -1,4 +1,4 @@
-"""Calls of the console's JSON as its pages make them."""
+"""Sends requests to the console's JSON API in the same way as its pages."""
 
 import http.client
 import json
@@ -11,19 +11,19 @@ from testing.waiting import TIMEOUT_S
 
 
 class Answer(NamedTuple):
-    """The status of an answer, and what it says."""
+    """The status and JSON body of a response."""
 
     status: int
     fields: dict[str, Any]
 
     @property
     def problem(self) -> str:
-        """What went wrong."""
+        """The error message."""
         return str(self.fields["message"])
 
 
 def b64(data: bytes) -> str:
-    """Return bytes as the JSON has them."""
+    """Encode bytes as base64 for JSON."""
     return b64encode(data).decode()
 
 
@@ -35,7 +35,7 @@ def ask(
     headers: dict[str, str] | None = None,
     **fields: Any,
 ) -> Answer:
-    """Call a route; bytes among the *fields* are encoded."""
+    """Send a request to a route; bytes in *fields* are encoded as base64."""
     sent = {"Content-Type": "application/json"} | (headers or {})
     if token:
         sent["Authorization"] = f"Bearer {token}"
@@ -62,7 +62,7 @@ def names(answer: Answer, of: str = "tables") -> list[bytes]:
 
 
 def name_of(entry: Any) -> str:
-    """Return the name of a table, or of a key that has something beside it or hasn't."""
+    """Return the name in a table object, a key entry or a bare key."""
     if isinstance(entry, dict):
         return str(entry["name"])
     return str(entry if isinstance(entry, str) else entry[0])

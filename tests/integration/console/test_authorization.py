@@ -1,4 +1,4 @@
-"""The console is no way around what guards the clients' port."""
+"""The console does not bypass the access control of the API port."""
 
 import ssl
 from collections.abc import Iterator
@@ -29,15 +29,15 @@ RIGHTS, HTTPS = "--api.access-filename=access.yaml", "--rest.address=https://127
         ([RIGHTS], False, ""),
         (["--api.address=unix:///run/regatta.sock"], True, "Unix socket"),
         (["--api.address=unix:///run/regatta.sock", RIGHTS], True, ""),
-        ([CA], True, "must show certificates"),
-        ([CA, RIGHTS], True, "must show certificates"),
-        ([CA, HTTPS], True, "must show certificates"),
-        ([CA, HTTPS, OTHER_CA], True, "must show certificates"),
+        ([CA], True, "requires client certificates"),
+        ([CA, RIGHTS], True, "requires client certificates"),
+        ([CA, HTTPS], True, "requires client certificates"),
+        ([CA, HTTPS, OTHER_CA], True, "requires client certificates"),
         ([CA, HTTPS, SAME_CA], False, ""),
         ([HTTPS, OTHER_CA], False, "other machines can reach"),
     ],
 )
-def test_it_is_closed_where_clients_have_to_show_more(
+def test_console_is_disabled_if_api_port_is_stricter(
     flags: list[str], is_local: bool, reason: str
 ) -> None:
     given, _ = FLAGS.read(flags)
@@ -46,7 +46,7 @@ def test_it_is_closed_where_clients_have_to_show_more(
 
 
 @pytest.mark.long
-def test_others_than_this_machine_see_nothing_without_rights(stopped_daemon: Daemon) -> None:
+def test_remote_console_is_disabled_without_acl_file(stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = (f"--rest.address=http://0.0.0.0:{stopped_daemon.rest_port}",)
     stopped_daemon.start()
     for route in Endpoints.routes:
@@ -70,7 +70,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) 
 
 
 @pytest.mark.long
-def test_strangers_are_asked_for_a_token(guarded: Daemon) -> None:
+def test_unauthenticated_requests_need_token(guarded: Daemon) -> None:
     for route in (*Endpoints.routes, "no-such"):
         assert ask(guarded, route, table=b"orders", key=b"eu/1").status == 401
         assert ask(guarded, route, "wrong", table=b"orders", key=b"eu/1").status == 401
@@ -85,14 +85,14 @@ def test_sizes_need_read_or_admin_permission_on_the_whole_table(guarded: Daemon)
 
 
 @pytest.mark.long
-def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
+def test_callers_see_only_what_their_permissions_allow(guarded: Daemon) -> None:
     orders = {"table": b"orders"}
     assert names(ask(guarded, "tables", "operator")) == [b"orders", b"others", b"tmp"]
     assert names(ask(guarded, "tables", "reader")) == [b"orders"]
     assert names(ask(guarded, "keys", "reader", **orders, prefix=b"eu/"), "entries") == [b"eu/1"]
     for prefix in (b"", b"us/", b"e"):
         assert ask(guarded, "keys", "reader", **orders, prefix=prefix).status == 403
-    # No page begins before its prefix.
+    # A page never starts before its prefix.
     page = ask(guarded, "keys", "reader", **orders, prefix=b"eu/", after=b"a")
     assert names(page, "entries") == [b"eu/1"]
     assert names(ask(guarded, "search", "reader", **orders, text="1", prefix=b"eu/"), "keys") == [
@@ -107,7 +107,7 @@ def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
     assert ask(guarded, "pair", "writer", **orders, key=b"eu/1").status == 403
     known = {"key": b"eu/1", "revision": 2}
     assert ask(guarded, "put", "reader", **orders, **known).status == 403
-    # It is compared with what was there, and so takes both rights.
+    # A put is compared with the stored value, so it needs both read and write permission.
     assert ask(guarded, "put", "writer", **orders, **known).status == 403
     known |= ask(guarded, "put", "operator", **orders, **known).fields
     assert ask(guarded, "delete", "reader", **orders, **known).status == 403
@@ -118,21 +118,23 @@ def test_everybody_sees_what_is_granted(guarded: Daemon) -> None:
 
 @pytest.fixture(scope="module")
 def clients(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """The directories of a node's and of some clients' certificates."""
+    """The certificate directories of a node and of some clients."""
     authority = Authority(tmp_path_factory.mktemp("clients"))
     found = {name: authority.client(name) for name in ("alice", "bob")}
     return found | {"node": authority.node("localhost", "127.0.0.1")}
 
 
 def start(directory: Path, own: Path, client: Path, *flags: str) -> Daemon:
-    """Return a node, not started, that speaks TLS on both ports."""
+    """Return an unstarted node that uses TLS on both ports."""
     node = Daemon(directory, Identified(own / "server.crt", own / "server.key", client), *flags)
     node.flags += (f"--rest.address=https://127.0.0.1:{node.rest_port}",)
     return node
 
 
 @pytest.mark.long
-def test_certificates_count_as_for_clients(tmp_path: Path, clients: dict[str, Path]) -> None:
+def test_client_certificates_authenticate_as_on_api_port(
+    tmp_path: Path, clients: dict[str, Path]
+) -> None:
     own, alice, bob = clients["node"], clients["alice"], clients["bob"]
     rights = {"reader": subject([{"rights": "read", "table": "orders"}], cn="alice")}
     access = files.write(tmp_path / "access.yaml", rights)
@@ -147,7 +149,7 @@ def test_certificates_count_as_for_clients(tmp_path: Path, clients: dict[str, Pa
 
 
 @pytest.mark.long
-def test_a_name_counts_only_if_the_clients_authority_has_signed_it(
+def test_certificate_name_counts_only_if_signed_by_api_ca(
     tmp_path: Path, clients: dict[str, Path]
 ) -> None:
     (tmp_path / "operators").mkdir()
@@ -164,7 +166,7 @@ def test_a_name_counts_only_if_the_clients_authority_has_signed_it(
 
 
 @pytest.mark.long
-def test_clients_with_other_names_than_the_allowed_one_see_nothing(
+def test_certificate_with_disallowed_name_is_rejected(
     tmp_path: Path, clients: dict[str, Path]
 ) -> None:
     own, alice, bob = clients["node"], clients["alice"], clients["bob"]
@@ -177,17 +179,17 @@ def test_clients_with_other_names_than_the_allowed_one_see_nothing(
 
 
 @pytest.mark.long
-def test_who_comes_by_a_proxy_needs_a_token(stopped_daemon: Daemon, guarded: Daemon) -> None:
+def test_proxied_request_needs_token(stopped_daemon: Daemon, guarded: Daemon) -> None:
     stopped_daemon.start()
     by_proxy = {"X-Forwarded-For": "192.0.2.1"}
     assert ask(stopped_daemon, "tables").status == 200
     answer = ask(stopped_daemon, "tables", headers=by_proxy)
-    assert (answer.status, "by a proxy" in answer.problem) == (403, True)
+    assert (answer.status, "through a proxy" in answer.problem) == (403, True)
     assert ask(guarded, "tables", "operator", headers=by_proxy).status == 200
 
 
 @pytest.mark.long
-def test_pages_of_other_sites_are_refused(guarded: Daemon) -> None:
+def test_cross_site_requests_are_rejected(guarded: Daemon) -> None:
     for headers in (
         {"Origin": "https://evil.example"},
         {"Sec-Fetch-Site": "same-site"},

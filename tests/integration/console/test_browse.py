@@ -1,4 +1,4 @@
-"""Keys in the browser: in folders that are some, found by a word, and as they are now."""
+"""The Browse page: folders, search, and live updates."""
 
 import re
 from urllib.parse import quote, unquote
@@ -14,7 +14,7 @@ from regatta.pb.regatta_pb2 import (
 from testing.daemon import KV, Daemon, unary
 from tests.integration.console.page_objects import fill, keep_picture, opened, wait_for
 
-# What some keys are, and what parts them.
+# Sample keys, and the separator that should be detected for them.
 NAMES = {
     "paths": (["eu/1", "eu/2", "us/1"], "/"),
     "sessions": (["user:ada:1", "user:bob:1"], ":"),
@@ -27,7 +27,7 @@ NAMES = {
 }
 
 
-def test_folders_are_where_names_have_parts(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_separator_is_detected_from_key_names(browser: Browser, node: Daemon, kv: KV) -> None:
     for table, (names, _) in NAMES.items():
         fill(kv, table.encode(), dict.fromkeys(names, ""))
     fill(kv, b"large", {f"{place}/{number}": "" for place in "ab" for number in range(130)})
@@ -35,26 +35,26 @@ def test_folders_are_where_names_have_parts(browser: Browser, node: Daemon, kv: 
         for table, (_, separator) in NAMES.items():
             page.evaluate("(path) => { location.hash = path }", f"browse/{table}")
             expect(page.get_by_role("heading", name=table, exact=True)).to_be_visible()
-            expect(page.get_by_label("Folders end at")).to_have_value(separator)
+            expect(page.get_by_label("Folder separator")).to_have_value(separator)
             expect(page.get_by_role("treeitem").first).to_be_visible()
-        # As many as were counted, or more: not some number on the way.
+        # A large folder shows the counting limit with a plus, not an arbitrary partial count.
         page.evaluate("location.hash = 'browse/large'")
         expect(page.get_by_role("treeitem")).to_have_text(["a/100+", "b/100+"])
 
 
-def test_keys_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_search_finds_keys_by_substring(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"words", {f"user/{number:05}": f"of {number}" for number in range(25_000)})
     with opened(browser, node, "browse/words") as page:
-        state, words = page.locator(".searching"), page.get_by_label("Search in the names")
+        state, words = page.locator(".searching"), page.get_by_label("Search key names")
         expect(page.get_by_role("treeitem").first).to_be_visible()
         words.fill("R/1777")
-        found = page.get_by_role("listbox", name="Found keys").get_by_role("option")
+        found = page.get_by_role("listbox", name="Search results").get_by_role("option")
         expect(found).to_have_count(10)
         expect(state).to_contain_text("10 found in all 25,000 keys")
         found.first.click()
         expect(page.locator("pre").first).to_have_text("of 17770")
         keep_picture(page, "search")
-        # It can be stopped, says how far it is, and goes on from there.
+        # A search can be stopped, shows its progress, and resumes where it stopped.
         held: list[Route] = []
         page.route("**/api/search", held.append)
         words.fill("9999")
@@ -67,14 +67,14 @@ def test_keys_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> Non
         held[1].continue_()
         expect(state).to_contain_text("2 found in 20,000 of 25,000")
         page.unroute("**/api/search")
-        page.get_by_role("button", name="Go on").click()
+        page.get_by_role("button", name="Continue").click()
         expect(state).to_contain_text("2 found in all 25,000 keys")
         assert len(held) == 2
         words.fill("")
         expect(page.get_by_role("treeitem").first).to_have_text("user/100+")
 
 
-def test_tables_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_filter_finds_tables_by_substring(browser: Browser, node: Daemon, kv: KV) -> None:
     for number in range(12):
         kv.put(PutRequest(table=b"many_%02d" % number, key=b"k"))
     with opened(browser, node, "cluster") as page:
@@ -83,10 +83,10 @@ def test_tables_are_found_by_a_word(browser: Browser, node: Daemon, kv: KV) -> N
         words.fill("NY_07")
         expect(links).to_have_text(["many_07"])
         words.fill("none like this")
-        expect(page.get_by_text("No table is called so.")).to_be_visible()
+        expect(page.get_by_text("No tables match the filter.")).to_be_visible()
 
 
-def test_what_is_seen_is_how_it_is_now(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_page_shows_current_data(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"live", {"a/1": "one", "a/2": "two", "b/1": "other"})
     with opened(browser, node, "browse/live/a%2F1", fails=("404",)) as page:
         rows = page.get_by_role("treeitem")
@@ -97,7 +97,7 @@ def test_what_is_seen_is_how_it_is_now(browser: Browser, node: Daemon, kv: KV) -
         kv.delete_range(DeleteRangeRequest(table=b"live", key=b"a/2"))
         expect(rows).to_have_text(["0", "a/2", "0", "1", "b/1", "c/1"])
         expect(page.get_by_role("treeitem", selected=True)).to_have_text("1")
-        # It is shown in the same way, to who was there.
+        # The selected view and the focus are preserved.
         expect(page.locator("pre").first).to_contain_text("changed")
         expect(page.get_by_role("button", name="Hex")).to_be_focused()
         expect(page.locator(".row[role=option]", has_text="live")).to_have_text("live5")
@@ -110,7 +110,7 @@ def test_what_is_seen_is_how_it_is_now(browser: Browser, node: Daemon, kv: KV) -
         expect(page.locator(".key")).to_have_count(0)
 
 
-def test_long_lists_stay_where_they_are(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_long_list_keeps_scroll_position(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"long", {f"k{number:04}": "" for number in range(2_500)})
     with opened(browser, node, "browse/long") as page:
         tree = page.get_by_role("tree")
@@ -125,12 +125,12 @@ def test_long_lists_stay_where_they_are(browser: Browser, node: Daemon, kv: KV) 
         expect(page.get_by_role("treeitem").filter(has_text="k1200")).to_be_in_viewport()
 
 
-def test_a_value_can_be_copied_and_saved(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_value_can_be_copied_and_saved(browser: Browser, node: Daemon, kv: KV) -> None:
     long = "\u00e9" * 500_000  # more than is shown
     fill(kv, b"taken", {"short": "soft\u00adhyphen"})
     kv.put(PutRequest(table=b"taken", key=b"eu/long", value=long.encode()))
     kv.put(PutRequest(table=b"taken", key=b"eu/image.png", value=bytes(range(256))))
-    turned = "a\u202egnp.exe"  # seems to end in exe.png
+    turned = "a\u202egnp.exe"  # is displayed as if it ended in exe.png
     fill(kv, b"taken", {turned: "MZ"})
     with opened(browser, node, "browse/taken/short") as page:
         page.context.grant_permissions(["clipboard-read", "clipboard-write"])
@@ -154,8 +154,8 @@ def test_a_value_can_be_copied_and_saved(browser: Browser, node: Daemon, kv: KV)
                 page.get_by_role("button", name="Save").click()
             assert download.value.suggested_filename == name
             assert download.value.path().read_bytes() == data
-        expect(copy).to_have_count(0)  # bytes are no text
-        # Without TLS, browsers have no such clipboard for pages of other machines.
+        expect(copy).to_have_count(0)  # binary data cannot be copied as text
+        # Browsers have no clipboard API on remote pages without TLS.
         page.evaluate("navigator.__defineGetter__('clipboard', () => undefined)")
         command = page.get_by_role("button", name="Copy command")
         command.click()

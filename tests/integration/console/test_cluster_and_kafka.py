@@ -1,4 +1,4 @@
-"""The pages of what a node has to do with others: a cluster, followers, and topics."""
+"""The Cluster, Replication and Kafka pages."""
 
 import re
 from pathlib import Path
@@ -19,7 +19,7 @@ from tests.integration.replication.clusters import sites, wait_until_equal
 
 
 @pytest.mark.long
-def test_a_cluster_shows_who_is_gone_and_behind(browser: Browser, tmp_path: Path) -> None:
+def test_cluster_page_shows_unreachable_and_lagging_nodes(browser: Browser, tmp_path: Path) -> None:
     tables = [b"table_%d" % number for number in range(6)]  # so that each node leads some
     nodes = make_nodes(tmp_path, 3)
     give_hosts(nodes)
@@ -60,7 +60,7 @@ def test_a_cluster_shows_who_is_gone_and_behind(browser: Browser, tmp_path: Path
 
 
 @pytest.mark.long
-def test_a_follower_shows_its_tables_and_a_leader_its_followers(
+def test_replication_page_shows_tables_and_followers(
     browser: Browser, tmp_path: Path, certificate: Certificate
 ) -> None:
     for site in sites(tmp_path, certificate):
@@ -78,14 +78,14 @@ def test_a_follower_shows_its_tables_and_a_leader_its_followers(
         with opened(browser, region, "replication") as page:
             rows = page.get_by_role("row")
             expect(rows.nth(1)).to_have_text(re.compile("^first.*is held"))
-            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*followed$"))
+            expect(rows.nth(2)).to_have_text(re.compile("^<b>second.*replicating$"))
             keep_picture(page, "follower")
             core.kill_9()
             expect(page.locator("main .warning")).to_contain_text("Not connected")
 
 
 def give_hosts(nodes: list[Daemon]) -> None:
-    """Have each node on an address of its own, with the same port for operators."""
+    """Give each node its own loopback address, with the same admin port."""
     for number, node in enumerate(nodes, 1):
         flags = " ".join(node.flags)
         for host, other in enumerate(nodes, 1):
@@ -98,7 +98,7 @@ def give_hosts(nodes: list[Daemon]) -> None:
         )
 
 
-def test_a_certificate_that_expires_is_a_warning(browser: Browser, tmp_path: Path) -> None:
+def test_expiring_certificate_shows_warning(browser: Browser, tmp_path: Path) -> None:
     certificate = Certificate.make(tmp_path, ends_in_days=10.5)
     with (
         Daemon(tmp_path, certificate) as node,
@@ -107,21 +107,21 @@ def test_a_certificate_that_expires_is_a_warning(browser: Browser, tmp_path: Pat
         expect(page.locator("main .warning")).to_have_text("the certificate expires in 10 days")
 
 
-def test_a_node_that_waits_for_others_says_so(browser: Browser, tmp_path: Path) -> None:
+def test_node_waiting_for_peers_shows_reason(browser: Browser, tmp_path: Path) -> None:
     node = make_nodes(tmp_path, 3)[0]
     node.launch()
     try:
-        wait_until(lambda: is_answering(node), "the console doesn't answer")
+        wait_until(lambda: is_answering(node), "the console does not respond")
         with opened(browser, node, "overview", fails=("503",)) as page:
             expect(page.locator("#node")).to_have_text("This node Not ready")
-            expect(page.get_by_role("alert")).to_contain_text("are most nodes up")
+            expect(page.get_by_role("alert")).to_contain_text("a majority is up")
             keep_picture(page, "waiting")
     finally:
         node.kill_9()
 
 
 def is_answering(node: Daemon) -> bool:
-    """Tell whether a node that is starting has its port for operators."""
+    """Return whether a starting node responds on its admin port."""
     try:
         return ask(node, "health").status == 503
     except OSError:
@@ -129,12 +129,12 @@ def is_answering(node: Daemon) -> bool:
 
 
 def leads_some(node: Daemon) -> bool:
-    """Tell whether node 1 leads a table, as *node* sees it, and has all of them."""
+    """Return whether *node* has all tables, and sees node 1 leading at least one."""
     tables = ask(node, "tables").fields["tables"]
     return len(tables) == 6 and any(one["leader"] == 1 for one in tables)
 
 
-def test_topics_say_when_no_broker_answers(
+def test_kafka_page_warns_if_no_broker_responds(
     browser: Browser, tmp_path: Path, certificate: Certificate
 ) -> None:
     topics = ",".join(["orders", *(f"topic_{number:02}" for number in range(11))])
@@ -150,7 +150,7 @@ def test_topics_say_when_no_broker_answers(
 
 
 @pytest.mark.long
-def test_topics_show_how_far_they_are(
+def test_kafka_page_shows_consumer_progress(
     browser: Browser,
     broker: Broker,
     tmp_path: Path,
@@ -172,7 +172,7 @@ def test_topics_show_how_far_they_are(
             broker.kill_9()
             expect(page.locator("#node")).to_contain_text("Needs attention")
             expect(page.get_by_role("heading", name=topic)).to_contain_text("lag unknown")
-        with opened(browser, node, f"browse/{topic}") as page:  # which only its topic writes to
+        with opened(browser, node, f"browse/{topic}") as page:  # only Kafka writes to this table
             expect(page.get_by_role("treeitem").first).to_be_visible()
             expect(page.get_by_role("button", name="New key")).to_have_count(0)
             expect(page.get_by_text("written by Kafka")).to_be_visible()

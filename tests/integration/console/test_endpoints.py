@@ -1,4 +1,4 @@
-"""The console's calls over HTTP: what they answer, what they bound, and what they refuse."""
+"""The console's JSON API over HTTP: responses, limits and errors."""
 
 import json
 import random
@@ -30,14 +30,14 @@ ROOT = Path(__file__).parents[3]
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A node whose console may write."""
+    """A node with --console.write."""
     directory = tmp_path_factory.mktemp("node")
     with Daemon(directory, certificate, "--console.write", "--maintenance.token=secret") as node:
         yield node
 
 
 @pytest.mark.long
-def test_the_node_shows_what_it_does(node: Daemon, kv: KV) -> None:
+def test_overview_reports_health_requests_and_tables(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"shown", key=b"k", value=b"v" * 100))
     health = ask(node, "health").fields
     assert (health["node"], health["problem"], health["warnings"]) == (1, "", [])
@@ -57,7 +57,7 @@ def test_the_node_shows_what_it_does(node: Daemon, kv: KV) -> None:
 
 
 @pytest.mark.long
-def test_settings_have_their_places_and_no_secrets(node: Daemon) -> None:
+def test_settings_show_sources_and_hide_secrets(node: Daemon) -> None:
     found = ask(node, "settings").fields
     flags = {flag["name"]: flag for group in found["groups"] for flag in group["flags"]}
     assert flags["console.write"]["place"] == "--console.write"
@@ -70,7 +70,7 @@ def test_settings_have_their_places_and_no_secrets(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_members_are_shown_without_the_token_of_their_service(node: Daemon) -> None:
+def test_member_details_need_maintenance_token(node: Daemon) -> None:
     (without,) = ask(node, "members").fields["members"]
     assert "led_count" not in without
     (member,) = ask(node, "members", "secret").fields["members"]
@@ -78,7 +78,7 @@ def test_members_are_shown_without_the_token_of_their_service(node: Daemon) -> N
 
 
 @pytest.mark.smoke
-def test_a_pair_is_written_read_and_deleted(node: Daemon) -> None:
+def test_key_is_written_read_and_deleted(node: Daemon) -> None:
     place = {"table": b"pairs", "key": b"\0\xff"}
     revision = ask(node, "put", **place, value=b"value", revision=0).fields["revision"]
     pair = ask(node, "pair", **place).fields
@@ -90,7 +90,7 @@ def test_a_pair_is_written_read_and_deleted(node: Daemon) -> None:
         "table_revision": revision,
         "deadline_ms": 0,
     }
-    for known in (0, revision + 1, None):  # somebody else was faster
+    for known in (0, revision + 1, None):  # as if another client had written first
         assert ask(node, "put", **place, value=b"new", revision=known).status == 409
         assert ask(node, "delete", **place, revision=known).status == 409
     assert "already" in ask(node, "put", **place, revision=0).problem
@@ -103,7 +103,7 @@ def test_a_pair_is_written_read_and_deleted(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_a_pair_that_is_changed_keeps_its_deadline(node: Daemon, kv: KV) -> None:
+def test_edited_key_keeps_expiry_time(node: Daemon, kv: KV) -> None:
     place = {"table": b"pairs", "key": b"ends"}
     kv.put(PutRequest(**place, value=b"old", ttl_ms=3_600_000))
     before = ask(node, "pair", **place).fields
@@ -115,7 +115,7 @@ def test_a_pair_that_is_changed_keeps_its_deadline(node: Daemon, kv: KV) -> None
 
 
 @pytest.mark.long
-def test_of_a_long_value_the_beginning_is_shown(node: Daemon, kv: KV) -> None:
+def test_long_value_is_returned_in_chunks(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"long", key=b"k", value=b"x" * (2 << 20)))
     pair = ask(node, "pair", table=b"long", key=b"k").fields
     assert (pair["value"], pair["size"]) == (b64(b"x" * value_bytes_max), 2 << 20)
@@ -124,7 +124,7 @@ def test_of_a_long_value_the_beginning_is_shown(node: Daemon, kv: KV) -> None:
 
 
 @pytest.mark.long
-def test_many_who_ask_at_once_take_little_memory(node: Daemon, kv: KV) -> None:
+def test_concurrent_requests_use_bounded_memory(node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"long", key=b"k", value=b"x" * (2 << 20)))
     before_bytes = peak_bytes(node.process_id)
     body = json.dumps({"table": b64(b"long"), "key": b64(b"k")})
@@ -143,13 +143,13 @@ def test_many_who_ask_at_once_take_little_memory(node: Daemon, kv: KV) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("separator", [b"", b"/", b"::"])
-def test_a_tree_has_every_key_once(node: Daemon, kv: KV, separator: bytes) -> None:
+def test_tree_lists_every_key_once(node: Daemon, kv: KV, separator: bytes) -> None:
     chance, table = random.Random(4711), b"tree" + separator.replace(b"/", b"-")
     parts = (b"a", b"b", b"\xff", b"/", b"::", b":", b"\0", b"c" * 30)
     keys = {b"".join(chance.choices(parts, k=chance.randint(1, 7))) for _ in range(300)}
-    # Larger than what is read of a folder at once.
+    # A folder with more keys than one read returns.
     keys |= {b"deep" + (separator or b"/") + b"%04d" % number for number in range(250)}
-    keys |= {b"z" * 1_023, b"z" * 1_024, b"z" * 1_023 + b"\xff", b"\xff" * 1_024}  # the longest
+    keys |= {b"z" * 1_023, b"z" * 1_024, b"z" * 1_023 + b"\xff", b"\xff" * 1_024}  # maximum length
     for key in keys:
         kv.put(PutRequest(table=table, key=key))
 
@@ -168,7 +168,7 @@ def test_a_tree_has_every_key_once(node: Daemon, kv: KV, separator: bytes) -> No
                     yield name
                     continue
                 inner = list(walk(name))
-                # What is told is the number, or that there are more than so many.
+                # The count is exact, or is the counting limit with has_more set.
                 assert key_count == (read_keys if has_more else len(inner))
                 assert key_count <= len(inner)
                 yield from inner
@@ -180,7 +180,7 @@ def test_a_tree_has_every_key_once(node: Daemon, kv: KV, separator: bytes) -> No
 
 
 @pytest.mark.long
-def test_a_search_goes_on_page_by_page(node: Daemon, kv: KV) -> None:
+def test_search_continues_across_pages(node: Daemon, kv: KV) -> None:
     pairs = {f"user/{number:05}": "" for number in range(12_000)}
     fill(kv, b"searched", pairs | {"cafe\u0301": "", "user/Zo\u00eb": "", "z": ""})
 
@@ -195,16 +195,16 @@ def test_a_search_goes_on_page_by_page(node: Daemon, kv: KV) -> None:
                 return found, counts
 
     assert find("9999") == ([b"user/09999"], [10_000, 2_003])
-    assert find("zo\u00cb")[0] == ["user/Zo\u00eb".encode()]  # in another case
-    assert find("CAF\u00c9")[0] == ["cafe\u0301".encode()]  # accents that are stored in another way
+    assert find("zo\u00cb")[0] == ["user/Zo\u00eb".encode()]  # case is ignored
+    assert find("CAF\u00c9")[0] == ["cafe\u0301".encode()]  # accents are normalized
     assert find("z", prefix=b"user/")[0] == ["user/Zo\u00eb".encode()]
     found, counts = find("user")
     assert (len(found), sum(counts)) == (12_001, 12_003)
-    assert max(counts) <= 2_000  # a page ends soon once it has a thousand
+    assert max(counts) <= 2_000  # a page ends soon after a thousand matches
 
 
 @pytest.mark.long
-def test_a_page_has_an_end(node: Daemon, kv: KV) -> None:
+def test_page_size_is_limited(node: Daemon, kv: KV) -> None:
     for number in range(1_100):
         kv.put(PutRequest(table=b"pages", key=b"%01000d" % number))
     page = ask(node, "keys", table=b"pages", limit=10**9)
@@ -219,20 +219,20 @@ def test_a_page_has_an_end(node: Daemon, kv: KV) -> None:
         ("keys", {"table": "?"}, 400, "table must be base64"),
         ("keys", {"table": 1}, 400, "table must be base64"),
         ("keys", {"table": b"none"}, 404, "table not found"),
-        ("keys", {"table": b"none", "limit": 0}, 400, "limit must be a number from 1 on"),
-        ("keys", {"table": b"none", "limit": True}, 400, "limit must be a number from 1 on"),
+        ("keys", {"table": b"none", "limit": 0}, 400, "limit must be an integer of at least 1"),
+        ("keys", {"table": b"none", "limit": True}, 400, "limit must be an integer of at least 1"),
         ("keys", {}, 400, "table must be set"),
         ("tables", {"order": "best"}, 400, "order must be one of name, size, trouble"),
         ("tables", {"order": []}, 400, "order must be one of name, size, trouble"),
-        ("search", {"table": b"none", "text": ""}, 400, "text must be set"),
-        ("search", {"table": b"none", "text": 1}, 400, "text must be set"),
+        ("search", {"table": b"none", "text": ""}, 400, "text must be a non-empty string"),
+        ("search", {"table": b"none", "text": 1}, 400, "text must be a non-empty string"),
         ("revision", {"table": b"none"}, 404, "table not found"),
-        ("pair", {"table": b"none", "key": b"k", "offset": -1}, 400, "offset must be a number"),
-        ("identify", {}, 404, "no such path; there are health, overview"),
+        ("pair", {"table": b"none", "key": b"k", "offset": -1}, 400, "offset must be an integer"),
+        ("identify", {}, 404, "no such path; valid paths are health, overview"),
         ("put", {"table": b"a/b", "key": b"k", "revision": 0}, 400, "table must not contain '/'"),
     ],
 )
-def test_what_is_wrong_is_told(
+def test_invalid_request_returns_descriptive_error(
     node: Daemon, route: str, fields: dict[str, object], status: int, problem: str
 ) -> None:
     answer = ask(node, route, **fields)
@@ -241,7 +241,7 @@ def test_what_is_wrong_is_told(
 
 
 @pytest.mark.long
-def test_a_body_is_a_short_json_object(node: Daemon) -> None:
+def test_body_must_be_small_json_object(node: Daemon) -> None:
     answer = ask(node, "put", value="x" * body_bytes_max)
     assert (answer.status, "regatta put" in answer.problem) == (429, True)
     for content_type in ("text/plain", "application/x-www-form-urlencoded", ""):
@@ -251,7 +251,7 @@ def test_a_body_is_a_short_json_object(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_files_are_packed_and_sent_once(node: Daemon) -> None:
+def test_static_files_are_compressed_and_cacheable(node: Daemon) -> None:
     page = fetch(node, "/console")
     assert (page.status, page.headers["content-type"]) == (200, "text/html; charset=utf-8")
     assert page.body == fetch(node, "/console/").body
@@ -271,7 +271,7 @@ def test_files_are_packed_and_sent_once(node: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_a_node_that_may_only_be_read_is_not_written_to(stopped_daemon: Daemon) -> None:
+def test_writes_are_rejected_without_console_write_flag(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for route in ("put", "delete"):
         answer = ask(stopped_daemon, route, table=b"t", key=b"k")
@@ -280,7 +280,7 @@ def test_a_node_that_may_only_be_read_is_not_written_to(stopped_daemon: Daemon) 
 
 
 @pytest.mark.long
-def test_nothing_is_loaded_before_somebody_looks() -> None:
+def test_console_is_not_imported_at_startup() -> None:
     code = (
         "import sys, regatta.server.node.serve, regatta.server.admin.port\n"
         "sys.exit(any(name.startswith('regatta.server.console') for name in sys.modules))"
@@ -288,13 +288,13 @@ def test_nothing_is_loaded_before_somebody_looks() -> None:
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0
 
 
-def test_the_page_lists_every_route() -> None:
+def test_manual_lists_every_route() -> None:
     text = (ROOT / "docs/console.md").read_text()
     assert re.findall(r"^\| `/console/api/(\w+)` \|", text, re.MULTILINE) == list(Endpoints.routes)
 
 
 @pytest.mark.long
-def test_packages_have_the_pages(tmp_path: Path) -> None:
+def test_package_includes_pages(tmp_path: Path) -> None:
     subprocess.run(
         [sys.executable, "setup.py", "-q", "build_py", f"--build-lib={tmp_path}"],
         cwd=ROOT,
@@ -308,10 +308,10 @@ def test_packages_have_the_pages(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_body_that_breaks_off_is_no_fault_of_the_node(node: Daemon) -> None:
+def test_truncated_body_is_not_logged_as_server_error(node: Daemon) -> None:
     head = "POST /console/api/tables HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n"
     for _ in range(3):
         with socket.create_connection(("127.0.0.1", node.rest_port), TIMEOUT_S) as connection:
             connection.sendall(f"{head}Content-Type: application/json\r\n\r\n{{".encode())
     assert ask(node, "tables").status == 200
-    assert "handling a call failed" not in node.stderr
+    assert "request failed unexpectedly" not in node.stderr

@@ -22,7 +22,7 @@ watch({table_text: "users", state: true, text: 1}, (name, data) => {
 """
 
 
-def test_the_recipe_survives_a_502_and_misses_nothing(
+def test_documented_event_source_survives_502_without_losing_events(
     browser: Browser, certificate: Certificate, tmp_path: Path
 ) -> None:
     manual = DOCUMENTED.with_suffix(".md").read_text()

@@ -1,4 +1,4 @@
-"""Browse while others write: what changes is seen at once, and moves nothing that is read."""
+"""Browse during concurrent writes: changes appear at once, without disturbing the reader."""
 
 import re
 
@@ -15,7 +15,7 @@ HIDE = """(isHidden) => {
 
 
 class Calls:
-    """The calls of a page that ask for changes, in either way."""
+    """Counts a page's requests for changes, both streams and polls."""
 
     def __init__(self, page: Page) -> None:
         self._page = page
@@ -35,7 +35,7 @@ class Calls:
         self.ended += url.endswith("/api/changes")
 
     def wait_until_live(self) -> None:
-        """Return once there is a stream, and the page has asked nothing for a while."""
+        """Wait until a stream is open and the page has stopped polling."""
         looks = -1
         while not self.begun or looks != self.looks:
             looks = self.looks
@@ -43,7 +43,7 @@ class Calls:
         self.begun = 0
 
 
-def test_changes_are_seen_as_they_come(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_changes_appear_live(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"now", {f"eu/{number}": "old" for number in range(3)} | {"us/1": ""})
     with opened(browser, node, "browse/now/eu%2F1") as page:
         calls, rows = Calls(page), page.get_by_role("treeitem")
@@ -62,7 +62,7 @@ def test_changes_are_seen_as_they_come(browser: Browser, node: Daemon, kv: KV) -
         expect(rows).to_have_text(["eu/3", "1", "15", "2", "us/1"])
 
 
-def test_what_somebody_reads_stays(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_value_being_read_is_not_replaced(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"read", {"k": "first", **{f"k{number:03}": "" for number in range(100)}})
     with opened(browser, node, "browse/read/k") as page:
         value, news = page.locator("pre").first, page.locator(".news")
@@ -74,12 +74,12 @@ def test_what_somebody_reads_stays(browser: Browser, node: Daemon, kv: KV) -> No
         keep_picture(page, "news")
         page.get_by_role("button", name="Show it").click()
         expect(value).to_have_text("second")
-        # A form says so, too, before somebody has written much in vain.
+        # The editor also warns, before the user has typed much in vain.
         page.get_by_role("button", name="Edit").click()
         fill(kv, b"read", {"k": "third"})
-        expect(page.get_by_role("alert")).to_contain_text("meanwhile")
+        expect(page.get_by_role("alert")).to_contain_text("in the meantime")
         page.get_by_role("button", name="Cancel").click()
-        # A row that somebody points at stays under the pointer.
+        # A hovered row stays under the pointer.
         row = page.get_by_role("treeitem").filter(has_text="k010")
         row.hover()
         before = row.bounding_box()
@@ -88,13 +88,13 @@ def test_what_somebody_reads_stays(browser: Browser, node: Daemon, kv: KV) -> No
         assert row.bounding_box() == before
 
 
-def test_found_keys_come_and_go(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_search_results_update_live(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"found", {"a/One": "", "b/two": "", "c/one": ""})
     with opened(browser, node, "browse/found") as page:
         calls = Calls(page)
         page.reload()
-        page.get_by_label("Search in the names").fill("ONE")
-        found = page.get_by_role("listbox", name="Found keys").get_by_role("option")
+        page.get_by_label("Search key names").fill("ONE")
+        found = page.get_by_role("listbox", name="Search results").get_by_role("option")
         expect(found).to_have_text(["a/One", "c/one"])
         calls.wait_until_live()
         fill(kv, b"found", {"b/one more": "", "b/three": "", "c/one": "written again"})
@@ -104,7 +104,7 @@ def test_found_keys_come_and_go(browser: Browser, node: Daemon, kv: KV) -> None:
         expect(found).to_have_text(["c/one"])
 
 
-def test_without_a_stream_the_page_asks(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_page_polls_without_stream(browser: Browser, node: Daemon, kv: KV) -> None:
     fill(kv, b"asks", {"k1": ""})
     with opened(browser, node, "browse/asks", fails=("ERR_FAILED",)) as page:
         calls, rows = Calls(page), page.get_by_role("treeitem")
@@ -118,7 +118,7 @@ def test_without_a_stream_the_page_asks(browser: Browser, node: Daemon, kv: KV) 
         calls.wait_until_live()
 
 
-def test_hidden_pages_and_many_windows_have_no_stream(
+def test_hidden_pages_and_extra_windows_open_no_stream(
     browser: Browser, node: Daemon, kv: KV
 ) -> None:
     fill(kv, b"windows", {"k1": ""})
@@ -140,14 +140,14 @@ def test_hidden_pages_and_many_windows_have_no_stream(
         for other in others:
             other.goto(page.url)
             expect(other.get_by_role("treeitem")).to_have_text(["k1", "k2"])
-        # A browser has six connections to a node: with more streams no page could be loaded.
+        # A browser allows six connections to a node: with more streams, no page could load.
         fill(kv, b"windows", {"k3": ""})
         for other in others:
             expect(other.get_by_role("treeitem")).to_have_text(["k1", "k2", "k3"])
         assert sum(one.streams > 0 for one in counts) == 2
 
 
-def test_a_node_stops_while_somebody_looks(
+def test_live_page_survives_node_restart(
     browser: Browser, stopped_daemon: Daemon, certificate: Certificate
 ) -> None:
     stopped_daemon.start()

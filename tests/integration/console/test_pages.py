@@ -1,4 +1,4 @@
-"""The pages in a real browser: what they show, and that everybody can use them."""
+"""The console pages in a real browser: their content and accessibility."""
 
 import json
 import os
@@ -41,13 +41,13 @@ SCHEMES: tuple[Literal["light", "dark"], ...] = ("light", "dark")
 SCRIPT = "<script>alert(1)</script>"
 IMAGE = "<img src=x onerror=alert(1)>"
 ORDER = {
-    "id": 9007199254740993,  # more than a parser in a browser can hold
+    "id": 9007199254740993,  # too large for a browser's JSON parser to represent exactly
     "customer": {"name": "Ada", "country": "NL"},
     "lines": [{"sku": "A-1", "count": 2, "price": 12.25}],
     "is_paid": True,
 }
 
-# Returns what can be used and whose edge can hardly be seen: axe knows only the contrast of texts.
+# Returns the controls whose border has too little contrast: axe checks only the contrast of text.
 FAINT = """() => {
   const rgb = (color) => color.match(/[\\d.]+/g).map(Number);
   const light = (color) => {
@@ -72,7 +72,7 @@ FAINT = """() => {
     .map(([html]) => html);
 }"""
 
-# Small steps through a list of keys.
+# Scrolls through a list of keys in small steps.
 STEPS = """() => {
   const list = document.querySelector("[role=tree]");
   for (let step = 0; step < 150; step++) {
@@ -81,7 +81,7 @@ STEPS = """() => {
   }
 }"""
 
-# A page, and what is there once it is complete.
+# Each page's path, and a selector that matches once the page has loaded.
 PAGES = {
     "overview": ("overview", ".chart"),
     "tables": ("browse", "[role=option]"),
@@ -96,7 +96,7 @@ PAGES = {
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A node with tables of many kinds, whose console may write."""
+    """A node with --console.write and a variety of tables."""
     directory = tmp_path_factory.mktemp("node")
     with Daemon(directory, certificate, "--console.write") as node, node.channel() as channel:
         kv = KV(channel)
@@ -117,7 +117,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 
 @pytest.fixture(scope="module")
 def axe() -> str:
-    """The script that finds what keeps people from using a page."""
+    """The source of axe-core, the accessibility checker."""
     try:
         return axe_source()
     except ProgramError as error:
@@ -126,7 +126,7 @@ def axe() -> str:
 
 @pytest.mark.parametrize("width", WIDTHS)
 @pytest.mark.parametrize("name", PAGES)
-def test_everybody_can_use_every_page(
+def test_every_page_is_accessible(
     browser: Browser, node: Daemon, axe: str, name: str, width: str
 ) -> None:
     path, complete = PAGES[name]
@@ -137,7 +137,7 @@ def test_everybody_can_use_every_page(
 
 
 @pytest.mark.parametrize("width", WIDTHS)
-def test_everybody_can_use_the_editor(browser: Browser, node: Daemon, axe: str, width: str) -> None:
+def test_editor_is_accessible(browser: Browser, node: Daemon, axe: str, width: str) -> None:
     with opened(browser, node, PAGES["value"][0], width) as page:
         page.get_by_role("button", name="Edit").click()
         page.get_by_role("textbox", name="Value").fill("{")
@@ -147,7 +147,7 @@ def test_everybody_can_use_the_editor(browser: Browser, node: Daemon, axe: str, 
 
 
 def check(page: Page, axe: str, name: str) -> None:
-    """Find what keeps people from using a page, in both colour schemes, and keep pictures."""
+    """Check a page's accessibility in both colour schemes, and save screenshots."""
     page.evaluate(axe)
     for scheme in SCHEMES:
         page.emulate_media(color_scheme=scheme)
@@ -158,7 +158,7 @@ def check(page: Page, axe: str, name: str) -> None:
 
 
 @pytest.mark.long
-def test_rates_are_those_of_now(browser: Browser, node: Daemon) -> None:
+def test_overview_shows_current_rates(browser: Browser, node: Daemon) -> None:
     is_over = threading.Event()
 
     def call() -> None:
@@ -178,7 +178,7 @@ def test_rates_are_those_of_now(browser: Browser, node: Daemon) -> None:
                 tile = page.locator(".tile").nth(number)
                 expect(tile.locator(".figure")).to_have_text(re.compile(r"^\d+\.?\d* / s$"))
                 expect(tile).to_contain_text(re.compile(r"last minute, 99\s%\swithin\s.*\sms"))
-            # The node keeps the last hour: no page begins anew.
+            # The node stores the last hour, so a reopened page keeps its charts.
             expect(page.locator("polyline")).to_have_count(4)
             page.get_by_role("link", name="Browse").click()
             page.get_by_role("link", name="Overview", exact=True).click()
@@ -187,40 +187,40 @@ def test_rates_are_those_of_now(browser: Browser, node: Daemon) -> None:
                 re.compile("Reads in the last hour: .* to ")
             )
             keep_picture(page, "rates")
-            row = page.get_by_role("row").filter(has_text="KV/Txn")  # which has filled the tables
-            page.get_by_role("button", name="Since the start").click()
+            row = page.get_by_role("row").filter(has_text="KV/Txn")  # used to fill the tables
+            page.get_by_role("button", name="Since startup").click()
             expect(row).to_be_visible()
     finally:
         is_over.set()
         caller.join()
 
 
-def test_names_and_values_stay_text(browser: Browser, node: Daemon) -> None:
+def test_names_and_values_are_not_interpreted_as_markup(browser: Browser, node: Daemon) -> None:
     with opened(browser, node, "browse") as page:
         page.get_by_role("option").filter(has_text=IMAGE).click()
-        page.get_by_label("Folders end at").select_option("")
+        page.get_by_label("Folder separator").select_option("")
         page.get_by_role("treeitem").filter(has_text=SCRIPT).click()
         expect(page.get_by_role("heading", name=SCRIPT)).to_be_visible()
         expect(page.locator("pre").first).to_have_text(IMAGE)
         assert page.locator("main script, main img").count() == 0
 
 
-def test_ten_thousand_keys_scroll(browser: Browser, node: Daemon) -> None:
+def test_list_of_ten_thousand_keys_scrolls_efficiently(browser: Browser, node: Daemon) -> None:
     with opened(browser, node, "browse/many") as page:
         work = Work(page)
         tree = page.get_by_role("tree")
         expect(page.get_by_role("treeitem").filter(has_text="key_00000")).to_be_visible()
         tree.focus()
         last = page.get_by_role("treeitem").filter(has_text="key_09999")
-        while not last.is_visible():  # the test's own time limit ends it
+        while not last.is_visible():  # limited by the test's own timeout
             page.keyboard.press("End")
             page.wait_for_timeout(50)
         assert page.get_by_role("treeitem").count() < 100
-        # A step looks at what is near, not at all keys.
+        # A scroll step processes only nearby rows, not all keys.
         assert 0 < work.of(STEPS) < 150 * 4000
 
 
-def test_keys_are_found_by_keyboard(browser: Browser, node: Daemon) -> None:
+def test_keys_can_be_browsed_by_keyboard(browser: Browser, node: Daemon) -> None:
     with opened(browser, node, "browse") as page:
         expect(page.get_by_role("option").first).to_be_visible()
         page.get_by_label("Filter tables").focus()
@@ -229,7 +229,7 @@ def test_keys_are_found_by_keyboard(browser: Browser, node: Daemon) -> None:
         page.keyboard.press("ArrowDown")
         page.keyboard.press("Enter")
         expect(page.get_by_role("treeitem").first).to_have_text("eu/40")
-        page.get_by_label("Search in the names").focus()
+        page.get_by_label("Search key names").focus()
         page.keyboard.press("Tab")
         page.keyboard.press("ArrowDown")
         page.keyboard.press("ArrowRight")
@@ -240,14 +240,14 @@ def test_keys_are_found_by_keyboard(browser: Browser, node: Daemon) -> None:
         page.keyboard.press("ArrowRight")
         page.keyboard.press("ArrowDown")
         expect(page.get_by_role("heading", name="eu/2026/0001")).to_be_visible()
-        # No digit is lost on the way.
+        # Large numbers keep every digit.
         expect(page.locator("pre").first).to_contain_text('"id": 9007199254740993')
         page.keyboard.press("ArrowLeft")
         page.keyboard.press("ArrowLeft")
         expect(page.get_by_role("treeitem").filter(has_text="0000")).to_have_count(0)
 
 
-def test_an_address_shows_where_its_key_is(browser: Browser, node: Daemon) -> None:
+def test_key_url_selects_and_reveals_key(browser: Browser, node: Daemon) -> None:
     with node.channel() as channel:
         for number in range(40):  # more than fit in the window
             KV(channel).put(PutRequest(table=b"a_%02d" % number, key=b"k"))
@@ -259,14 +259,14 @@ def test_an_address_shows_where_its_key_is(browser: Browser, node: Daemon) -> No
         page.get_by_label("Filter tables").fill("ORD")
         expect(page.locator(".row[role=option]")).to_have_text(["orders80"])
         page.get_by_label("Filter tables").fill("none like this")
-        expect(page.get_by_text("No table is called so.")).to_be_visible()
+        expect(page.get_by_text("No tables match the filter.")).to_be_visible()
 
 
-def test_what_comes_in_moves_no_selection(browser: Browser, node: Daemon) -> None:
+def test_loading_rows_does_not_move_selection(browser: Browser, node: Daemon) -> None:
     with opened(browser, node, "browse/orders") as page:
         page.get_by_role("treeitem").filter(has_text="eu/").click()
         page.get_by_role("treeitem").filter(has_text="2026/").wait_for()
-        # Opens a folder, and has gone past it before its keys are there.
+        # Open a folder, and move past it before its keys have loaded.
         page.get_by_role("tree").evaluate("""(tree) => {
           for (const key of ["ArrowDown", "ArrowRight", "ArrowDown", "ArrowDown"])
             tree.dispatchEvent(new KeyboardEvent("keydown", { key }));
@@ -280,16 +280,16 @@ def test_what_comes_in_moves_no_selection(browser: Browser, node: Daemon) -> Non
     ("value", "view", "can_edit"),
     [
         (b"", "Text", True),
-        (b"[" * 20_000 + b"]" * 20_000, "Text", True),  # its indents took all memory
-        (b"[" + b"0," * 100_000 + b"0]", "Text", True),  # and its lines seconds
+        (b"[" * 20_000 + b"]" * 20_000, "Text", True),  # indenting it would exhaust memory
+        (b"[" + b"0," * 100_000 + b"0]", "Text", True),  # laying out its lines would take seconds
         (b"\xc3\xa9" * 200_000, "Text", False),
-        (b"x" + b"\xc3\xa9" * 200_000, "Text", False),  # what is shown ends within a character
+        (b"x" + b"\xc3\xa9" * 200_000, "Text", False),  # truncated within a character
         (bytes(range(256)) * 2_000, "Hex", False),
-        (b"a\r\nb\nc", "Text", False),  # a browser would make all lines end alike
+        (b"a\r\nb\nc", "Text", False),  # a browser would normalize the line endings
     ],
     ids=["empty", "deep", "many-lines", "long", "long-odd", "long-binary", "mixed-lines"],
 )
-def test_values_are_shown_as_what_they_are(
+def test_value_is_shown_in_suitable_view(
     browser: Browser, node: Daemon, value: bytes, view: str, can_edit: bool
 ) -> None:
     key = b"a/" * 512
@@ -304,7 +304,7 @@ def test_values_are_shown_as_what_they_are(
         assert pane.evaluate("(pane) => pane.scrollWidth <= pane.clientWidth")
 
 
-def test_an_edit_keeps_how_lines_end(browser: Browser, node: Daemon) -> None:
+def test_edit_preserves_line_endings(browser: Browser, node: Daemon) -> None:
     with node.channel() as channel:
         kv = KV(channel)
         kv.put(PutRequest(table=b"kinds", key=b"lines", value=b"a\r\nb\r\n"))
@@ -318,7 +318,7 @@ def test_an_edit_keeps_how_lines_end(browser: Browser, node: Daemon) -> None:
         assert pair.value == b"a\r\nb\r\nc\r\n"
 
 
-def test_the_header_can_be_skipped(browser: Browser, node: Daemon) -> None:
+def test_skip_link_bypasses_header(browser: Browser, node: Daemon) -> None:
     with opened(browser, node, "browse/orders") as page:
         expect(page.get_by_role("treeitem").first).to_be_visible()
         address = page.url
@@ -331,7 +331,9 @@ def test_the_header_can_be_skipped(browser: Browser, node: Daemon) -> None:
 
 @needs_curl
 @pytest.mark.parametrize("key", [b"eu/2026/0003", b'-it\'s "$HOME"', b"\0\xff"])
-def test_commands_read_the_key(browser: Browser, node: Daemon, tmp_path: Path, key: bytes) -> None:
+def test_example_commands_read_key(
+    browser: Browser, node: Daemon, tmp_path: Path, key: bytes
+) -> None:
     with node.channel() as channel:
         KV(channel).put(PutRequest(table=b"copied", key=key, value=b"the value"))
     (tmp_path / "grpcurl").symlink_to(grpcurl_path())
@@ -363,7 +365,7 @@ def test_commands_read_the_key(browser: Browser, node: Daemon, tmp_path: Path, k
         assert page.evaluate("navigator.clipboard.readText()") == line
 
 
-def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> None:
+def test_key_is_created_edited_and_deleted(browser: Browser, node: Daemon) -> None:
     with (
         opened(browser, node, "browse/sessions", fails=("409", NO_KEY)) as page,
         node.channel() as channel,
@@ -376,7 +378,7 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         page.route("**/api/put", held.append)
         page.get_by_role("button", name="Store").click()
         expect(page.get_by_role("button", name="Store")).to_be_disabled()
-        wait_for(page, held, 1)  # the button is disabled before the call is on its way
+        wait_for(page, held, 1)  # the button is disabled before the request is sent
         held[0].continue_()
         page.unroute("**/api/put")
         expect(page.locator("pre").first).to_have_text("first")
@@ -388,12 +390,12 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         with page.expect_response("**/api/put") as answer:
             page.get_by_role("button", name="Store").click()
         assert answer.value.status == 409
-        assert "somebody else" in answer.value.json()["message"]
-        # The refusal and the news of the change come in any order, and both say so.
-        expect(page.get_by_role("alert")).to_contain_text("look at it again")
+        assert "another client" in answer.value.json()["message"]
+        # The error and the change notice may arrive in either order; both contain this text.
+        expect(page.get_by_role("alert")).to_contain_text("reload it")
         keep_picture(page, "editor")
         page.get_by_role("button", name="Cancel").click()
-        page.get_by_role("button", name="Discard it").click()
+        page.get_by_role("button", name="Discard").click()
         page.reload()
         page.get_by_role("treeitem").filter(has_text="a new one").click()
         page.get_by_role("button", name="Edit").click()
@@ -409,7 +411,7 @@ def test_a_key_is_made_changed_and_deleted(browser: Browser, node: Daemon) -> No
         assert kv.range(request).count == 0
 
 
-def test_a_table_is_made_on_an_empty_node(browser: Browser, stopped_daemon: Daemon) -> None:
+def test_table_is_created_on_empty_node(browser: Browser, stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = ("--console.write",)
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "browse", fails=("ERR_",)) as page:
@@ -424,18 +426,18 @@ def test_a_table_is_made_on_an_empty_node(browser: Browser, stopped_daemon: Daem
         expect(page.get_by_role("treeitem", selected=True)).to_have_text("1")
 
         stopped_daemon.kill_9()
-        page.get_by_label("Keys that begin with").fill("a")
-        expect(page.get_by_role("alert").first).to_contain_text("can't be reached")
+        page.get_by_label("Key prefix").fill("a")
+        expect(page.get_by_role("alert").first).to_contain_text("is unreachable")
         page.get_by_role("link", name="Configuration").click()
-        expect(page.locator("main").get_by_role("alert")).to_contain_text("can't be reached")
+        expect(page.locator("main").get_by_role("alert")).to_contain_text("is unreachable")
         keep_picture(page, "gone")
         expect(page.get_by_role("button", name="Try again")).to_be_visible()
         stopped_daemon.start()
-        # The page finds that out by itself.
+        # The page recovers without user action.
         expect(page.get_by_text("--console.write").first).to_be_visible()
 
 
-def test_a_token_opens_what_it_is_granted(
+def test_token_grants_access_according_to_acl(
     browser: Browser, tmp_path: Path, certificate: Certificate
 ) -> None:
     rights = files.write_all(tmp_path / "access.yaml")
@@ -464,36 +466,38 @@ def test_a_token_opens_what_it_is_granted(
             page.get_by_label("Token").fill("reader")
             page.keyboard.press("Enter")
             expect(page.get_by_role("alert")).to_contain_text("reader may not read these keys")
-            expect(page.get_by_text("write above how these begin")).to_be_visible()
-            page.get_by_label("Keys that begin with").fill("eu/")
+            expect(page.get_by_text("enter their prefix above")).to_be_visible()
+            page.get_by_label("Key prefix").fill("eu/")
             page.get_by_role("treeitem").filter(has_text="eu/1").click()
             expect(page.locator("pre").first).to_have_text("one")
 
 
-def test_no_table_is_offered_where_writes_make_none(
+def test_new_table_button_is_hidden_without_auto_create(
     browser: Browser, stopped_daemon: Daemon
 ) -> None:
     stopped_daemon.flags = ("--console.write", "--tables.auto-create=false")
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "browse") as page:
-        expect(page.get_by_text("`regatta tables create` makes one")).to_be_visible()
+        expect(page.get_by_text("Use `regatta tables create`")).to_be_visible()
         expect(page.get_by_role("button", name="New table")).to_have_count(0)
 
 
-def test_who_administers_the_nodes_sees_more(browser: Browser, stopped_daemon: Daemon) -> None:
+def test_maintenance_token_reveals_member_details(browser: Browser, stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = ("--maintenance.token=secret",)
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "cluster") as page:
-        page.get_by_role("button", name="Give such a token").click()
+        page.get_by_role("button", name="Enter a token").click()
         page.keyboard.press("Escape")
-        page.get_by_role("button", name="Give such a token").click()
+        page.get_by_role("button", name="Enter a token").click()
         page.get_by_label("Token").fill("secret")
         page.keyboard.press("Enter")
         expect(page.get_by_role("cell", name="voter")).to_be_visible()
-        expect(page.get_by_role("button", name="Give such a token")).to_be_hidden()
+        expect(page.get_by_role("button", name="Enter a token")).to_be_hidden()
 
 
-def test_a_page_that_is_closed_says_what_opens_it(browser: Browser, stopped_daemon: Daemon) -> None:
+def test_disabled_console_explains_how_to_enable_it(
+    browser: Browser, stopped_daemon: Daemon
+) -> None:
     stopped_daemon.flags = (f"--rest.address=http://0.0.0.0:{stopped_daemon.rest_port}",)
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "overview", fails=("403",)) as page:
@@ -501,7 +505,7 @@ def test_a_page_that_is_closed_says_what_opens_it(browser: Browser, stopped_daem
         keep_picture(page, "closed")
 
 
-def test_a_page_of_an_older_version_says_so(browser: Browser, node: Daemon) -> None:
+def test_outdated_page_asks_for_reload(browser: Browser, node: Daemon) -> None:
     def answer(route: Route) -> None:
         found = route.fetch()
         route.fulfill(response=found, json=found.json() | {"version": "99.0"})
@@ -509,19 +513,19 @@ def test_a_page_of_an_older_version_says_so(browser: Browser, node: Daemon) -> N
     with opened(browser, node, "kafka") as page:
         expect(page.locator("#node")).to_contain_text("Ready")
         page.route("**/api/health", answer)
-        expect(page.locator("#contact")).to_contain_text("99.0: reload it")
+        expect(page.locator("#contact")).to_contain_text("99.0: reload this page")
 
 
-GONE = re.compile(r"^This node can't be reached: what you see is from \d\d:\d\d:\d\d\.$")
+GONE = re.compile(r"^This node is unreachable\. The data shown is from \d\d:\d\d:\d\d\.$")
 
 
 @pytest.mark.long
-def test_a_page_outlives_its_node(browser: Browser, stopped_daemon: Daemon) -> None:
+def test_page_reports_lost_contact_and_recovers(browser: Browser, stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     with opened(browser, stopped_daemon, "overview", fails=("ERR_CONNECTION",)) as page:
         expect(page.locator(".badge")).to_have_text(["Ready", "Ready"])
         os.kill(stopped_daemon.process_id, signal.SIGSTOP)
-        expect(page.get_by_role("alert")).to_contain_text("doesn't answer")
+        expect(page.get_by_role("alert")).to_contain_text("is not responding")
         os.kill(stopped_daemon.process_id, signal.SIGCONT)
         expect(page.get_by_role("alert")).to_have_count(0)
         stopped_daemon.kill_9()
@@ -536,14 +540,14 @@ def test_a_page_outlives_its_node(browser: Browser, stopped_daemon: Daemon) -> N
         expect(page.locator(".badge")).to_have_text(["Ready", "Ready"])
 
 
-def test_pages_of_other_sites_change_nothing(browser: Browser, node: Daemon) -> None:
-    """They try what a browser lets them send without asking the node first, and what it doesn't."""
+def test_cross_site_pages_cannot_change_data(browser: Browser, node: Daemon) -> None:
+    """Covers requests that a browser sends without a preflight, and those that need one."""
     place = {"table": b"sessions", "key": b"session_1"}
     before = ask(node, "pair", **place)
     body = json.dumps({name: b64(data) for name, data in place.items()})
     with opened(browser, node, "overview", fails=("400",)) as own:
         sent = own.evaluate(ATTEMPTS, [f"http://127.0.0.1:{node.rest_port}", body, "same-origin"])
-        assert sent[0] == 400  # plain text is refused whoever sends it
+        assert sent[0] == 400  # plain text is rejected even from the same origin
     with serving_page() as url:
         context = browser.new_context()
         page = context.new_page()
@@ -560,12 +564,12 @@ def test_pages_of_other_sites_change_nothing(browser: Browser, node: Daemon) -> 
             f"<input name='{body[:-1]},\"a\":\"' value='\"}}'><button>go</button></form>"
         )
         page.get_by_role("button").click()
-        expect(page.locator("body")).to_contain_text("a page of another site")
+        expect(page.locator("body")).to_contain_text("cross-site request")
         context.close()
     assert ask(node, "pair", **place) == before
 
 
-def test_links_of_other_sites_lead_to_the_page(browser: Browser, node: Daemon) -> None:
+def test_links_from_other_sites_open_console(browser: Browser, node: Daemon) -> None:
     with serving_page() as url:
         context = browser.new_context()
         page = context.new_page()
@@ -575,12 +579,12 @@ def test_links_of_other_sites_lead_to_the_page(browser: Browser, node: Daemon) -
         page.get_by_role("link").click()
         expect(page.get_by_role("heading", name="session_1")).to_be_visible()
         context.close()
-    # Whoever calls the node by another name is told so by the page.
+    # Under an unknown host name the page still loads, so that it can show the API's error.
     assert fetch(node, "/console", Host="other.example").status == 200
     assert ask(node, "tables", headers={"Host": "other.example"}).status == 403
 
 
-# Has a script of another site in the page, and returns whether that was loaded.
+# Adds a script from another site to the page, and returns whether it loaded.
 INCLUDED = """(src) => new Promise((resolve) => {
   const script = document.createElement("script");
   script.onload = script.onerror = (event) => resolve(event.type);
@@ -588,7 +592,7 @@ INCLUDED = """(src) => new Promise((resolve) => {
   document.body.append(script);
 })"""
 
-# Sends a body to what deletes a key, as two types, and returns what became of each.
+# Posts a body to the delete route with two content types, and returns each outcome.
 ATTEMPTS = """async ([origin, body, mode]) => {
   const found = [];
   for (const type of ["text/plain", "application/json"].slice(0, mode === "cors" ? 2 : 1)) {
@@ -601,7 +605,7 @@ ATTEMPTS = """async ([origin, body, mode]) => {
 
 
 class EmptyPage(BaseHTTPRequestHandler):
-    """A site with one page that has nothing in it."""
+    """A site with one empty page."""
 
     def do_GET(self) -> None:
         self.send_response(200)
@@ -609,7 +613,7 @@ class EmptyPage(BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, *arguments: object) -> None:
-        """Say nothing."""
+        """Suppress the request log."""
 
 
 @contextmanager

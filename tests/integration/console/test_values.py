@@ -1,4 +1,4 @@
-"""Keys and values in the browser: they are shown as what they are, and nothing typed is lost."""
+"""Keys and values in the browser: they are displayed faithfully, and no input is lost."""
 
 import re
 import time
@@ -10,7 +10,7 @@ from regatta.pb.regatta_pb2 import PutRequest, RangeRequest, TouchRequest
 from testing.daemon import KV, Daemon
 from tests.integration.console.page_objects import NO_KEY, keep_picture, opened
 
-# Texts, and the codes of what can't be seen in them.
+# Texts, and the code points of their invisible characters.
 TEXTS = {
     "\u0646\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645": ["200C"],  # Persian
     "\u4e16\u754c\u3000\u0939\u093f\u0928\u094d\u0926\u0940 \u05e9\u05dc\u05d5\u05dd": [],
@@ -19,11 +19,11 @@ TEXTS = {
     "12\u00a0kg": ["00A0"],
     "\u202etxt.exe": ["202E"],
     "pay\u200bpal\u2028\ufeff": ["200B", "2028", "FEFF"],
-    "a\ufe0f\U000e0041": ["FE0F", "E0041"],  # what hides a message in a text
+    "a\ufe0f\U000e0041": ["FE0F", "E0041"],  # characters that can hide a message in a text
 }
 
 
-def test_text_of_any_script_is_text(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_text_in_any_script_is_shown_as_text(browser: Browser, node: Daemon, kv: KV) -> None:
     for text in TEXTS:
         kv.put(PutRequest(table=b"texts", key=text.encode(), value=text.encode()))
     codes = "(one) => [...one.querySelectorAll('.mark')].map((mark) => mark.dataset.code)"
@@ -41,13 +41,13 @@ def test_text_of_any_script_is_text(browser: Browser, node: Daemon, kv: KV) -> N
                 assert place.text_content() == text
                 assert place.evaluate(codes) == unseen
         keep_picture(page, "texts")
-        # Binary data stays bytes, even where it could be read as characters.
+        # Binary data is shown as hex, even if it is valid UTF-8.
         kv.put(PutRequest(table=b"texts", key=b"binary", value=b"\n\x05hello"))
         page.evaluate("location.hash = 'browse/texts/binary'")
         expect(page.get_by_role("button", name="Hex")).to_have_attribute("aria-pressed", "true")
 
 
-def test_typed_text_is_not_lost(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_editor_confirms_before_discarding_input(browser: Browser, node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"typed", key=b"k", value=b"old"))
     with opened(browser, node, "browse/typed/k") as page:
         dialog, value = page.get_by_role("dialog"), page.get_by_role("textbox", name="Value")
@@ -59,13 +59,13 @@ def test_typed_text_is_not_lost(browser: Browser, node: Daemon, kv: KV) -> None:
         for _ in range(3):
             page.keyboard.press("Escape")
         expect(value).to_have_value("new")
-        expect(dialog.get_by_role("alert")).to_have_text("What you have typed is not stored.")
-        dialog.get_by_role("button", name="Discard it").click()
+        expect(dialog.get_by_role("alert")).to_have_text("You have unsaved changes.")
+        dialog.get_by_role("button", name="Discard").click()
         expect(dialog).to_have_count(0)
         expect(page.locator("pre").first).to_have_text("old")
 
 
-def test_broken_json_is_stored_only_on_purpose(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_invalid_json_needs_confirmation(browser: Browser, node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"typed", key=b"json", value=b'{"a": 1}'))
     with opened(browser, node, "browse/typed/json") as page:
         dialog, value = page.get_by_role("dialog"), page.get_by_role("textbox", name="Value")
@@ -73,28 +73,28 @@ def test_broken_json_is_stored_only_on_purpose(browser: Browser, node: Daemon, k
         page.get_by_role("button", name="Edit").click()
         value.fill('{"a": 1,}')
         store.click()
-        expect(dialog.get_by_role("alert")).to_contain_text("The value was JSON")
+        expect(dialog.get_by_role("alert")).to_contain_text("The old value was JSON")
         keep_picture(page, "broken-json")
-        value.press("End")  # what was asked of one text is asked again of the next
+        value.press("End")  # editing the text requires a new confirmation
         page.keyboard.type(" ")
         expect(store).to_have_text("Store")
         store.click()
-        expect(store).to_have_text("Store it anyway")
+        expect(store).to_have_text("Store anyway")
         assert kv.range(RangeRequest(table=b"typed", key=b"json")).kvs[0].value == b'{"a": 1}'
         store.click()
         expect(page.locator("pre").first).to_have_text('{"a": 1,}')
-        # A new value that begins like JSON is asked about, too; other text isn't.
+        # A new value that starts like JSON also needs confirmation; other text does not.
         page.get_by_role("button", name="New key").click()
         page.get_by_label("Key", exact=True).fill("next")
         value.fill('{"a": ')
         store.click()
-        expect(dialog.get_by_role("alert")).to_contain_text("This looks like JSON")
+        expect(dialog.get_by_role("alert")).to_contain_text("This is not valid JSON")
         value.fill("{{name}}")
         store.click()
         expect(page.locator("pre").first).to_have_text("{{name}}")
 
 
-def test_the_focus_stays_where_somebody_works(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_focus_is_preserved_after_edit_and_delete(browser: Browser, node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"focus", key=b"k", value=b"old"))
     kv.put(PutRequest(table=b"focus", key=b"other", value=b"other"))
     with opened(browser, node, "browse/focus/k", fails=(NO_KEY,)) as page:
@@ -109,14 +109,12 @@ def test_the_focus_stays_where_somebody_works(browser: Browser, node: Daemon, kv
         expect(page.get_by_role("tree")).to_be_focused()
 
 
-def test_a_key_that_ends_says_when(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_key_with_ttl_shows_expiry_time(browser: Browser, node: Daemon, kv: KV) -> None:
     kv.put(PutRequest(table=b"ends", key=b"k", value=b"old", ttl_ms=3_600_000))
     kv.put(PutRequest(table=b"ends", key=b"stays", value=b"old"))
     with opened(browser, node, "browse/ends/k") as page:
-        end = page.get_by_text("unless it is renewed")
-        expect(end).to_have_text(
-            re.compile(r"· ends\sat\s.*\d\d:\d\d:\d\d\sunless\sit\sis\srenewed$")
-        )
+        end = page.get_by_text("unless renewed")
+        expect(end).to_have_text(re.compile(r"· expires\sat\s.*\d\d:\d\d:\d\d\sunless\srenewed$"))
         before = end.text_content()
         keep_picture(page, "ends")
         page.get_by_role("button", name="Edit").click()
@@ -130,11 +128,11 @@ def test_a_key_that_ends_says_when(browser: Browser, node: Daemon, kv: KV) -> No
         keep_picture(page, "stays")
 
 
-def test_a_renewed_key_says_its_new_end(browser: Browser, node: Daemon, kv: KV) -> None:
+def test_renewed_key_shows_new_expiry_time(browser: Browser, node: Daemon, kv: KV) -> None:
     hour_ms = 3_600_000
     kv.put(PutRequest(table=b"ends", key=b"renewed", value=b"1", ttl_ms=hour_ms))
     with opened(browser, node, "browse/ends/renewed") as page:
-        end = page.get_by_text("unless it is renewed")
+        end = page.get_by_text("unless renewed")
         before = end.text_content()
         kv.touch(TouchRequest(table=b"ends", key=b"renewed", ttl_ms=3 * hour_ms))
         page.clock.set_fixed_time(time.time() + 1.1 * hour_ms / 1000)

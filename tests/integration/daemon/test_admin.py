@@ -1,4 +1,4 @@
-"""The operators' port: health, readiness with its reason, and what it does not stand for."""
+"""The admin port: health, readiness with its reason, and the requests that it rejects."""
 
 import asyncio
 import contextlib
@@ -29,14 +29,14 @@ DEFAULT_PORT = 8079
 
 
 @pytest.mark.smoke
-def test_a_serving_node_is_healthy_and_ready(shared_daemon: Daemon) -> None:
+def test_serving_node_is_healthy_and_ready(shared_daemon: Daemon) -> None:
     for path in ("/healthz", "/readyz", "/readyz?verbose=1"):
         answer = fetch(shared_daemon, path)
         assert (answer.status, answer.body) == (200, b"")
 
 
 @pytest.mark.long
-def test_the_first_page_lists_the_others(shared_daemon: Daemon) -> None:
+def test_index_lists_valid_paths(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/")
     assert answer.status == 200
     for line in answer.text.splitlines()[2:]:
@@ -45,12 +45,12 @@ def test_the_first_page_lists_the_others(shared_daemon: Daemon) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("path", ["/metrics/", "/debug/pprof", "//metrics", "/v1/kv/put"])
-def test_everything_else_is_not_found(shared_daemon: Daemon, path: str) -> None:
+def test_unknown_path_is_not_found(shared_daemon: Daemon, path: str) -> None:
     assert fetch(shared_daemon, path).status == 404
 
 
 @pytest.mark.long
-def test_only_reading_is_allowed(shared_daemon: Daemon) -> None:
+def test_only_get_and_head_are_allowed(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/metrics", "POST")
     assert (answer.status, answer.headers["allow"]) == (405, "GET, HEAD")
     answer = fetch(shared_daemon, "/metrics", "HEAD")
@@ -58,7 +58,7 @@ def test_only_reading_is_allowed(shared_daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_metrics_are_packed_only_for_those_who_ask(shared_daemon: Daemon) -> None:
+def test_metrics_are_compressed_only_on_request(shared_daemon: Daemon) -> None:
     plain = fetch(shared_daemon, "/metrics")
     assert "content-encoding" not in plain.headers
     assert plain.headers["content-type"].startswith("text/plain; version=0.0.4")
@@ -71,13 +71,13 @@ def test_metrics_are_packed_only_for_those_who_ask(shared_daemon: Daemon) -> Non
 
 
 @pytest.mark.long
-def test_openmetrics_is_answered_to_those_who_ask(shared_daemon: Daemon) -> None:
+def test_openmetrics_is_served_on_request(shared_daemon: Daemon) -> None:
     answer = fetch(shared_daemon, "/metrics", Accept="application/openmetrics-text;version=1.0.0")
     assert answer.headers["content-type"].startswith("application/openmetrics-text")
     assert answer.text.endswith("# EOF\n")
 
 
-def test_those_who_ask_together_share_an_answer() -> None:
+def test_concurrent_scrapes_share_one_result() -> None:
     begun, go_on = threading.Event(), threading.Event()
     scrapes: list[str] = []
     port = 0
@@ -107,7 +107,7 @@ def test_those_who_ask_together_share_an_answer() -> None:
         await wait_until_async(lambda: len(admin._answering) >= 21)
         go_on.set()
         assert await first == "1"
-        # It had begun before they asked: theirs is a newer one.
+        # The first scrape started before these requests arrived, so they share a newer one.
         assert await asyncio.gather(*others) == ["2"] * 20
         await admin.close()
 
@@ -115,12 +115,12 @@ def test_those_who_ask_together_share_an_answer() -> None:
 
 
 @pytest.mark.long
-def test_a_request_that_does_not_come_in_time_ends_the_connection(stopped_daemon: Daemon) -> None:
+def test_read_timeout_closes_connection(stopped_daemon: Daemon) -> None:
     assert min(time_out_requests(stopped_daemon)) > 0.2
 
 
 @pytest.mark.long
-def test_those_who_say_nothing_keep_nobody_from_asking(shared_daemon: Daemon) -> None:
+def test_idle_connections_do_not_block_requests(shared_daemon: Daemon) -> None:
     with contextlib.ExitStack() as silent:
         for _ in range(connections_max + 20):
             silent.enter_context(socket.create_connection(("127.0.0.1", shared_daemon.rest_port)))
@@ -129,37 +129,37 @@ def test_those_who_say_nothing_keep_nobody_from_asking(shared_daemon: Daemon) ->
 
 
 @pytest.mark.long
-def test_tls_without_need_is_logged(shared_daemon: Daemon) -> None:
+def test_tls_handshake_on_plain_port_is_logged(shared_daemon: Daemon) -> None:
     with socket.create_connection(("127.0.0.1", shared_daemon.rest_port)) as plain:
         client = f"127.0.0.1:{plain.getsockname()[1]}"
         with pytest.raises(ssl.SSLError, match=r"(?i)wrong.version.number"):
             ssl.create_default_context().wrap_socket(plain, server_hostname="localhost")
-    shared_daemon.wait_for_line(f"a malformed request of {client}: ")
+    shared_daemon.wait_for_line(f"malformed request from {client}: ")
 
 
 @pytest.mark.long
-def test_readiness_tells_that_the_node_is_stopping(daemon: Daemon) -> None:
+def test_readiness_reports_shutdown(daemon: Daemon) -> None:
     with daemon.channel() as channel:
-        # A call in flight keeps the node from stopping at once.
+        # A request in flight keeps the node from stopping immediately.
         call = channel.stream_unary("/regatta.v1.KV/Put").future(endless(), timeout=TIMEOUT_S)
         wait_until(lambda: scrape(daemon)("regatta_api_streams") == 1.0, "the call")
         assert scrape(daemon)("regatta_ready") == 1.0
         os.kill(daemon.process_id, signal.SIGTERM)
         assert readiness(daemon, 503).body == b"the node is stopping\n"
-        # Some know a node by its health alone.
+        # Some orchestrators check only /healthz.
         assert fetch(daemon, "/healthz").status == 503
         assert scrape(daemon)("regatta_ready") == 0.0
         call.cancel()
 
 
 def endless() -> Iterator[bytes]:
-    """A request that does not come to its end."""
+    """Yield a request stream that does not end."""
     yield b""
     threading.Event().wait(TIMEOUT_S)
 
 
 def tracer_of(process: int) -> int:
-    """Return the process that traces another one."""
+    """Return the id of the process that traces *process*."""
     lines = Path(f"/proc/{process}/status").read_text().splitlines()
     (tracer,) = (line.split()[1] for line in lines if line.startswith("TracerPid:"))
     return int(tracer)
@@ -167,13 +167,13 @@ def tracer_of(process: int) -> int:
 
 @pytest.mark.long
 @needs_tracing
-def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
+def test_admin_port_responds_during_startup(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         table = Table(KV(channel), b"table")
         table.put(b"key", b"value")
     daemon.stop()
-    # Locks of the directories hold the start up until the tracer ends. -D: the process that is
-    # started is the daemon, and the tracer is a grandchild.
+    # Locking the directories blocks startup until the tracer exits. With -D, the started process is
+    # the daemon, and the tracer is a grandchild.
     daemon.command_prefix = ("strace", "-D", "-f", "-qq", "-o", "/dev/null")
     daemon.command_prefix += ("-e", "trace=flock", "-e", "inject=flock:delay_enter=60000000")
     daemon.launch()
@@ -201,7 +201,7 @@ def test_operators_are_answered_while_the_node_starts(daemon: Daemon) -> None:
 
 @pytest.mark.long
 @needs_tracing
-def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) -> None:
+def test_full_disk_makes_node_unready_until_space_is_freed(daemon: Daemon) -> None:
     calls = "pwrite64,pwritev,writev"
     with daemon.channel() as channel:
         table = Table(KV(channel), b"table")
@@ -211,7 +211,7 @@ def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) 
             [
                 *("strace", "-f", "-qq", "-o", "/dev/null", "-p", str(daemon.process_id)),
                 *("-e", f"trace={calls}", "-e", f"inject={calls}:error=ENOSPC"),
-                # Where a file has room already, no disk refuses a write.
+                # Only the journal: a full disk does not fail writes to already allocated space.
                 *("-P", str(daemon.directory / "raft" / "journal")),
             ]
         )
@@ -225,7 +225,7 @@ def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) 
             stalled = scrape(daemon)
             assert stalled("regatta_store_stalled", environment="log") == 1.0
             assert stalled("regatta_pending_writes") == 1.0
-            # The entry, and the commit index that goes along with it.
+            # The entry, and the commit index that is written with it.
             assert stalled("regatta_store_queue_items", environment="log") == 2.0
             assert stalled("regatta_store_queue_bytes", environment="log") > 0.0
             assert table.range(b"key").kvs[0].value == b"value"
@@ -237,7 +237,7 @@ def test_a_full_disk_makes_the_node_unready_until_there_is_room(daemon: Daemon) 
 
 
 def let_go(process_id: int, tracer: "subprocess.Popen[bytes]") -> None:
-    """End the tracer while no thread is in a call that it has changed, which would fail."""
+    """Stop the tracer while no thread is in an injected system call, which would fail."""
     os.kill(process_id, signal.SIGSTOP)
     wait_until(lambda: all(state in "tT" for state in thread_states(process_id)))
     tracer.send_signal(signal.SIGINT)
@@ -246,13 +246,13 @@ def let_go(process_id: int, tracer: "subprocess.Popen[bytes]") -> None:
 
 
 def thread_states(process_id: int) -> list[str]:
-    """Return the letter for what each thread of a process does, as ps shows it."""
+    """Return the state letter of each thread of a process, as ps shows it."""
     tasks = Path(f"/proc/{process_id}/task").glob("*/stat")
     return [path.read_text().rpartition(") ")[2][0] for path in tasks]
 
 
 def wait_until_traced(process_id: int) -> None:
-    """Return once every thread of a process has its tracer."""
+    """Wait until every thread of a process is being traced."""
     tasks = Path(f"/proc/{process_id}/task")
     wait_until(
         lambda: all("TracerPid:\t0\n" not in one.read_text() for one in tasks.glob("*/status"))
@@ -260,14 +260,14 @@ def wait_until_traced(process_id: int) -> None:
 
 
 def readiness(daemon: Daemon, status: int) -> Answer:
-    """Return what /readyz answers once it answers with *status*."""
+    """Wait until /readyz returns *status*, and return the response."""
     return wait_until(
         lambda: found if (found := fetch(daemon, "/readyz")).status == status else None
     )
 
 
 @pytest.mark.long
-def test_a_port_that_was_asked_for_and_is_taken_stops_the_start(stopped_daemon: Daemon) -> None:
+def test_startup_fails_if_configured_port_is_in_use(stopped_daemon: Daemon) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
@@ -276,28 +276,28 @@ def test_a_port_that_was_asked_for_and_is_taken_stops_the_start(stopped_daemon: 
             stopped_daemon.command(), capture_output=True, text=True, timeout=TIMEOUT_S, check=False
         )
     assert done.returncode == 1
-    problem = f"can't listen on 127.0.0.1:{stopped_daemon.rest_port}: Address already in use"
+    problem = f"cannot listen on 127.0.0.1:{stopped_daemon.rest_port}: Address already in use"
     assert f"regatta: {problem}\n" in done.stderr
     assert "Traceback" not in done.stderr
 
 
 @pytest.mark.long
-def test_a_default_port_that_is_taken_costs_a_warning(stopped_daemon: Daemon) -> None:
+def test_startup_warns_if_default_port_is_in_use(stopped_daemon: Daemon) -> None:
     command = [part for part in stopped_daemon.command() if not part.startswith("--rest.address")]
     stopped_daemon.command = lambda: command  # type: ignore[method-assign]
     with socket.socket() as taken:
         taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        with contextlib.suppress(OSError):  # somebody else has it: that serves as well
+        with contextlib.suppress(OSError):  # already in use by another process, which is fine too
             taken.bind(("127.0.0.1", DEFAULT_PORT))
             taken.listen()
         stopped_daemon.start()
         assert stopped_daemon.stop() == 0
     (warning,) = (line for line in stopped_daemon.stderr.splitlines() if "\tWARN\t" in line)
-    assert f"no metrics: can't listen on 127.0.0.1:{DEFAULT_PORT}: Address already" in warning
+    assert f"no metrics: cannot listen on 127.0.0.1:{DEFAULT_PORT}: Address already" in warning
 
 
 @pytest.mark.long
-def test_a_node_can_do_without_the_port(stopped_daemon: Daemon) -> None:
+def test_admin_port_can_be_disabled(stopped_daemon: Daemon) -> None:
     stopped_daemon.flags = ("--rest.address=",)
     stopped_daemon.rest_port = free_port()
     stopped_daemon.start()
@@ -306,7 +306,7 @@ def test_a_node_can_do_without_the_port(stopped_daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_pages_of_other_sites_are_refused(stopped_daemon: Daemon) -> None:
+def test_cross_site_requests_are_rejected(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for name, value in (
         ("Origin", "https://evil.example"),
@@ -320,14 +320,14 @@ def test_pages_of_other_sites_are_refused(stopped_daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_operators_are_answered_when_clients_have_all_descriptors(daemon: Daemon) -> None:
+def test_admin_port_responds_when_clients_exhaust_descriptors(daemon: Daemon) -> None:
     used = max(int(name) for name in os.listdir(f"/proc/{daemon.process_id}/fd"))
     most = used + operators_descriptors + 20
     resource.prlimit(daemon.process_id, resource.RLIMIT_NOFILE, (most, most))
     with contextlib.ExitStack() as clients:
         for _ in range(100):
             clients.enter_context(socket.create_connection(("127.0.0.1", daemon.port)))
-        daemon.wait_for_line("can't accept connections for now")
+        daemon.wait_for_line("temporarily cannot accept connections")
         for path in ("/healthz", "/readyz", "/metrics"):
             assert fetch(daemon, path).status == 200
-    assert daemon.stderr.count("for now: Too many open files") == 1
+    assert daemon.stderr.count("accept connections: Too many open files") == 1

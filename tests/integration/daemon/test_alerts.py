@@ -1,4 +1,4 @@
-"""Alerts and the dashboard ask for what a node tells, and fire when they should."""
+"""The alerts and the dashboard use only exported metrics, and the alerts fire when they should."""
 
 import json
 import re
@@ -20,10 +20,10 @@ from tests.integration.daemon.scrape import fetch
 DEPLOY = Path(__file__).parents[3] / "deploy"
 RULES = DEPLOY / "prometheus/rules.yml"
 DASHBOARD = DEPLOY / "grafana/regatta.json"
-# Names in a query: not those of labels, of functions, and of what Prometheus itself tells.
+# Finds the metric names in a query, excluding labels, functions and Prometheus's own series.
 MATCHERS = re.compile(r"\{[^}]*\}|\b(?:by|on) \([^)]*\)")
 NAME = re.compile(r"\b(?!histogram_quantile|group_left)[a-z]+_[a-z_]+\b")
-# What alerts ask for that people have had before this version.
+# Counters that users' existing alerts rely on.
 COUNTERS = {
     *(
         f"dragonboat_raftnode_{name}_total"
@@ -49,7 +49,7 @@ def alerts() -> list[dict[str, Any]]:
 
 
 def queries() -> Iterator[str]:
-    """Yield what alerts and dashboard ask Prometheus for."""
+    """Yield the queries of the alerts and the dashboard."""
     for alert in alerts():
         yield alert["expr"]
     for panel in json.loads(DASHBOARD.read_text())["panels"]:
@@ -58,7 +58,7 @@ def queries() -> Iterator[str]:
 
 
 def promtool(*arguments: str, directory: Path) -> None:
-    """Run it, and fail with what it says."""
+    """Run promtool, and fail with its output if it fails."""
     done = subprocess.run(
         ["promtool", *arguments], cwd=directory, capture_output=True, text=True, check=False
     )
@@ -66,7 +66,7 @@ def promtool(*arguments: str, directory: Path) -> None:
 
 
 @pytest.mark.long
-def test_a_node_tells_all_that_is_asked_for(stopped_daemon: Daemon, tmp_path: Path) -> None:
+def test_node_exports_every_queried_metric(stopped_daemon: Daemon, tmp_path: Path) -> None:
     kafka = ("--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1")
     tls = node_flags(Authority(tmp_path / "authority").node("localhost"))
     stopped_daemon.flags = (*kafka, *tls, "--api.workers=1", "--tables.names=table")
@@ -80,8 +80,8 @@ def test_a_node_tells_all_that_is_asked_for(stopped_daemon: Daemon, tmp_path: Pa
 
 
 @pytest.mark.long
-def test_the_dashboard_is_what_its_program_makes() -> None:
-    program = DASHBOARD.with_name("dashboard.py")
+def test_dashboard_matches_its_generator() -> None:
+    program = DEPLOY.with_name("tools") / "dashboard.py"
     made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)
     assert DASHBOARD.read_text() == made.stdout, "run make dashboard"
 
@@ -97,7 +97,7 @@ def test_alerts_fire_when_they_should(tmp_path: Path) -> None:
 
 
 @needs_promtool
-def test_prometheus_understands_the_dashboard(tmp_path: Path) -> None:
+def test_dashboard_queries_are_valid_promql(tmp_path: Path) -> None:
     rules = [
         {"record": f"query_{number}", "expr": query.replace("$__rate_interval", "5m")}
         for number, query in enumerate(queries())

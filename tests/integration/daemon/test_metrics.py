@@ -1,4 +1,4 @@
-"""What /metrics tells is what happened, call by call and write by write."""
+"""/metrics counts every request and every write accurately."""
 
 import json
 import re
@@ -29,7 +29,7 @@ SECONDS = "grpc_server_handling_seconds"
 
 
 def of_calls(before: Metrics, after: Metrics, method: str) -> dict[str, float]:
-    """Return how the counters of a method of KV have grown, the handled ones by code."""
+    """Return the increase of a KV method's counters, with completed RPCs by code."""
     changes = after.changes_since(before, "grpc_server_")
     found = {}
     for (name, *labels), change in changes.items():
@@ -38,11 +38,11 @@ def of_calls(before: Metrics, after: Metrics, method: str) -> dict[str, float]:
     return found
 
 
-# Methods of these have names that others have, too.
+# Services whose method names also occur in other services.
 NAMED_ALIKE = {"regatta.v1.Members", "regatta.v1.Tables", "maintenance.v1.Maintenance"}
 
 
-def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
+def test_every_method_starts_at_zero(daemon: Daemon) -> None:
     metrics = scrape(daemon)
     methods = {
         labels["grpc_method"]: labels
@@ -77,7 +77,7 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
         "Stream": "server_stream",
     }
     for name, labels in methods.items():
-        called = 1.0 if name == "Check" else 0.0  # the health check of the start
+        called = 1.0 if name == "Check" else 0.0  # the health check at startup
         assert [metrics(count, **labels) for count in (STARTED, RECEIVED, SENT)] == 3 * [called]
         handled = {
             found["grpc_code"]: metrics(HANDLED, **found)
@@ -96,7 +96,7 @@ def test_every_method_is_there_from_the_start_at_zero(daemon: Daemon) -> None:
     assert metrics("grpc_server_handled_total", **methods["Range"], grpc_code="Canceled") == 0.0
 
 
-def test_native_reads_are_counted_with_their_codes(shared_daemon: Daemon, table: Table) -> None:
+def test_native_reads_are_counted_by_code(shared_daemon: Daemon, table: Table) -> None:
     table.put(b"key", b"value")
     before = scrape(shared_daemon)
     begun_s = time.monotonic()
@@ -118,9 +118,7 @@ def test_native_reads_are_counted_with_their_codes(shared_daemon: Daemon, table:
     assert 0 < spent_s < time.monotonic() - begun_s  # the calls ran one at a time
 
 
-def test_reads_that_python_answers_are_counted_with_the_native_ones(
-    shared_daemon: Daemon, table: Table
-) -> None:
+def test_python_and_native_reads_share_counters(shared_daemon: Daemon, table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     before = scrape(shared_daemon)
     table.range(b"a")
@@ -131,9 +129,7 @@ def test_reads_that_python_answers_are_counted_with_the_native_ones(
 
 
 @pytest.mark.smoke
-def test_writes_and_streams_are_counted_message_by_message(
-    shared_daemon: Daemon, table: Table
-) -> None:
+def test_writes_and_streams_count_each_message(shared_daemon: Daemon, table: Table) -> None:
     large = bytes(1 << 20)
     before = scrape(shared_daemon)
     table.txn(success=[op_put(b"%d" % number, large) for number in range(3)])
@@ -156,9 +152,7 @@ def test_writes_and_streams_are_counted_message_by_message(
     assert of_calls(before, after, "IterateRange") == expected
 
 
-def test_a_call_that_is_cancelled_is_counted_as_canceled(
-    shared_daemon: Daemon, table: Table
-) -> None:
+def test_cancelled_call_is_counted_as_canceled(shared_daemon: Daemon, table: Table) -> None:
     table.txn(success=[op_put(b"%02d" % number, bytes(1 << 20)) for number in range(3)])
     for number in range(3, 40):
         table.put(b"%02d" % number, bytes(1 << 20))
@@ -173,14 +167,14 @@ def test_a_call_that_is_cancelled_is_counted_as_canceled(
     assert "OK" not in seen
 
 
-def test_a_method_that_is_not_served_is_not_counted(shared_daemon: Daemon) -> None:
+def test_unknown_method_is_not_counted(shared_daemon: Daemon) -> None:
     before = scrape(shared_daemon)
     with shared_daemon.channel() as channel, pytest.raises(grpc.RpcError):
         channel.unary_unary("/regatta.v1.KV/Nonsense")(b"", timeout=TIMEOUT_S)
     assert scrape(shared_daemon).changes_since(before, STARTED) == {}
 
 
-def test_rest_requests_count_by_path_and_status_and_not_as_grpc(shared_daemon: Daemon) -> None:
+def test_rest_requests_are_counted_by_path_and_status_not_as_grpc(shared_daemon: Daemon) -> None:
     context = ssl.create_default_context(cafile=str(shared_daemon.certificate.certificate_path))
 
     def post(path: str, body: str) -> int:
@@ -212,14 +206,14 @@ def test_rest_requests_count_by_path_and_status_and_not_as_grpc(shared_daemon: D
     assert after.changes_since(before, STARTED) == {}
 
 
-def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon) -> None:
+def test_storage_and_table_metrics_reflect_writes(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         table = Table(KV(channel), b'table \xff"\\')
         table.put(b"key", b"value")
         time.sleep(2 * limits.checkpoint_interval_s)
         before = scrape(daemon)
         request = PutRequest(table=table.name, key=b"key", value=b"another")
-        # All at once, so that several share a turn.
+        # All at once, so that several share a batch.
         for call in [KV(channel).put.future(request, timeout=TIMEOUT_S) for _ in range(50)]:
             call.result()
         time.sleep(2 * limits.checkpoint_interval_s)
@@ -232,7 +226,7 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
         def grown(name: str, of: dict[str, str] = of) -> float:
             return after(f"regatta_store_{name}", **of) - before(f"regatta_store_{name}", **of)
 
-        # In the log, a turn may have the commit index of the turn before.
+        # In the log, a batch may also contain the commit index of the previous batch.
         hard_states = grown("items_total") - 50.0
         assert 0.0 <= hard_states <= (grown("turns_total") if environment == "log" else 0.0)
         assert 1.0 <= grown("turns_total") <= 50.0
@@ -249,7 +243,7 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
         assert 0 < after("regatta_store_free_pages", **of) < after("regatta_store_pages", **of)
         assert after("regatta_store_map_bytes", **of) > 1 << 30
         assert after("regatta_store_depth", **of) >= 1.0
-    # The native read path's, that of the watch over snapshots, and that of the scrub.
+    # One each for the native read path, the read snapshot monitor and the scrub.
     assert after("regatta_store_readers", environment="data") == 3.0
     assert after("regatta_store_entries", environment="data") == 1.0
     assert after("regatta_pending_writes") == after("regatta_pending_write_bytes") == 0.0
@@ -264,7 +258,7 @@ def test_entries_a_sync_and_the_state_of_tables_follow_the_writes(daemon: Daemon
         assert after("dragonboat_raftnode_term", **replica) == 1.0
 
 
-def test_connections_and_streams_are_those_that_are_open(daemon: Daemon) -> None:
+def test_gauges_count_open_connections_and_streams(daemon: Daemon) -> None:
     assert scrape(daemon)("regatta_api_connections") == 0.0
     with daemon.channel() as channel:
         watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", timeout=TIMEOUT_S)
@@ -278,7 +272,7 @@ def test_connections_and_streams_are_those_that_are_open(daemon: Daemon) -> None
     assert metrics("process_open_fds") > 3
 
 
-def test_every_metric_is_explained(stopped_daemon: Daemon) -> None:
+def test_every_metric_is_documented(stopped_daemon: Daemon) -> None:
     kafka = ("--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1")
     own = stopped_daemon.certificate
     between_nodes = (
@@ -301,7 +295,7 @@ def test_every_metric_is_explained(stopped_daemon: Daemon) -> None:
     assert names == explained
 
 
-def test_only_so_many_tables_are_shown(daemon: Daemon) -> None:
+def test_per_table_metrics_are_limited(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         put = KV(channel).put
         requests = [PutRequest(table=b"t%d" % number, key=b"k") for number in range(1005)]

@@ -1,4 +1,4 @@
-"""The OpenAPI description is that of the routes, and what a daemon answers is as it says."""
+"""The OpenAPI description matches the routes and a daemon's responses."""
 
 import json
 import subprocess
@@ -21,7 +21,7 @@ FILE = Path(__file__).parents[3] / "docs/openapi/regatta.json"
 DESCRIPTION: dict[str, Any] = json.loads(FILE.read_text())
 
 PAIR = {"table_text": "table", "key_text": "key"}
-# In this order, so that there is something to answer.
+# In this order, so that the responses are not empty.
 REQUESTS: list[tuple[str, dict[str, Any]]] = [
     ("/v1/tables/create", {"name": "table", "config": {}}),
     ("/v1/kv/put", PAIR | {"value_text": "old"}),
@@ -44,19 +44,19 @@ REQUESTS: list[tuple[str, dict[str, Any]]] = [
 
 
 @pytest.mark.long
-def test_the_description_is_what_its_program_makes() -> None:
-    program = FILE.with_name("generate.py")
+def test_description_matches_its_generator() -> None:
+    program = FILE.parents[2] / "tools/openapi.py"
     made = subprocess.run([sys.executable, program], capture_output=True, text=True, check=True)
     assert FILE.read_text() == made.stdout, "run make openapi"
 
 
-def test_the_description_is_valid_and_has_every_route() -> None:
+def test_description_is_valid_and_has_every_route() -> None:
     validate(DESCRIPTION)
     assert list(DESCRIPTION["paths"]) == [*ROUTES, WATCH]
 
 
 def strict(node: Any) -> Iterator[dict[str, Any]]:
-    """Yield every schema of an object, so that it can be closed to other fields."""
+    """Yield every object schema, so that additional fields can be forbidden."""
     if isinstance(node, dict):
         if "properties" in node:
             yield node
@@ -66,7 +66,7 @@ def strict(node: Any) -> Iterator[dict[str, Any]]:
 
 @pytest.fixture(scope="module")
 def closed() -> dict[str, Any]:
-    """The description, but that no object may have other fields than it names."""
+    """The description, modified to forbid undeclared fields in any object."""
     made = deepcopy(DESCRIPTION)
     for schema in strict(made["components"]["schemas"]):
         schema["additionalProperties"] = False
@@ -74,13 +74,13 @@ def closed() -> dict[str, Any]:
 
 
 def check(closed: dict[str, Any], message: str, value: Any) -> None:
-    """Raise ValidationError if *value* is no such message."""
+    """Raise ValidationError unless *value* matches the schema of *message*."""
     schema = closed | {"$ref": f"#/components/schemas/{message}"}
     OAS31Validator(schema).validate(value)
 
 
 def name_of(content: dict[str, Any]) -> str:
-    """Return the name of the message that is the content of a body."""
+    """Return the name of a body's message type."""
     return str(content["content"]["application/json"]["schema"]["$ref"]).rpartition("/")[2]
 
 
@@ -90,9 +90,7 @@ def send(daemon: Daemon, path: str, request: Any) -> Answer:
 
 @pytest.mark.parametrize("options", ["", "?text=1", "?defaults=1", "?text=1&defaults=1"])
 @pytest.mark.long
-def test_a_daemon_answers_what_the_description_says(
-    daemon: Daemon, closed: dict[str, Any], options: str
-) -> None:
+def test_responses_match_description(daemon: Daemon, closed: dict[str, Any], options: str) -> None:
     assert {path for path, _ in REQUESTS} == set(ROUTES)
     for path, request in REQUESTS:
         operation = DESCRIPTION["paths"][path]["post"]
@@ -103,7 +101,7 @@ def test_a_daemon_answers_what_the_description_says(
 
 
 @pytest.mark.long
-def test_errors_are_as_the_description_says(daemon: Daemon, closed: dict[str, Any]) -> None:
+def test_errors_match_description(daemon: Daemon, closed: dict[str, Any]) -> None:
     for path in ROUTES:
         answer = send(daemon, path, [])
         assert answer.status == 400
@@ -111,6 +109,6 @@ def test_errors_are_as_the_description_says(daemon: Daemon, closed: dict[str, An
         check(closed, name_of(operation["responses"]["default"]), answer.json)
 
 
-def test_an_answer_with_another_field_would_be_noticed(closed: dict[str, Any]) -> None:
+def test_validation_detects_undeclared_field(closed: dict[str, Any]) -> None:
     with pytest.raises(ValidationError, match="deletd"):
         check(closed, "DeleteRangeResponse", {"deletd": "1"})

@@ -1,4 +1,4 @@
-"""A client that speaks to a router through a real session, with the bytes passed in memory."""
+"""A client that talks to a router through a real session, passing the bytes in memory."""
 
 import asyncio
 from urllib.parse import unquote
@@ -20,7 +20,7 @@ def router_of(*services: Service) -> Router:
 
 
 class Answer:
-    """What has come back on one stream so far."""
+    """The response received on one stream so far."""
 
     def __init__(self, peer: "Peer", stream_id: int) -> None:
         self.peer, self.stream_id = peer, stream_id
@@ -36,17 +36,17 @@ class Answer:
 
     @property
     def ended(self) -> bool:
-        """Tell whether the stream is closed."""
+        """Whether the stream is closed."""
         return self._ended.done()
 
     @property
     def status(self) -> tuple[int, str]:
-        """Return gRPC code and text."""
+        """The gRPC status code and message."""
         return int(self.headers["grpc-status"]), unquote(self.headers.get("grpc-message", ""))
 
     @property
     def messages(self) -> list[bytes]:
-        """Return the complete messages."""
+        """The complete messages received."""
         found, data = [], memoryview(self.data)
         while len(data) >= 5 and len(data) >= 5 + (size := int.from_bytes(data[1:5], "big")):
             found.append(bytes(data[5 : 5 + size]))
@@ -60,7 +60,7 @@ class Answer:
         self.peer.pump()
 
     def read(self) -> None:
-        """Give back the window for all that was received."""
+        """Acknowledge all received data, which reopens the flow control window."""
         self.peer.client.acknowledge_received_data(self.unread_bytes, self.stream_id)
         self.unread_bytes = 0
         self.peer.pump()
@@ -74,7 +74,7 @@ class Answer:
 
 
 class Peer:
-    """One connection. With *window_bytes* the client takes in no more than it is told to."""
+    """One connection. With *window_bytes*, the window only reopens on Answer.read()."""
 
     def __init__(self, router: Router, window_bytes: int | None = None) -> None:
         self.answers: dict[int, Answer] = {}
@@ -90,7 +90,7 @@ class Peer:
         self.pump()
 
     def call(self, path: str, *messages: bytes, end: bool = True, headers: tuple = ()) -> Answer:
-        """Begin a gRPC call with *messages*."""
+        """Start a gRPC call with *messages*."""
         answer = self._request("POST", path, (("content-type", "application/grpc"), *headers))
         answer.send(*messages, end=end)
         return answer
@@ -146,5 +146,5 @@ class Peer:
                     answer._ended.set_result(None)
 
     def close(self) -> None:
-        """Vanish."""
+        """Drop the connection abruptly."""
         self.session.close()

@@ -1,4 +1,4 @@
-"""Services with handlers that tests can look into and steer."""
+"""Fake services whose handlers tests can inspect and control."""
 
 import asyncio
 from typing import ClassVar
@@ -14,7 +14,7 @@ from regatta.server.api.service import Policy
 
 
 class Store:
-    """A KV service over a dictionary, enough of one to see requests and answers pass."""
+    """A minimal KV service backed by a dictionary."""
 
     descriptor = regatta_pb2.DESCRIPTOR.services_by_name["KV"]
     policies: ClassVar = {
@@ -77,7 +77,7 @@ class Store:
 
 
 class Upkeep:
-    """A Maintenance service that fails when asked to."""
+    """A Maintenance service that fails on demand."""
 
     descriptor = regatta_pb2.DESCRIPTOR.services_by_name["Maintenance"]
     policies: ClassVar = {
@@ -99,11 +99,11 @@ class Upkeep:
         await asyncio.sleep(0)
         return regatta_pb2.ResetResponse(header=HEADER)
 
-    hold = promote = reset  # they have no routes
+    hold = promote = reset  # these have no REST routes
 
 
 class Names:
-    """A Tables service that answers nothing."""
+    """A Tables service that returns empty responses."""
 
     descriptor = regatta_pb2.DESCRIPTOR.services_by_name["Tables"]
     policies: ClassVar = {
@@ -152,7 +152,7 @@ Data = GetMessageClass(POOL.FindMessageTypeByName("tests.Data"))
 
 
 class Kinds:
-    """All four kinds of method, with handlers that a test replaces."""
+    """All four kinds of method, with handlers that a test can replace."""
 
     descriptor = POOL.FindServiceByName("tests.Kinds")
 

@@ -1,4 +1,4 @@
-"""What Cluster/Status makes of tables that have failed, and of storage that can't be read now."""
+"""How Cluster/Status reports failed tables and unreadable storage."""
 
 import pytest
 
@@ -17,7 +17,7 @@ from regatta.tables.engine import TableFigures
 
 
 class Tables:
-    """The part of an engine that the status is about: a table that has failed, or an error."""
+    """A fake engine whose status has one failed table, or raises an error."""
 
     node = 1
 
@@ -34,7 +34,7 @@ class Tables:
         ]
 
 
-async def test_a_table_that_has_failed_has_a_line_and_its_figures():
+async def test_failed_table_is_listed_with_error_line():
     answer = await ClusterService(Tables(), Member(id=1), {}).status(
         StatusRequest(), Context([], "", None)
     )
@@ -49,7 +49,7 @@ async def test_a_table_that_has_failed_has_a_line_and_its_figures():
     ("error", "told"),
     [(ResourceExhausted("busy"), Unavailable), (DataLoss("damaged"), FailedPrecondition)],
 )
-async def test_clients_are_told_whether_to_try_again(error, told):
+async def test_error_code_tells_client_whether_to_retry(error, told):
     with pytest.raises(told, match=str(error)):
         await ClusterService(Tables(error), Member(id=1), {}).status(
             StatusRequest(config=True), Context([], "", None)

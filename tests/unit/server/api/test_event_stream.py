@@ -1,4 +1,4 @@
-"""Server-sent events as curl and Chromium get them from a running daemon."""
+"""Server-sent events from a running daemon, as received by curl and Chromium."""
 
 import asyncio
 import json
@@ -39,7 +39,7 @@ VERSIONS = ["--http1.1", "--http2"]
 
 
 class Event(NamedTuple):
-    """An event; its id is that of the last event that had one."""
+    """An event. An event without an id inherits the previous one."""
 
     name: str
     data: dict[str, Any]
@@ -47,7 +47,7 @@ class Event(NamedTuple):
 
 
 class Follower:
-    """curl, which follows a table."""
+    """A curl process that watches a table."""
 
     def __init__(self, node: Daemon, query: str, *options: str) -> None:
         self._process = subprocess.Popen(
@@ -70,7 +70,7 @@ class Follower:
         self._lines.put("the end")
 
     def status(self) -> int:
-        """Return the status, if curl prints the headers."""
+        """Return the HTTP status. curl must have been started with -i."""
         found = int(self._lines.get(timeout=TIMEOUT_S).split()[1])
         while self._lines.get(timeout=TIMEOUT_S):
             pass
@@ -91,7 +91,7 @@ class Follower:
         return Event(fields["event"], json.loads(fields["data"]), self._id)
 
     def until(self, name: str) -> Event:
-        """Return the next event of a name."""
+        """Skip to the next event with the given name, and return it."""
         while (event := self.next()).name != name:
             pass
         return event
@@ -102,11 +102,11 @@ class Follower:
         return self._process.wait()
 
     def pause(self) -> None:
-        """Have curl read nothing from now on."""
+        """Suspend curl, so that it stops reading."""
         self._process.send_signal(signal.SIGSTOP)
 
     def leave(self) -> None:
-        """End curl."""
+        """Kill curl."""
         self._process.kill()
         self._process.wait()
 
@@ -124,20 +124,20 @@ def kv(node: Daemon) -> Iterator[KV]:
 
 
 def put(kv: KV, table: str, key: str, value: str = "") -> int:
-    """Store a pair; return its revision."""
+    """Store a key; return its revision."""
     request = PutRequest(table=table.encode(), key=key.encode(), value=value.encode())
     return int(kv.put(request).header.revision)
 
 
 def keys_in(event: Event) -> list[str]:
-    """Return the keys that an event says were put or deleted."""
+    """Return the keys that were put or deleted in an event."""
     changes = event.data["changes"]
     return [one.get("deleted_text") or one["put"]["key_text"] for one in changes]
 
 
 @pytest.mark.smoke
 @pytest.mark.parametrize("version", VERSIONS)
-def test_a_table_is_followed_from_its_state_on(node: Daemon, kv: KV, version: str) -> None:
+def test_watch_sends_state_then_changes(node: Daemon, kv: KV, version: str) -> None:
     table = "state" + version[6]
     for key in ("eu/1", "eu/2", "us/1"):
         put(kv, table, key, 'a "value"')
@@ -162,7 +162,7 @@ def test_a_table_is_followed_from_its_state_on(node: Daemon, kv: KV, version: st
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_long_events_come_whole(node: Daemon, kv: KV, version: str) -> None:
+def test_large_events_arrive_intact(node: Daemon, kv: KV, version: str) -> None:
     table, value = "long" + version[6], '"é"\n' * 200_000
     put(kv, table, "k", value)
     follower = Follower(node, f"table_text={table}&state=true&text=1", version)
@@ -174,7 +174,7 @@ def test_long_events_come_whole(node: Daemon, kv: KV, version: str) -> None:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_a_client_continues_behind_the_last_event(node: Daemon, kv: KV, version: str) -> None:
+def test_client_resumes_after_last_event_id(node: Daemon, kv: KV, version: str) -> None:
     table = "again" + version[6]
     put(kv, table, "k0")
     query, last_id, seen = f"table_text={table}&text=1", "", []
@@ -193,17 +193,17 @@ def test_a_client_continues_behind_the_last_event(node: Daemon, kv: KV, version:
     assert seen == expected[:-1]
 
 
-def test_an_incomplete_state_begins_anew(node: Daemon, kv: KV) -> None:
+def test_incomplete_state_restarts(node: Daemon, kv: KV) -> None:
     revision = put(kv, "anew", "k")
     put(kv, "anew", "k2")
     query = f"table_text=anew&state=1&since_revision={revision}"
     assert Follower(node, query).next().name == "progress"
-    # Somebody who has forgotten the table needs more than the changes since then.
+    # A client that has discarded its state needs a full state, not just the later changes.
     header = ("--header", "Last-Event-ID: 0")
     assert Follower(node, query, *header).next().name == "state"
 
 
-def test_a_page_resumes_with_a_token_in_the_url(node: Daemon, kv: KV) -> None:
+def test_client_resumes_with_token_in_url(node: Daemon, kv: KV) -> None:
     put(kv, "token", "k0")
     query = "table_text=token&text=1&state=1"
     follower = Follower(node, query)
@@ -223,7 +223,7 @@ def test_a_page_resumes_with_a_token_in_the_url(node: Daemon, kv: KV) -> None:
     follower.leave()
 
 
-def test_a_client_resumes_within_a_transaction(node: Daemon, kv: KV) -> None:
+def test_client_resumes_within_transaction(node: Daemon, kv: KV) -> None:
     keys = ["k1", "k2", "k3"]
     query = f"table_text=within&text=1&since_revision={put(kv, 'within', 'k0')}"
     puts = [op_put(key.encode(), b"v" * 600_000) for key in keys]
@@ -237,7 +237,7 @@ def test_a_client_resumes_within_a_transaction(node: Daemon, kv: KV) -> None:
         follower.leave()
 
 
-def test_quiet_streams_tell_the_progress(node: Daemon, kv: KV) -> None:
+def test_idle_stream_sends_progress(node: Daemon, kv: KV) -> None:
     revision = put(kv, "quiet", "k")
     follower = Follower(node, "table_text=quiet&key_text=other&progress_interval_ms=50")
     follower.next()
@@ -249,18 +249,22 @@ def test_quiet_streams_tell_the_progress(node: Daemon, kv: KV) -> None:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_errors_come_as_such_before_the_first_event(node: Daemon, kv: KV, version: str) -> None:
+def test_errors_before_first_event_use_http_status(node: Daemon, kv: KV, version: str) -> None:
     put(kv, "errors", "k")
     for query, status, text in (
         ("table_text=missing", 404, "table not found"),
         ("table=test", 404, r"table not found: .*table_text"),
         ("", 400, "table must be set"),
         ("table_text=errors&state=perhaps", 400, "state: not true or false"),
-        ("table_text=errors&key_text=%FF", 400, "key_text: a lone surrogate is no character"),
+        ("table_text=errors&key_text=%FF", 400, "key_text: contains an unpaired surrogate"),
         ("table_text=errors&key_text=a&key_text=b", 400, '"key_text" is given twice'),
-        ("table_text=errors&prefix_text=a&range_end=AA==", 400, "prefix_text: range_end is set"),
+        (
+            "table_text=errors&prefix_text=a&range_end=AA==",
+            400,
+            "cannot be combined with range_end",
+        ),
         ("table_text=errors&resume_token=5", 400, "resume_token must be the resume_token of"),
-        ("table_text=errors&since_revison=1", 400, "do you mean since_revision"),
+        ("table_text=errors&since_revison=1", 400, "did you mean since_revision"),
     ):
         answer = subprocess.run(
             [
@@ -278,7 +282,7 @@ def test_errors_come_as_such_before_the_first_event(node: Daemon, kv: KV, versio
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_the_end_of_a_table_is_the_last_event(node: Daemon, kv: KV, version: str) -> None:
+def test_table_deletion_is_last_event(node: Daemon, kv: KV, version: str) -> None:
     table = "deleted" + version[6]
     put(kv, table, "k")
     follower = Follower(node, f"table_text={table}", version)
@@ -292,9 +296,7 @@ def test_the_end_of_a_table_is_the_last_event(node: Daemon, kv: KV, version: str
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_clients_that_read_nothing_take_no_growing_memory(
-    node: Daemon, kv: KV, version: str
-) -> None:
+def test_stalled_clients_use_bounded_memory(node: Daemon, kv: KV, version: str) -> None:
     table = "slow" + version[6]
     put(kv, table, "k")
     followers = [Follower(node, f"table_text={table}", version) for _ in range(10)]
@@ -306,14 +308,14 @@ def test_clients_that_read_nothing_take_no_growing_memory(
         for number in range(20):
             put(kv, table, f"k{number}", value)
         used.append(own_bytes(node))
-    # Each round would be 200 MB for all of them.
+    # Unbounded buffering would take 200 MB per round for all clients together.
     assert used[-1] - used[0] < 50_000_000, used
     for one in followers:
         one.leave()
 
 
 def own_bytes(node: Daemon) -> int:
-    """Return the memory that a node has taken for itself."""
+    """Return a node's anonymous resident memory."""
     status = Path(f"/proc/{node.process_id}/status").read_text()
     found = re.search(r"RssAnon:\s*(\d+) kB", status)
     assert found is not None
@@ -321,7 +323,7 @@ def own_bytes(node: Daemon) -> int:
 
 
 @pytest.mark.parametrize("worker_count", [0, 1])
-def test_a_stopping_node_says_so(
+def test_shutdown_sends_reconnect_event(
     tmp_path: Path, certificate: Certificate, worker_count: int
 ) -> None:
     node = Node(tmp_path, certificate, f"--api.workers={worker_count}")
@@ -330,7 +332,7 @@ def test_a_stopping_node_says_so(
         node.wait_for_workers(worker_count)
         with node.channel() as channel:
             put(KV(channel), "t", "k")
-            # The kernel chooses the process, so that there are some at each.
+            # The kernel picks the process, so open enough streams to reach each one.
             followers = [
                 Follower(node, "table_text=t&text=1", version)
                 for version in VERSIONS
@@ -347,7 +349,7 @@ def test_a_stopping_node_says_so(
             assert one.end() == 0
 
 
-def test_a_watch_needs_the_rights_of_a_read(tmp_path: Path, certificate: Certificate) -> None:
+def test_watch_needs_read_permission(tmp_path: Path, certificate: Certificate) -> None:
     rights = write_all(tmp_path / "access.yaml")
     with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
         with node.channel() as channel:
@@ -386,7 +388,7 @@ class Endless:
 
 
 @pytest.mark.parametrize("option", ["--http1.0", "--http1.1", "--http2-prior-knowledge"])
-async def test_a_client_that_leaves_ends_its_watch(option: str) -> None:
+async def test_client_disconnect_ends_watch(option: str) -> None:
     service = Endless()
     router = router_of(service)
     listener = await listen("127.0.0.1", 0, None, None, router.connection, router.rest.handle)
@@ -409,9 +411,7 @@ async def test_a_client_that_leaves_ends_its_watch(option: str) -> None:
 
 
 @pytest.mark.skipif(browser_path() is None, reason="needs Chromium")
-def test_a_browser_follows_a_table_across_a_restart(
-    tmp_path: Path, certificate: Certificate
-) -> None:
+def test_browser_resumes_watch_across_restart(tmp_path: Path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate) as node, running_browser() as browser:
         with node.channel() as channel:
             put(KV(channel), "t", "k0")

@@ -1,4 +1,4 @@
-"""Calls that Python answers begin a few at a time, of one connection after the other."""
+"""Calls handled in Python start a few at a time, and connections take turns."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ busy_max = limits.connection_busy_calls_max
 
 
 class Noted:
-    """A handler that notes whose calls have begun, and answers when told."""
+    """A handler that records which calls have started, and responds when released."""
 
     def __init__(self):
         self.begun: list[bytes] = []
@@ -47,13 +47,13 @@ async def answered(held: Noted, *calls: Answer) -> None:
         assert (await call.end()).status == (0, "")
 
 
-async def test_a_few_calls_begin_in_an_iteration_and_connections_alternate():
+async def test_iteration_starts_few_calls_and_connections_alternate():
     held, (one, other) = peers(2)
     calls = ask(one, b"one", 100) + ask(other, b"other", 3)
     await iterations(1)
     assert held.begun == [b"one"] * together_max
     await iterations(8)
-    # Who came later with a few calls does not wait for all the others.
+    # A later client with a few calls does not wait for all the earlier calls.
     assert held.begun.count(b"other") == 3
     assert len(held.begun) < 103
     await answered(held, *calls)
@@ -61,7 +61,7 @@ async def test_a_few_calls_begin_in_an_iteration_and_connections_alternate():
     other.close()
 
 
-async def test_a_connection_has_so_many_at_a_time():
+async def test_concurrent_calls_per_connection_are_limited():
     held, (one, other) = peers(2)
     calls = ask(one, b"one", busy_max + 20)
     await iterations(100)
@@ -74,7 +74,7 @@ async def test_a_connection_has_so_many_at_a_time():
     other.close()
 
 
-async def test_a_call_that_is_reset_before_it_begins_never_does():
+async def test_call_reset_while_queued_never_starts():
     held, (one,) = peers(1)
     calls = ask(one, b"one", busy_max)
     late = ask(one, b"late", 3)
@@ -86,7 +86,7 @@ async def test_a_call_that_is_reset_before_it_begins_never_does():
     one.close()
 
 
-async def test_endless_calls_are_not_waited_for():
+async def test_long_lived_streams_do_not_count_towards_limit():
     held = Noted()
 
     async def watch(request, context):
@@ -105,7 +105,7 @@ async def test_endless_calls_are_not_waited_for():
     one.close()
 
 
-async def test_closing_a_connection_drops_calls_that_have_not_begun():
+async def test_closing_connection_drops_queued_calls():
     held, (one,) = peers(1)
     ask(one, b"one", busy_max + 100)
     await iterations(2)
@@ -114,7 +114,7 @@ async def test_closing_a_connection_drops_calls_that_have_not_begun():
     assert len(held.begun) <= 3 * together_max
 
 
-async def test_calls_whose_requests_end_together_are_admitted_over_iterations():
+async def test_requests_completed_together_are_admitted_over_several_iterations():
     held, (one, other) = peers(2)
     calls = [one.call("/tests.Kinds/Unary", end=False) for _ in range(100)]
     await iterations(100)

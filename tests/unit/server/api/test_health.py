@@ -23,7 +23,7 @@ def asking(service: str) -> pb.HealthCheckRequest:
 
 
 @pytest.mark.parametrize("name", NAMES)
-async def test_check_tells_of_each_service_whether_it_serves(health, name):
+async def test_check_reports_serving_status_of_each_service(health, name):
     assert (await health.check(asking(name), None)).status == Status.NOT_SERVING
     health.set_serving(True)
     assert (await health.check(asking(name), None)).status == Status.SERVING
@@ -31,12 +31,12 @@ async def test_check_tells_of_each_service_whether_it_serves(health, name):
     assert (await health.check(asking(name), None)).status == Status.NOT_SERVING
 
 
-async def test_check_of_an_unknown_service_is_not_found(health):
+async def test_check_of_unknown_service_is_not_found(health):
     with pytest.raises(NotFound):
         await health.check(asking("regatta.v1.Other"), None)
 
 
-async def test_list_tells_of_all_services(health):
+async def test_list_reports_all_services(health):
     health.set_serving(True)
     answer = await health.list(pb.HealthListRequest(), None)
     assert {name: item.status for name, item in answer.statuses.items()} == dict.fromkeys(
@@ -44,12 +44,12 @@ async def test_list_tells_of_all_services(health):
     )
 
 
-async def test_reflection_is_a_service_like_others():
+async def test_reflection_service_has_health_status():
     _, health = with_standard_services([Store()], reflection=True)
     await health.check(asking("grpc.reflection.v1.ServerReflection"), None)
 
 
-async def test_watch_tells_the_state_now_and_each_change(health):
+async def test_watch_sends_current_status_and_each_change(health):
     watch = health.watch(asking(""), None)
     assert (await anext(watch)).status == Status.NOT_SERVING
     following = asyncio.create_task(anext(watch))
@@ -62,7 +62,7 @@ async def test_watch_tells_the_state_now_and_each_change(health):
     assert (await following).status == Status.SERVING
 
 
-async def test_a_watcher_that_was_away_learns_the_last_state(health):
+async def test_slow_watcher_receives_latest_status(health):
     watch = health.watch(asking(""), None)
     assert (await anext(watch)).status == Status.NOT_SERVING
     for serving in (True, False, True):
@@ -70,7 +70,7 @@ async def test_a_watcher_that_was_away_learns_the_last_state(health):
     assert (await anext(watch)).status == Status.SERVING
 
 
-async def test_watch_of_an_unknown_service_says_so_and_stays(health):
+async def test_watch_of_unknown_service_reports_it_and_stays_open(health):
     watch = health.watch(asking("regatta.v1.Other"), None)
     assert (await anext(watch)).status == Status.SERVICE_UNKNOWN
     following = asyncio.create_task(anext(watch))

@@ -28,7 +28,7 @@ def refusal(message_class, text: str | bytes) -> str:
 # Output
 
 
-def test_output_is_compact_in_field_order_with_the_header_names_of_rest():
+def test_output_is_compact_in_field_order_with_rest_header_names():
     response = regatta_pb2.RangeResponse(
         count=1,
         kvs=[mvcc_pb2.KeyValue(key=b"key_1", value=b"table_1value_1", mod_revision=7)],
@@ -44,7 +44,7 @@ def test_output_is_compact_in_field_order_with_the_header_names_of_rest():
     )
 
 
-def test_defaults_are_left_out_and_set_messages_are_not():
+def test_defaults_are_omitted_but_empty_messages_are_not():
     assert json_codec.encode(regatta_pb2.RangeResponse(more=False, count=0)) == b"{}"
     with_header = regatta_pb2.RangeResponse(header=regatta_pb2.ResponseHeader())
     assert json_codec.encode(with_header) == b'{"header":{}}'
@@ -68,23 +68,23 @@ def test_enums_are_printed_by_name_and_unknown_ones_by_number():
 
 
 @pytest.mark.parametrize("body", ["", " \n", "{}", "null"])
-def test_nothing_is_an_empty_message(body):
+def test_empty_body_is_empty_message(body):
     assert decoded(regatta_pb2.RangeRequest, body) == regatta_pb2.RangeRequest()
 
 
 @pytest.mark.parametrize("name", ["range_end", "rangeEnd"])
-def test_both_spellings_of_a_name_are_read(name):
+def test_snake_and_camel_case_names_are_accepted(name):
     assert decoded(regatta_pb2.RangeRequest, f'{{"{name}":"YQ=="}}').range_end == b"a"
 
 
 @pytest.mark.parametrize("name", ["shard_id", "shardId", "cluster_id", "clusterId"])
-def test_header_names_of_both_generations_are_read(name):
+def test_old_and_new_header_names_are_accepted(name):
     header = decoded(regatta_pb2.ResponseHeader, f'{{"{name}":"3"}}')
     assert header.shard_id == 3
 
 
 @pytest.mark.parametrize("text", ["5", '"5"', "5.0", "5e0", '"5.0"', "50e-1", '"0.5e1"', "5.000"])
-def test_integers_are_read_in_every_form(text):
+def test_all_integer_notations_are_accepted(text):
     assert decoded(regatta_pb2.RangeRequest, f'{{"limit":{text}}}').limit == 5
 
 
@@ -111,17 +111,17 @@ def test_integers_keep_every_digit(number):
         ("1e-999999999", "not an integer"),
     ],
 )
-def test_what_is_no_integer_of_that_size_is_refused(text, problem):
+def test_invalid_or_out_of_range_integer_is_rejected(text, problem):
     assert refusal(regatta_pb2.RangeRequest, f'{{"limit":{text}}}') == f"limit: {problem}"
 
 
-def test_a_negative_number_is_out_of_range_for_an_unsigned_field():
+def test_negative_number_is_out_of_range_for_unsigned_field():
     assert refusal(regatta_pb2.ResetRequest, '{"member_id":-1}') == "member_id: out of range"
 
 
 @pytest.mark.parametrize("text", ["NaN", "Infinity", '{"x":-Infinity}', "1e99999999999999999999"])
-def test_numbers_that_are_none_are_illegal_even_in_unknown_fields(text):
-    assert refusal(regatta_pb2.RangeRequest, f'{{"other":{text}}}').startswith("illegal JSON: ")
+def test_non_finite_numbers_are_rejected_even_in_unknown_fields(text):
+    assert refusal(regatta_pb2.RangeRequest, f'{{"other":{text}}}').startswith("invalid JSON: ")
 
 
 @pytest.mark.parametrize(
@@ -135,10 +135,10 @@ def test_numbers_that_are_none_are_illegal_even_in_unknown_fields(text):
         ("YWI", b"ab"),
         ("", b""),
         ("YW\\nJj\\r\\n", b"abc"),
-        ("YR==", b"a"),  # the spare bits of the last character are not looked at
+        ("YR==", b"a"),  # the spare bits of the last character are ignored
     ],
 )
-def test_base64_is_read_in_every_form(text, data):
+def test_all_base64_variants_are_accepted(text, data):
     assert decoded(regatta_pb2.RangeRequest, f'{{"table":"{text}"}}').table == data
 
 
@@ -147,12 +147,12 @@ def test_base64_is_read_in_every_form(text, data):
     [("YWJj!", 4), ("Y", 1), ("YQ=", 2), ("YQ===", 2), ("=", 0), ("YWJj=", 4), ("Y Q=", 1),
      ("YQ==YQ==", 2), ("é", 0), ("\\u0000", 0), ("YWJjZ", 5)],
 )  # fmt: skip
-def test_bad_base64_is_refused_with_its_place(text, position):
+def test_invalid_base64_error_has_position(text, position):
     problem = refusal(regatta_pb2.RangeRequest, f'{{"table":"{text}"}}')
     assert problem.startswith(f"table: illegal base64 data at input byte {position}: ")
 
 
-def test_who_sends_text_for_base64_is_told_both_ways_to_send_it():
+def test_invalid_base64_error_suggests_both_encodings():
     assert refusal(regatta_pb2.PutRequest, '{"table":"YQ==","key":"hello"}') == (
         "key: illegal base64 data at input byte 5: "
         "JSON carries bytes as base64 (aGVsbG8= for hello), and text as key_text"
@@ -160,7 +160,7 @@ def test_who_sends_text_for_base64_is_told_both_ways_to_send_it():
 
 
 @pytest.mark.parametrize(("name", "encoded"), [("test", "dGVzdA=="), ("table_1", "dGFibGVfMQ==")])
-def test_a_word_that_is_base64_by_chance_comes_with_a_hint(name, encoded):
+def test_word_that_is_accidentally_base64_returns_hint(name, encoded):
     hint = json_codec.decode(regatta_pb2.PutRequest(), b'{"table":"%b"}' % name.encode())
     assert hint == f"JSON carries bytes as base64 ({encoded} for {name}), and text as table_text"
     for sent in (f'{{"table":"{encoded}"}}', f'{{"table_text":"{name}"}}', "{}", ""):
@@ -168,7 +168,7 @@ def test_a_word_that_is_base64_by_chance_comes_with_a_hint(name, encoded):
 
 
 @pytest.mark.parametrize("sent", ["a" * 101, "\x1b[2J", "\ud800"])
-def test_what_is_long_or_unprintable_is_not_shown(sent):
+def test_long_or_unprintable_input_is_not_echoed(sent):
     problem = refusal(regatta_pb2.RangeRequest, json.dumps({"range_end": sent}))
     assert problem.endswith(": JSON carries bytes as base64, and text as range_end_text")
 
@@ -184,12 +184,12 @@ def test_text_needs_no_encoding(name):
     ("body", "problem"),
     [
         ('{"key_text":5}', "key_text: not a string"),
-        ('{"key_text":"\\ud800"}', "key_text: a lone surrogate is no character"),
+        ('{"key_text":"\\ud800"}', "key_text: contains an unpaired surrogate"),
         ('{"key":"YQ==","key_text":"a"}', "key: given twice, as key and key_text"),
         ('{"keyText":"a","key":""}', "key: given twice, as keyText and key"),
     ],
 )
-def test_text_is_given_once_and_is_text(body, problem):
+def test_text_field_must_be_valid_string_and_given_once(body, problem):
     assert refusal(regatta_pb2.RangeRequest, body) == problem
 
 
@@ -202,11 +202,9 @@ def test_text_is_given_once_and_is_text(body, problem):
         ("prev", "prev_kv"),
     ],
 )
-def test_a_slip_for_a_field_that_is_left_out_is_refused(sent, meant):
+def test_typo_for_missing_field_is_rejected(sent, meant):
     body = f'{{"table":"YQ==","key":"YQ==","{sent}":"YQ=="}}'
-    assert refusal(regatta_pb2.PutRequest, body) == (
-        f"there is no field {sent}: do you mean {meant}?"
-    )
+    assert refusal(regatta_pb2.PutRequest, body) == (f"unknown field {sent}: did you mean {meant}?")
 
 
 @pytest.mark.parametrize(
@@ -242,26 +240,26 @@ def test_other_unknown_fields_are_skipped(more):
         ("Range", "max_age_s", "regatta-max-age"),
         ("Range", "consistent", "linearizable"),
         ("DeleteRange", "if_value cas", "transaction"),
-        ("DeleteRange", "dry_run", "would take effect"),
+        ("DeleteRange", "dry_run", "dry runs are not supported"),
         ("Watch", "since start_revision rev waitIndex from", "since_revision"),
         ("Watch", "lastEventId cursor", "resume_token"),
         ("Reset", "key prefix", "empties whole tables"),
         ("Reset", "name tables", "table"),
     ],
 )
-def test_names_from_other_interfaces_are_refused(kind, names, advice):
+def test_names_from_other_interfaces_are_rejected(kind, names, advice):
     others = {f"x{number}": 0 for number in range(json_codec.typo_names_max)}
     for name in names.split():
         problem = refusal(getattr(regatta_pb2, f"{kind}Request"), json.dumps(others | {name: 5}))
-        assert problem.startswith(f"there is no field {name}: ")
+        assert problem.startswith(f"unknown field {name}: ")
         assert advice in problem
 
 
 @pytest.mark.parametrize("item", ["aGk=", "0", 0, False, {}, {"a": 1}])
 @pytest.mark.parametrize("name", ["value_base64", "valueBase64", "value_json", "new-value", "data"])
-def test_another_name_for_the_value_does_not_store_an_empty_one(name, item):
+def test_misnamed_value_does_not_store_empty_value(name, item):
     put = {"key_text": "a", name: item}
-    problem = f"there is no field {name}: do you mean value (base64) or value_text?"
+    problem = f"unknown field {name}: did you mean value (base64) or value_text?"
     assert refusal(regatta_pb2.PutRequest, json.dumps(put)) == problem
     txn = json.dumps({"success": [{"request_put": put}]})
     assert refusal(regatta_pb2.TxnRequest, txn) == f"success[0].request_put: {problem}"
@@ -270,7 +268,7 @@ def test_another_name_for_the_value_does_not_store_an_empty_one(name, item):
 
 @pytest.mark.parametrize("item", ["hello", "0", 5, [1]])
 @pytest.mark.parametrize("name", ["text", "blob", "x" * 1000], ids=len)
-def test_a_put_without_a_value_has_no_unknown_data(name, item):
+def test_put_without_value_rejects_unknown_data(name, item):
     put = {"key_text": "a", name: item}
     assert "the put has no value" in refusal(regatta_pb2.PutRequest, json.dumps(put))
     assert decoded(regatta_pb2.PutRequest, json.dumps(put | {"value": ""})).key == b"a"
@@ -287,9 +285,9 @@ def test_a_put_without_a_value_has_no_unknown_data(name, item):
         ("Reset", "target_table", "YQ==", "table"),
     ],
 )
-def test_a_name_with_the_words_of_a_missing_field_is_refused(kind, name, item, field):
+def test_name_containing_missing_field_is_rejected(kind, name, item, field):
     problem = refusal(getattr(regatta_pb2, f"{kind}Request"), json.dumps({name: item}))
-    assert problem.startswith(f"there is no field {name}: do you mean {field}")
+    assert problem.startswith(f"unknown field {name}: did you mean {field}")
 
 
 @pytest.mark.parametrize(
@@ -309,11 +307,9 @@ def test_a_name_with_the_words_of_a_missing_field_is_refused(kind, name, item, f
     ],
     ids=str,
 )
-def test_a_range_in_another_order_or_from_another_key_is_refused(more):
+def test_unsupported_ordering_and_paging_fields_are_rejected(more):
     body = json.dumps({"key": "YQ==", "range_end": "eg==", "limit": 1} | more)
-    assert refusal(regatta_pb2.RangeRequest, body).startswith(
-        f"there is no field {next(iter(more))}: "
-    )
+    assert refusal(regatta_pb2.RangeRequest, body).startswith(f"unknown field {next(iter(more))}: ")
 
 
 @pytest.mark.parametrize(
@@ -329,26 +325,26 @@ def test_a_range_in_another_order_or_from_another_key_is_refused(more):
         ("Watch", {}, {"api_key": "sesame"}),
     ],
 )
-def test_unknown_fields_that_ask_for_nothing_are_ignored(kind, known, more):
+def test_unknown_fields_without_effect_are_ignored(kind, known, more):
     request = getattr(regatta_pb2, f"{kind}Request")
     assert decoded(request, json.dumps(known | more)) == decoded(request, json.dumps(known))
 
 
-def test_a_revision_of_zero_is_a_condition():
+def test_revision_zero_counts_as_condition():
     assert "transaction" in refusal(regatta_pb2.PutRequest, '{"if_revision":0}')
 
 
-def test_names_from_other_interfaces_are_refused_in_operations():
+def test_names_from_other_interfaces_are_rejected_in_operations():
     problem = refusal(regatta_pb2.TxnRequest, '{"failure":[{"request_put":{"ttl":5}}]}')
-    assert problem.startswith("failure[0].request_put: there is no field ttl: do you mean ttl_ms")
+    assert problem.startswith("failure[0].request_put: unknown field ttl: did you mean ttl_ms")
 
 
-def test_names_from_other_interfaces_are_refused_in_a_query():
-    with pytest.raises(InvalidArgument, match="no field since: do you mean since_revision"):
+def test_names_from_other_interfaces_are_rejected_in_query():
+    with pytest.raises(InvalidArgument, match="unknown field since: did you mean since_revision"):
         json_codec.decode_texts(regatta_pb2.WatchRequest(), {"_": "1", "since": "5"})
 
 
-def test_only_the_first_short_unknown_names_are_looked_at():
+def test_typo_check_covers_only_first_short_unknown_names():
     many = {f"x{number}": 0 for number in range(json_codec.typo_names_max)}
     for body in (many | {"valu": ""}, {"value" * 1000: ""}):
         assert decoded(regatta_pb2.PutRequest, json.dumps(body)) == regatta_pb2.PutRequest()
@@ -364,15 +360,15 @@ def test_enums_are_read_by_name_or_number(text):
     assert decoded(regatta_pb2.ResetRequest, f'{{"operation":{text}}}').operation == 1
 
 
-def test_unknown_enum_numbers_pass_and_names_do_not():
+def test_unknown_enum_numbers_are_accepted_but_unknown_names_are_not():
     assert decoded(regatta_pb2.ResetRequest, '{"operation":77}').operation == 77
     problem = refusal(regatta_pb2.ResetRequest, '{"operation":"MOON"}')
     assert problem == 'operation: unknown value "MOON"'
 
 
-def test_an_enum_name_that_is_no_text_is_refused():
+def test_enum_name_with_unpaired_surrogate_is_rejected():
     problem = refusal(regatta_pb2.ResetRequest, '{"operation":"\\ud800"}')
-    assert problem == "operation: a lone surrogate is no character"
+    assert problem == "operation: contains an unpaired surrogate"
 
 
 @pytest.mark.parametrize(
@@ -385,7 +381,7 @@ def test_an_enum_name_that_is_no_text_is_refused():
         ('"x"', "the body is not an object"),
     ],
 )
-def test_wrong_types_are_refused_by_field(body, problem):
+def test_wrong_type_error_names_field(body, problem):
     assert refusal(regatta_pb2.RangeRequest, body) == problem
 
 
@@ -403,65 +399,65 @@ def test_wrong_types_are_refused_by_field(body, problem):
         ('{"compare":[{},{"result":"MORE"}]}', 'compare[1].result: unknown value "MORE"'),
     ],
 )  # fmt: skip
-def test_errors_lead_to_the_nested_field(body, problem):
+def test_errors_have_path_of_nested_field(body, problem):
     assert refusal(regatta_pb2.TxnRequest, body) == problem
 
 
 @pytest.mark.parametrize(
     ("body", "problem"),
     [
-        ('{"table":"YQ==","table":"YQ=="}', 'illegal JSON: "table" is given twice'),
-        ('{"table":null,"table":"YQ=="}', 'illegal JSON: "table" is given twice'),
-        ('{"new":[{"a":{},"\\u0061":1}]}', 'illegal JSON: "a" is given twice'),
+        ('{"table":"YQ==","table":"YQ=="}', 'invalid JSON: "table" is given twice'),
+        ('{"table":null,"table":"YQ=="}', 'invalid JSON: "table" is given twice'),
+        ('{"new":[{"a":{},"\\u0061":1}]}', 'invalid JSON: "a" is given twice'),
         ('{"success":[],"failure":[{"request_put":{"prevKv":true,"prev_kv":true}}]}',
          "failure[0].request_put.prev_kv: given twice, as prevKv and prev_kv"),
     ],
 )  # fmt: skip
-def test_what_is_given_twice_is_refused(body, problem):
+def test_duplicate_names_are_rejected(body, problem):
     assert refusal(regatta_pb2.TxnRequest, body) == problem
 
 
-def test_an_empty_message_in_a_oneof_is_set():
+def test_empty_message_in_oneof_is_set():
     request = decoded(regatta_pb2.TxnRequest, '{"success":[{"request_range":{}}]}')
     assert request.success[0].WhichOneof("request") == "request_range"
 
 
 @pytest.mark.parametrize("body", ["{", "{]", "{} {}", "'a'", '{"a":1,}', '"\x01"', "\x00", "}"])
-def test_malformed_json_is_refused(body):
-    assert refusal(regatta_pb2.RangeRequest, body).startswith("illegal JSON: ")
+def test_malformed_json_is_rejected(body):
+    assert refusal(regatta_pb2.RangeRequest, body).startswith("invalid JSON: ")
 
 
-def test_bytes_that_are_not_utf8_are_refused():
-    assert refusal(regatta_pb2.RangeRequest, b'{"\xff":1}') == "illegal JSON: not UTF-8 at byte 2"
+def test_invalid_utf8_is_rejected():
+    assert refusal(regatta_pb2.RangeRequest, b'{"\xff":1}') == "invalid JSON: not UTF-8 at byte 2"
 
 
 def nested(depth: int) -> str:
-    """Return an object with an unknown field, *depth* levels deep in all."""
+    """Return an object with an unknown field, nested *depth* levels deep in total."""
     return '{"x":' + "[" * (depth - 1) + "0" + "]" * (depth - 1) + "}"
 
 
 @pytest.mark.parametrize("depth", [1, 2, limits.json_depth_max])
-def test_nesting_up_to_the_bound_is_read(depth):
+def test_nesting_up_to_limit_is_accepted(depth):
     assert decoded(regatta_pb2.RangeRequest, nested(depth)) == regatta_pb2.RangeRequest()
 
 
 @pytest.mark.parametrize("depth", [limits.json_depth_max + 1, 900, 5_000, 2_000_000])
-def test_deeper_nesting_is_refused(depth):
+def test_nesting_beyond_limit_is_rejected(depth):
     assert "nested deeper than 32 levels" in refusal(regatta_pb2.RangeRequest, nested(depth))
 
 
-def test_wide_bodies_are_not_taken_for_deep_ones():
+def test_wide_body_is_not_mistaken_for_deep_one():
     body = '{"x":[' + ",".join(["[[],{}]"] * 1000) + "]}"
     assert decoded(regatta_pb2.RangeRequest, body) == regatta_pb2.RangeRequest()
 
 
-def test_integers_of_many_digits_are_refused_and_not_computed():
+def test_huge_integers_are_rejected_without_conversion():
     digits = "9" * 1_000_000
     for text in (digits, f'"{digits}"', f"{digits}.0"):
         refusal(regatta_pb2.RangeRequest, f'{{"limit":{text}}}')
 
 
-# Against protobuf's own mapping
+# Comparison with protobuf's own JSON mapping
 
 int64s = st.integers(-(2**63), 2**63 - 1)
 pairs = st.builds(
@@ -493,19 +489,19 @@ messages = (
 
 
 @given(messages)
-def test_output_equals_that_of_json_format(message):
+def test_output_matches_json_format(message):
     expected = json_format.MessageToDict(message, preserving_proto_field_name=True)
     assert json.loads(json_codec.encode(message)) == expected
 
 
 @given(messages, st.booleans())
-def test_what_json_format_writes_is_read_back(message, snake_case):
+def test_json_format_output_is_accepted(message, snake_case):
     text = json_format.MessageToJson(message, preserving_proto_field_name=snake_case)
     assert decoded(type(message), text) == message
 
 
 @given(messages)
-def test_our_own_output_is_read_back(message):
+def test_output_round_trips(message):
     assert decoded(type(message), json_codec.encode(message)) == message
 
 
@@ -523,12 +519,12 @@ fields = st.sampled_from(
 )  # fmt: skip
 
 
-@settings(suppress_health_check=[HealthCheck.too_slow])  # the first text costs a second
+@settings(suppress_health_check=[HealthCheck.too_slow])  # generating the first text takes a second
 @given(
     st.sampled_from([regatta_pb2.RangeRequest, regatta_pb2.TxnRequest, regatta_pb2.ResetRequest]),
     st.dictionaries(fields, values, max_size=4),
 )
-def test_any_json_is_either_read_as_json_format_does_or_refused(message_class, value):
+def test_any_json_is_parsed_like_json_format_or_rejected(message_class, value):
     text = json.dumps(value)
     try:
         ours = decoded(message_class, text)
@@ -542,18 +538,18 @@ def test_any_json_is_either_read_as_json_format_does_or_refused(message_class, v
 
 
 @given(st.binary(max_size=40))
-def test_any_bytes_are_read_or_refused(body):
+def test_arbitrary_bytes_are_parsed_or_rejected(body):
     try:
         decoded(regatta_pb2.TxnRequest, body)
     except InvalidArgument:
         return
 
 
-# What a body may come to
+# Body limits
 
 
 def counted(value):
-    """Return the number of values in *value*, each that an empty list could hold included."""
+    """Return the number of values in *value*; an empty list or object counts as holding one."""
     if not isinstance(value, list | dict):
         return 1
     inner = list(value.values()) if isinstance(value, dict) else value
@@ -567,19 +563,19 @@ def depth(value):
 
 
 @given(values, st.booleans())
-def test_a_body_is_measured_as_json_reads_it(value, ascii_only):
+def test_measure_agrees_with_json_parser(value, ascii_only):
     text = json.dumps(value, ensure_ascii=ascii_only)
     count, levels, converted, number_bytes = measure(text.encode())
     assert count == counted(value)
     assert levels == depth(value)
-    # Of text and numbers there is at most what the body holds.
+    # The counts of escapes and digits cannot exceed what the body contains.
     assert converted <= text.count("\\") + len(text.encode()) - sum(map(str.isascii, text))
     assert (converted == 0) >= (text.isascii() and "\\" not in text)
     assert number_bytes <= len(text)
 
 
 @given(st.binary(max_size=60))
-def test_what_is_no_json_is_measured_too(body):
+def test_measure_handles_invalid_json(body):
     count, levels, converted, number_bytes = measure(body)
     assert 1 <= count <= 1 + len(body)
     assert max(levels, converted, number_bytes) <= len(body)
@@ -590,26 +586,26 @@ def test_what_is_no_json_is_measured_too(body):
     [
         ("[" + "[]," * limits.json_values_max + "1]", "more than 10000 values"),
         ('{"limit":1.' + "1" * 1000 + "}", "a number of more than 1000 characters"),
-        ('{"x":"' + "\\n" * 200_001 + '"}', "more than 200000 escapes and bytes that are not"),
-        ('{"x":"' + "é" * 100_001 + '"}', "more than 200000 escapes and bytes that are not"),
+        ('{"x":"' + "\\n" * 200_001 + '"}', "more than 200000 escapes and non-ASCII bytes"),
+        ('{"x":"' + "é" * 100_001 + '"}', "more than 200000 escapes and non-ASCII bytes"),
     ],
 )
-def test_bodies_that_are_much_work_are_refused(body, what):
-    assert f"illegal JSON: {what}" in str(refusal(regatta_pb2.RangeRequest, body))
+def test_expensive_bodies_are_rejected(body, what):
+    assert f"invalid JSON: {what}" in str(refusal(regatta_pb2.RangeRequest, body))
 
 
-def test_a_value_may_be_escaped_and_broken_into_lines():
+def test_base64_value_may_have_escapes_and_line_breaks():
     value = bytes(range(256)) * (limits.value_bytes_max // 256)
     text = base64.encodebytes(value).decode().replace("/", "\\/").replace("\n", "\\r\\n")
     request = decoded(regatta_pb2.PutRequest, f'{{"value":"{text}"}}')
     assert request.value == value
 
 
-# Base64 and pairs, held to the packages of Python
+# Base64 and key-value lists, compared with the Python implementations
 
 
 @given(st.text(alphabet=st.sampled_from("AZaz09+/-_=\n\r é\ud800"), max_size=14))
-def test_base64_is_read_as_pythons_reads_what_is_left_without_breaks(text):
+def test_base64_decoder_agrees_with_python_ignoring_line_breaks(text):
     found, letters = base64_decode(text)
     plain = text.translate({ord("-"): "+", ord("_"): "/", ord("\n"): None, ord("\r"): None})
     size = re.match(r"[A-Za-z0-9+/]*", plain).end()
@@ -643,7 +639,7 @@ forms = st.builds(json_codec.Form, as_text=st.booleans(), defaults=st.booleans()
 
 
 @given(answers, forms)
-def test_answers_as_bytes_are_encoded_as_messages_are(message, form):
+def test_serialized_and_decoded_responses_give_same_json(message, form):
     encoded = message.SerializeToString()
     rest = json_codec.without_list(type(message), encoded)
     assert not list(getattr(rest, "kvs", getattr(rest, "changes", ())))
@@ -651,12 +647,12 @@ def test_answers_as_bytes_are_encoded_as_messages_are(message, form):
 
 
 @given(answers, forms)
-def test_output_of_every_form_is_read_back(message, form):
+def test_output_round_trips_in_every_form(message, form):
     assert decoded(type(message), json_codec.encode(message, form=form)) == message
 
 
 @given(answers)
-def test_defaults_are_those_of_json_format(message):
+def test_defaults_match_json_format(message):
     expected = json_format.MessageToDict(
         message, preserving_proto_field_name=True, always_print_fields_with_no_presence=True
     )
@@ -672,7 +668,7 @@ nearly_whole = st.sampled_from([b"\xc3", b"\xe0\xa0", b"\xed\x9f", b"\xf0\x90\x8
 
 @given(st.binary(max_size=6) | st.text(max_size=6).map(str.encode)
        | st.builds(bytes.__add__, nearly_whole, st.binary(max_size=2)))  # fmt: skip
-def test_text_is_what_python_reads_as_utf8_without_control_characters(data):
+def test_text_is_valid_utf8_without_control_characters(data):
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -680,7 +676,7 @@ def test_text_is_what_python_reads_as_utf8_without_control_characters(data):
     assert is_text(data) == (re.search(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]", text) is None)
 
 
-def test_text_is_printed_as_text_and_all_else_as_base64():
+def test_text_is_printed_as_text_and_binary_as_base64():
     pairs = [mvcc_pb2.KeyValue(key='é"\n'.encode(), value=b"\xff"), mvcc_pb2.KeyValue(key=b"\0")]
     encoded = json_codec.encode(
         regatta_pb2.RangeResponse(kvs=pairs), form=json_codec.Form(as_text=True)
@@ -689,10 +685,10 @@ def test_text_is_printed_as_text_and_all_else_as_base64():
 
 
 @pytest.mark.parametrize("letter", ["a", "\x7f"])
-def test_of_a_long_text_an_error_shows_the_beginning(letter):
+def test_error_truncates_long_input(letter):
     text = letter * 1_000_000
     shown = json.dumps(letter * 100 + "...")
     problem = refusal(regatta_pb2.ResetRequest, f'{{"operation":"{text}"}}')
     assert problem == f"operation: unknown value {shown}"
     problem = refusal(regatta_pb2.RangeRequest, f'{{"{text}":1,"{text}":1}}')
-    assert problem == f"illegal JSON: {shown} is given twice"
+    assert problem == f"invalid JSON: {shown} is given twice"

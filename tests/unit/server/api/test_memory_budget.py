@@ -8,7 +8,7 @@ from regatta.server.api.memory_budget import MemoryBudget, waiting_bytes_max
 
 
 class Open:
-    """An output that always takes more."""
+    """An output that is always writable."""
 
     writable = True
 
@@ -17,7 +17,7 @@ class Open:
 
 
 class Gate:
-    """An output that takes more while it is open."""
+    """An output that is writable only while it is open."""
 
     def __init__(self) -> None:
         self.opened = asyncio.Event()
@@ -36,7 +36,7 @@ async def settle() -> None:
 
 
 class Makers:
-    """Calls that make an answer each and hold their reserve until they are told to go."""
+    """Calls that each reserve memory for a response, and hold it until they are released."""
 
     def __init__(self, room: MemoryBudget) -> None:
         self.room = room
@@ -56,7 +56,7 @@ class Makers:
             self.inside.remove(name)
 
 
-async def test_answers_are_made_together_only_while_they_fit():
+async def test_responses_are_built_concurrently_only_while_they_fit():
     makers = Makers(MemoryBudget(10))
     for name in "abcd":
         makers.start(name, 4)
@@ -67,7 +67,7 @@ async def test_answers_are_made_together_only_while_they_fit():
     assert makers.inside == ["a", "c"]
 
 
-async def test_a_large_answer_is_not_overtaken_by_small_ones():
+async def test_large_response_is_not_overtaken_by_small_ones():
     makers = Makers(MemoryBudget(10))
     makers.start("a", 4)
     makers.start("large", 8)
@@ -79,7 +79,7 @@ async def test_a_large_answer_is_not_overtaken_by_small_ones():
     assert makers.inside == ["large", "small"]
 
 
-async def test_an_answer_larger_than_the_room_has_it_alone():
+async def test_response_larger_than_budget_runs_alone():
     makers = Makers(MemoryBudget(10))
     makers.start("huge", 100)
     makers.start("next", 1)
@@ -90,7 +90,7 @@ async def test_an_answer_larger_than_the_room_has_it_alone():
     assert makers.inside == ["next"]
 
 
-async def test_a_full_output_keeps_its_call_out_and_blocks_nobody():
+async def test_call_with_full_output_waits_without_blocking_others():
     makers, gate = Makers(MemoryBudget(10)), Gate()
     makers.start("stuck", 10, gate)
     makers.start("other", 10)
@@ -102,7 +102,7 @@ async def test_a_full_output_keeps_its_call_out_and_blocks_nobody():
     assert makers.inside == ["stuck"]
 
 
-async def test_an_output_that_fills_up_while_waiting_gives_its_turn_away():
+async def test_call_yields_its_turn_if_output_fills_while_waiting():
     makers, gate = Makers(MemoryBudget(10)), Gate()
     gate.opened.set()
     makers.start("first", 10)
@@ -117,13 +117,13 @@ async def test_an_output_that_fills_up_while_waiting_gives_its_turn_away():
     assert makers.inside == ["last"]
 
 
-async def test_a_call_cancelled_while_room_is_made_for_it_disturbs_nobody():
+async def test_call_cancelled_during_release_does_not_affect_others():
     makers = Makers(MemoryBudget(10))
     for name in ("first", "second", "third"):
         makers.start(name, 10)
     await settle()
     makers.release["first"].set()
-    makers.tasks["second"].cancel()  # after the first was told to go, and before it went
+    makers.tasks["second"].cancel()  # after the first call was released, but before it has run
     await settle()
     assert makers.inside == ["third"]
     assert makers.tasks["first"].done()
@@ -131,7 +131,7 @@ async def test_a_call_cancelled_while_room_is_made_for_it_disturbs_nobody():
     assert makers.tasks["second"].cancelled()
 
 
-async def test_a_call_cancelled_in_the_queue_or_inside_leaves_no_trace():
+async def test_cancelled_calls_release_their_memory():
     makers = Makers(MemoryBudget(10))
     for name in ("inside", "waiting", "last"):
         makers.start(name, 10)
@@ -139,7 +139,7 @@ async def test_a_call_cancelled_in_the_queue_or_inside_leaves_no_trace():
     makers.tasks["waiting"].cancel()
     makers.tasks["inside"].cancel()
     await settle()
-    assert makers.inside == ["inside", "last"]  # cancelled before it could strike itself out
+    assert makers.inside == ["inside", "last"]  # cancelled before it could remove itself
     makers.release["last"].set()
     await settle()
     makers.start("again", 10)
@@ -147,19 +147,19 @@ async def test_a_call_cancelled_in_the_queue_or_inside_leaves_no_trace():
     assert makers.inside[-1] == "again"
 
 
-async def test_a_call_cancelled_in_the_moment_of_its_turn_gives_it_back():
+async def test_call_cancelled_just_after_grant_returns_memory():
     makers = Makers(MemoryBudget(10))
     for name in ("first", "second", "third"):
         makers.start(name, 10)
     await settle()
     makers.release["first"].set()
-    await asyncio.sleep(0)  # the first leaves: the second's turn has come, it has not run yet
+    await asyncio.sleep(0)  # the first leaves; the second gets the memory but has not run yet
     makers.tasks["second"].cancel()
     await settle()
     assert makers.inside == ["third"]
 
 
-async def test_requests_that_wait_are_bounded_in_bytes():
+async def test_waiting_requests_are_limited_in_bytes():
     makers = Makers(MemoryBudget(10))
     makers.start("first", 10)
     await settle()

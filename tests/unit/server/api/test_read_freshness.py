@@ -1,4 +1,4 @@
-"""What clients write to say how new an answer must be."""
+"""Parsing of the metadata with which clients request fresh reads."""
 
 import pytest
 
@@ -11,12 +11,12 @@ def asked(text: str) -> Context:
     return Context([(b"regatta-max-age", text.encode())], NOBODY, None)
 
 
-def test_an_age_is_seconds() -> None:
+def test_max_age_is_parsed_as_seconds() -> None:
     assert max_age_s(Context([], NOBODY, None)) is None
     assert [max_age_s(asked(text)) for text in ("0", "5", "0.25", "5.000000")] == [0, 5, 0.25, 5]
 
 
 @pytest.mark.parametrize("text", ["", "-1", "5s", "1e3", "nan", "1" * 10, " 5", "\u0665"])
-def test_what_is_no_age_is_refused(text: str) -> None:
-    with pytest.raises(InvalidArgument, match="regatta-max-age must be seconds"):
+def test_invalid_max_age_is_rejected(text: str) -> None:
+    with pytest.raises(InvalidArgument, match="regatta-max-age must be a number of seconds"):
         max_age_s(asked(text))

@@ -33,7 +33,7 @@ def reflection(request):
 
 
 async def ask(reflection, **request):
-    """Return the answer to one request."""
+    """Return the response to one request."""
     request_class = GetMessageClass(reflection.descriptor.methods[0].input_type)
 
     async def requests():
@@ -42,7 +42,7 @@ async def ask(reflection, **request):
     [answer] = [answer async for answer in reflection.server_reflection_info(requests(), None)]
     assert answer.valid_host == "localhost"
     assert answer.original_request == request_class(host="localhost", **request)
-    # What one version writes, the other one reads.
+    # The two versions are wire-compatible.
     return reflection_pb2.ServerReflectionResponse.FromString(answer.SerializeToString())
 
 
@@ -73,7 +73,7 @@ async def test_exactly_the_served_services_are_listed(reflection):
     assert [service.name for service in answer.list_services_response.service] == NAMES
 
 
-async def test_a_file_is_found_by_its_name_with_all_that_it_imports(reflection):
+async def test_file_is_found_by_name_with_its_imports(reflection):
     answer = await ask(reflection, file_by_filename="regatta/pb/regatta.proto")
     assert file_names(answer) == REGATTA_FILES
     answer = await ask(reflection, file_by_filename="regatta/pb/mvcc.proto")
@@ -86,7 +86,7 @@ async def test_a_file_is_found_by_its_name_with_all_that_it_imports(reflection):
      "regatta.v1.RangeRequest.range_end", "regatta.v1.ResetRequest.Operation",
      "regatta.v1.ResetRequest.CLUSTER"],
 )  # fmt: skip
-async def test_a_file_is_found_by_every_kind_of_symbol(reflection, symbol):
+async def test_file_is_found_by_every_kind_of_symbol(reflection, symbol):
     assert file_names(await ask(reflection, file_containing_symbol=symbol)) == REGATTA_FILES
 
 
@@ -99,7 +99,7 @@ async def test_symbols_of_imported_files_are_found(reflection, symbol):
 
 
 @pytest.mark.parametrize("name", NAMES)
-async def test_the_files_of_a_service_build_a_working_pool(reflection, name):
+async def test_service_files_build_working_pool(reflection, name):
     answer = await ask(reflection, file_containing_symbol=name)
     pool = DescriptorPool()
     for data in reversed(answer.file_descriptor_response.file_descriptor_proto):
@@ -112,21 +112,21 @@ async def test_the_files_of_a_service_build_a_working_pool(reflection, name):
     [
         {"file_by_filename": "other.proto"},
         {"file_containing_symbol": "regatta.v1.Other"},
-        {"file_containing_symbol": "grpc.health.v1.Health"},  # known, and not served
+        {"file_containing_symbol": "grpc.health.v1.Health"},  # known, but not served
         {"file_containing_symbol": ""},
         {"file_containing_extension": {"containing_type": "regatta.v1.KV", "extension_number": 1}},
         {"all_extension_numbers_of_type": "regatta.v1.Other"},
     ],
     ids=str,
 )
-async def test_what_is_not_there_is_told_inside_the_answer(reflection, request_fields):
+async def test_not_found_is_reported_inside_response(reflection, request_fields):
     answer = await ask(reflection, **request_fields)
     assert answer.WhichOneof("message_response") == "error_response"
     assert answer.error_response.error_code == 5
     assert answer.error_response.error_message.startswith("not found: ")
 
 
-async def test_a_message_without_extensions_has_an_empty_list_of_them(reflection):
+async def test_message_without_extensions_has_empty_extension_list(reflection):
     answer = await ask(reflection, all_extension_numbers_of_type="regatta.v1.RangeRequest")
     numbers = answer.all_extension_numbers_response
     assert (numbers.base_type_name, list(numbers.extension_number)) == (
@@ -135,12 +135,12 @@ async def test_a_message_without_extensions_has_an_empty_list_of_them(reflection
     )
 
 
-async def test_a_request_for_nothing_is_an_invalid_argument(reflection):
+async def test_empty_request_is_invalid_argument(reflection):
     with pytest.raises(InvalidArgument, match="message_request must be set"):
         await ask(reflection)
 
 
-async def test_one_stream_answers_many_requests_in_order(reflection):
+async def test_stream_responds_to_requests_in_order(reflection):
     request_class = GetMessageClass(reflection.descriptor.methods[0].input_type)
     asked = ["regatta.v1.KV", "nothing", "mvcc.v1.KeyValue"]
 
@@ -176,7 +176,7 @@ def test_reflection_and_health_do_not_import_grpc():
     assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
 
 
-def test_files_that_serve_several_services_are_kept_once():
+def test_files_shared_by_services_are_stored_once():
     catalogue = Catalogue([*SERVED, health_pb2.DESCRIPTOR.services_by_name["Health"]])
     assert sorted(catalogue.by_name) == [
         "google/protobuf/struct.proto",

@@ -33,7 +33,7 @@ def of_txn(request: pb.TxnRequest) -> int:
         (TAKE_ONE, pair_bytes_max),
     ],
 )
-def test_an_operation_counts_as_much_alone_as_in_a_txn(operation, size):
+def test_operation_has_same_size_alone_and_in_txn(operation, size):
     [(name, fields)] = operation.items()
     of, request_class = {
         "request_range": (response_sizes.of_range, pb.RangeRequest),
@@ -45,7 +45,7 @@ def test_an_operation_counts_as_much_alone_as_in_a_txn(operation, size):
     assert of_txn(pb.TxnRequest(failure=[operation, PUT])) == size
 
 
-def test_a_txn_counts_the_larger_list_up_to_its_bound():
+def test_txn_size_is_larger_branch_up_to_limit():
     request = pb.TxnRequest(success=[GET, SWAP], failure=[RANGE, PUT, COUNT])
     assert of_txn(request) == max(2 * pair_bytes_max, limits.page_bytes_max)
     assert of_txn(pb.TxnRequest()) == 0
@@ -53,7 +53,7 @@ def test_a_txn_counts_the_larger_list_up_to_its_bound():
     assert of_txn(many) == limits.txn_answer_bytes_max
 
 
-def test_a_large_txn_that_reads_counts_as_much_itself():
+def test_large_read_only_txn_counts_its_own_size():
     keys = [{"request_range": {"key": b"%01000d" % n, "count_only": True}} for n in range(100)]
     request = pb.TxnRequest(success=keys)
     assert of_txn(request) == request.ByteSize()

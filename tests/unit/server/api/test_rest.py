@@ -21,14 +21,14 @@ HEADER = {"cluster_id": "10001", "member_id": "1", "raft_term": "2", "raft_leade
 
 
 class Node:
-    """The REST side over services in memory."""
+    """The REST layer on top of in-memory services."""
 
     def __init__(self) -> None:
         self.store, self.upkeep = Store(), Upkeep()
         self.rest = Rest(methods_of([self.store, Names(), self.upkeep]), TimerWheel())
 
     async def post(self, path: str, body: dict | bytes = b"", **headers: str):
-        """Return status and parsed body."""
+        """Return the status and the parsed body."""
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
         names = {name.replace("_", "-"): value for name, value in headers.items()}
         status, response_headers, answer = await self.rest.handle("POST", path, names, data)
@@ -53,7 +53,7 @@ def failure(code: Code, text: str):
 PAIR = {"table": b64(b"table_1"), "key": b64(b"key_1")}
 
 
-async def test_what_was_put_is_read(node):
+async def test_range_returns_put_value(node):
     put = PAIR | {"value": b64(b"table_1value_1")}
     assert await node.post("/v1/kv/put", put) == (200, {"header": HEADER})
     assert await node.post("/v1/kv/range", PAIR) == (
@@ -67,48 +67,48 @@ async def test_what_was_put_is_read(node):
 
 
 @pytest.mark.parametrize("query", ["ttl=30", "text=1&ttl_ms=30", "cas=0", "nx", "value_text=a"])
-async def test_a_field_in_the_url_of_a_post_is_refused(node, query):
+async def test_field_in_post_url_is_rejected(node, query):
     status, answer = await node.post(f"/v1/kv/put?{query}", PAIR)
     assert (status, node.store.tables) == (400, {})
     assert answer["message"].startswith("the fields of a POST belong in its JSON body; ")
 
 
 @pytest.mark.parametrize("query", ["trace=1", "defaults=0", "table=table_1"])
-async def test_other_parameters_in_the_url_of_a_post_are_ignored(node, query):
+async def test_other_parameters_in_post_url_are_ignored(node, query):
     assert await node.post(f"/v1/kv/put?{query}", PAIR) == (200, {"header": HEADER})
 
 
-async def test_a_missing_key_is_not_found(node):
+async def test_missing_key_is_not_found(node):
     node.store.tables[b"table_1"] = {}
     assert await node.post("/v1/kv/range", PAIR) == failure(Code.NOT_FOUND, "key not found")
     counted = await node.post("/v1/kv/range", PAIR | {"count_only": True})
     assert counted == failure(Code.NOT_FOUND, "key not found")
 
 
-async def test_an_empty_range_of_keys_is_found(node):
+async def test_empty_range_is_not_an_error(node):
     node.store.tables[b"table_1"] = {}
     answer = await node.post("/v1/kv/range", PAIR | {"range_end": b64(b"\0")})
     assert answer == (200, {"header": HEADER})
 
 
-async def test_a_present_key_that_is_only_counted_is_found(node):
+async def test_count_only_finds_existing_key(node):
     node.store.tables[b"table_1"] = {b"key_1": b""}
     answer = await node.post("/v1/kv/range", PAIR | {"countOnly": True})
     assert answer == (200, {"header": HEADER, "count": "1"})
 
 
-async def test_an_unknown_table_is_not_found(node):
+async def test_unknown_table_is_not_found(node):
     assert await node.post("/v1/kv/range", PAIR) == failure(Code.NOT_FOUND, "table not found")
 
 
-async def test_a_delete_of_one_key_tells_the_count_without_being_asked(node):
+async def test_single_key_delete_always_returns_count(node):
     node.store.tables[b"table_1"] = {b"key_1": b""}
     first, second = [await node.post("/v1/kv/deleterange", PAIR) for _ in range(2)]
     assert first == (200, {"header": HEADER, "deleted": "1"})
     assert second == (200, {"header": HEADER})
 
 
-async def test_a_delete_of_a_range_tells_the_count_only_when_asked(node):
+async def test_range_delete_returns_count_only_on_request(node):
     node.store.tables[b"table_1"] = {b"key_1": b""}
     every = PAIR | {"range_end": b64(b"\0")}
     assert await node.post("/v1/kv/deleterange", every) == (200, {"header": HEADER})
@@ -116,7 +116,7 @@ async def test_a_delete_of_a_range_tells_the_count_only_when_asked(node):
     assert (await node.post("/v1/kv/deleterange", every | {"count": True}))[1]["deleted"] == "2"
 
 
-async def test_hash_is_a_decimal_string_and_reset_answers_nothing(node):
+async def test_hash_is_decimal_string_and_reset_response_is_empty(node):
     hashed = {"header": HEADER, "hash": "18446744073709551615"}
     assert await node.post("/v1/maintenance/hash") == (200, hashed)
     assert await node.post("/v1/maintenance/reset", {}) == (200, {})
@@ -124,7 +124,7 @@ async def test_hash_is_a_decimal_string_and_reset_answers_nothing(node):
 
 @pytest.mark.parametrize("path", ["/", "/v1/kv", "/v1/kv/range/", "/v1/KV/range", "", "*", "?"])
 @pytest.mark.parametrize("method", ["POST", "GET"])
-async def test_an_unknown_path_is_not_found_and_the_routes_are_listed(node, method, path):
+async def test_unknown_path_is_not_found_and_lists_routes(node, method, path):
     status, headers, body = await node.rest.handle(method, path, {}, b"")
     assert (status, headers) == (404, [("Content-Type", "application/json")])
     found = json.loads(body)
@@ -133,22 +133,22 @@ async def test_an_unknown_path_is_not_found_and_the_routes_are_listed(node, meth
 
 
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "OPTIONS", "post"])
-async def test_another_method_than_post_is_not_allowed(node, method):
+async def test_methods_other_than_post_are_not_allowed(node, method):
     status, headers, body = await node.rest.handle(method, "/v1/kv/range?text=1", {}, b"")
     assert (status, headers) == (405, [("Content-Type", "application/json"), ("Allow", "POST")])
     text = "use POST, with a JSON object as the body"
     assert json.loads(body) == {"error": text, "code": 12, "message": text}
 
 
-async def test_an_answer_to_head_has_no_body(node):
+async def test_head_response_has_no_body(node):
     assert (await node.rest.handle("HEAD", "/v1/kv/range", {}, b""))[2] == b""
 
 
-async def test_the_query_is_no_part_of_the_route(node):
+async def test_query_does_not_affect_routing(node):
     assert (await node.post("/v1/maintenance/hash?pretty=1"))[0] == 200
 
 
-async def test_text_goes_in_and_out_without_encoding(node):
+async def test_text_fields_need_no_base64(node):
     pair = {"table_text": "table_1", "key_text": "key_1"}
     await node.post("/v1/kv/put", pair | {"value_text": "é"})
     assert node.store.tables == {b"table_1": {b"key_1": "é".encode()}}
@@ -159,7 +159,7 @@ async def test_text_goes_in_and_out_without_encoding(node):
         assert answer["kvs"] == [{"key": "a2V5XzE=", "value": "w6k="}]
 
 
-async def test_defaults_are_answered_when_asked_for(node):
+async def test_defaults_are_returned_on_request(node):
     node.store.tables[b"table_1"] = {}
     every = PAIR | {"range_end": b64(b"\0")}
     assert await node.post("/v1/kv/range?text=1&defaults=1", every) == (
@@ -171,29 +171,29 @@ async def test_defaults_are_answered_when_asked_for(node):
 @pytest.mark.parametrize(
     ("body", "text"),
     [
-        (b'{"limti":1}', "there is no field limti: do you mean limit?"),
+        (b'{"limti":1}', "unknown field limti: did you mean limit?"),
         (b'{"limit":[]}', "limit: not an integer"),
         (b"[]", "the body is not an object"),
     ],
 )
-async def test_a_bad_body_is_an_invalid_argument_that_names_the_field(node, body, text):
+async def test_invalid_body_error_names_field(node, body, text):
     assert await node.post("/v1/kv/range", body) == failure(Code.INVALID_ARGUMENT, text)
 
 
 @pytest.mark.parametrize("code", [code for code in Code if code != Code.OK])
-async def test_every_code_has_its_status_and_shape(node, code):
+async def test_every_code_maps_to_http_status_and_json_error(node, code):
     node.upkeep.failure = RegattaError("why it failed")
     node.upkeep.failure.code = code
     assert await node.post("/v1/maintenance/hash") == failure(code, "why it failed")
 
 
-async def test_the_error_is_compact_and_in_order(node):
+async def test_error_json_is_compact_and_ordered(node):
     status, _, body = await node.rest.handle("POST", "/v1/kv/range", {}, b"[]")
     text = b'"the body is not an object"'
     assert (status, body) == (400, b'{"error":%s,"code":3,"message":%s}' % (text, text))
 
 
-async def test_a_fault_is_logged_once_and_not_told(node, caplog):
+async def test_unexpected_exception_is_logged_once_and_hidden_from_client(node, caplog):
     node.upkeep.failure = RuntimeError("secret")
     answer = await node.post("/v1/maintenance/hash")
     assert answer == failure(Code.INTERNAL, "internal error")
@@ -202,7 +202,7 @@ async def test_a_fault_is_logged_once_and_not_told(node, caplog):
     assert "secret" in caplog.text
 
 
-async def test_grpc_timeout_is_the_deadline(node, monkeypatch):
+async def test_grpc_timeout_header_sets_deadline(node, monkeypatch):
     async def forever(request, context):
         context.proposed = request.prev_kv
         await asyncio.sleep(60)
@@ -216,7 +216,7 @@ async def test_grpc_timeout_is_the_deadline(node, monkeypatch):
 
 
 @pytest.mark.parametrize("text", ["", "5", "m", "-5m", "5s", "123456789m", "5m ", "٣m"])
-async def test_a_malformed_timeout_is_an_invalid_argument(node, text):
+async def test_malformed_timeout_is_invalid_argument(node, text):
     answer = await node.post("/v1/maintenance/hash", b"", Grpc_Timeout=text)
     assert answer == failure(Code.INVALID_ARGUMENT, f"invalid grpc-timeout: {text}")
 
@@ -235,20 +235,20 @@ async def test_metadata_is_passed_on_and_other_headers_are_not(node):
     assert context.metadata("user-agent") is None
 
 
-async def test_a_token_may_have_any_bytes(node):
-    await node.post("/v1/kv/put", {}, Authorization="Bearer \udce9")  # as HTTP/1.1 hands on 0xe9
+async def test_token_may_contain_any_bytes(node):
+    await node.post("/v1/kv/put", {}, Authorization="Bearer \udce9")  # how HTTP/1.1 passes on 0xe9
     [context] = node.store.contexts
     assert context.metadata("authorization") == "Bearer \xe9"
 
 
-async def test_a_value_of_two_mebibytes_goes_in_and_out(node):
+async def test_two_mebibyte_value_round_trips(node):
     value = b64(bytes(range(256)) * (limits.value_bytes_max // 256))
     assert (await node.post("/v1/kv/put", PAIR | {"value": value}))[0] == 200
     _, answer = await node.post("/v1/kv/range", PAIR)
     assert answer["kvs"][0]["value"] == value
 
 
-async def test_the_loop_goes_on_while_a_large_body_is_read(node, monkeypatch):
+async def test_decoding_large_body_does_not_block_event_loop(node, monkeypatch):
     loop_went_on = threading.Event()
     waits = []
 
@@ -264,7 +264,7 @@ async def test_the_loop_goes_on_while_a_large_body_is_read(node, monkeypatch):
     assert waits == [True]
 
 
-async def test_large_requests_and_answers_wait_for_room(node):
+async def test_large_requests_and_responses_reserve_memory(node):
     asked = []
 
     @asynccontextmanager

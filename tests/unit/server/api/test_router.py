@@ -1,4 +1,4 @@
-"""The router over real sessions; only the bytes between client and server do not touch a socket."""
+"""The router with real HTTP/2 sessions, whose bytes are passed in memory instead of a socket."""
 
 import asyncio
 import gc
@@ -48,7 +48,7 @@ def connected(*services) -> Peer:
 
 
 class Held:
-    """A unary handler that waits until it is let go, and remembers what became of it."""
+    """A unary handler that waits until it is released, and counts its runs and cancellations."""
 
     def __init__(self, *, proposed: bool = False) -> None:
         self.proposed = proposed
@@ -72,14 +72,14 @@ class Held:
 # The four kinds of call
 
 
-async def test_a_unary_call_has_one_answer(kinds):
+async def test_unary_call_has_one_response(kinds):
     peer = connected(kinds)
     answer = await peer.call("/tests.Kinds/Unary", data(b"x")).end()
     assert (answer.status, answer.messages) == ((0, ""), [data(b"x")])
     peer.close()
 
 
-async def test_an_answer_in_bytes_is_sent_as_it_is():
+async def test_serialized_response_is_sent_unchanged():
     peer = connected()
     request = regatta_pb2.PutRequest(table=b"t", key=b"k", value=b"v").SerializeToString()
     answer = await peer.call("/regatta.v1.KV/Put", request).end()
@@ -88,7 +88,7 @@ async def test_an_answer_in_bytes_is_sent_as_it_is():
 
 
 @pytest.mark.parametrize("count", [0, 1, 5])
-async def test_a_server_stream_has_all_answers_in_order(kinds, count):
+async def test_server_stream_sends_all_responses_in_order(kinds, count):
     peer = connected(kinds)
     answer = await peer.call("/tests.Kinds/ServerStream", data(bytes([count]))).end()
     assert answer.status == (0, "")
@@ -97,7 +97,7 @@ async def test_a_server_stream_has_all_answers_in_order(kinds, count):
 
 
 @pytest.mark.parametrize("count", [0, 1, 5])
-async def test_a_client_stream_has_all_requests_in_order(kinds, count):
+async def test_client_stream_receives_all_requests_in_order(kinds, count):
     peer = connected(kinds)
     call = peer.call("/tests.Kinds/ClientStream", end=False)
     for number in range(count):
@@ -109,25 +109,25 @@ async def test_a_client_stream_has_all_requests_in_order(kinds, count):
     peer.close()
 
 
-async def test_fields_that_mean_nothing_are_not_kept(kinds):
+async def test_unknown_fields_are_discarded(kinds):
     peer = connected(kinds)
     unknown = b"\x7a\xa0\x8d\x06" + bytes(100_000)
     answer = await peer.call("/tests.Kinds/Unary", unknown + data(b"x")).end()
     assert answer.messages == [data(b"x")]
     answer = await peer.call("/tests.Kinds/Unary", data(b"x") + b"\x78\x01" * 50_000).end()
-    assert answer.status == (3, "the request has too many fields that mean nothing here")
+    assert answer.status == (3, "the request has too many unknown or duplicate fields")
     peer.close()
 
 
-async def test_a_method_may_take_short_requests_only():
+async def test_method_can_limit_request_size():
     peer = connected(Kinds(Unary=Policy(5, request_bytes_max=100)))
     assert (await peer.call("/tests.Kinds/Unary", data(bytes(98))).end()).status == (0, "")
     answer = await peer.call("/tests.Kinds/Unary", data(bytes(99))).end()
-    assert answer.status == (3, "cannot decode tests.Data: it has more than 100 bytes")
+    assert answer.status == (3, "cannot decode tests.Data: the message is larger than 100 bytes")
     peer.close()
 
 
-async def test_a_bidirectional_stream_answers_before_it_has_all_requests(kinds):
+async def test_bidirectional_stream_responds_before_requests_end(kinds):
     peer = connected(kinds)
     call = peer.call("/tests.Kinds/BothStream", end=False)
     for number in range(3):
@@ -153,26 +153,26 @@ async def test_a_bidirectional_stream_answers_before_it_has_all_requests(kinds):
         ("/", "malformed method name: /"),
     ],
 )
-async def test_an_unknown_method_is_unimplemented(path, text):
+async def test_unknown_method_is_unimplemented(path, text):
     peer = connected()
-    # At once: before the request has ended.
+    # The error arrives immediately, before the request has ended.
     call = await peer.call(path, end=False).end()
     assert call.status == (Code.UNIMPLEMENTED, text)
     peer.close()
 
 
 @pytest.mark.parametrize("method", ["Unary", "ServerStream", "ClientStream", "BothStream"])
-async def test_an_undecodable_message_is_an_invalid_argument(kinds, method):
+async def test_undecodable_message_is_invalid_argument(kinds, method):
     peer = connected(kinds)
     call = await peer.call(f"/tests.Kinds/{method}", b"\xff\xff").end()
-    text = "cannot decode tests.Data: the tag at byte 0: cut short"
+    text = "cannot decode tests.Data: the tag at byte 0: truncated"
     assert call.status == (Code.INVALID_ARGUMENT, text)
     peer.close()
 
 
 @pytest.mark.parametrize("method", ["Unary", "ServerStream"])
 @pytest.mark.parametrize(("messages", "found"), [([], "none"), ([data(), data()], "more")])
-async def test_one_request_message_is_neither_none_nor_two(kinds, method, messages, found):
+async def test_unary_request_needs_exactly_one_message(kinds, method, messages, found):
     peer = connected(kinds)
     call = await peer.call(f"/tests.Kinds/{method}", *messages).end()
     text = f"/tests.Kinds/{method} takes one request message, got {found}"
@@ -180,7 +180,7 @@ async def test_one_request_message_is_neither_none_nor_two(kinds, method, messag
     peer.close()
 
 
-def test_a_service_without_a_handler_or_policy_is_refused(kinds):
+def test_service_without_handler_or_policy_is_rejected(kinds):
     kinds.policies.pop("Unary")
     with pytest.raises(TypeError, match=r"no policy for tests\.Kinds\.Unary"):
         methods_of([kinds])
@@ -189,11 +189,11 @@ def test_a_service_without_a_handler_or_policy_is_refused(kinds):
         methods_of([forgetful])
 
 
-# Errors of handlers
+# Handler errors
 
 
 @pytest.mark.parametrize("code", [code for code in Code if code != Code.OK])
-async def test_an_error_reaches_the_client_with_code_and_text(kinds, code):
+async def test_error_reaches_client_with_code_and_message(kinds, code):
     async def fail(request, context):
         error = RegattaError("why: 100 % é")
         error.code = code
@@ -206,7 +206,7 @@ async def test_an_error_reaches_the_client_with_code_and_text(kinds, code):
     peer.close()
 
 
-async def test_an_error_after_some_answers_ends_the_stream_with_it(kinds):
+async def test_error_after_some_responses_ends_stream(kinds):
     async def fail_later(request, context):
         yield request
         raise RegattaError("later")
@@ -218,7 +218,7 @@ async def test_an_error_after_some_answers_ends_the_stream_with_it(kinds):
     peer.close()
 
 
-async def test_a_fault_is_logged_once_and_not_told(kinds, caplog):
+async def test_unexpected_exception_is_logged_once_and_hidden_from_client(kinds, caplog):
     async def fail(request, context):
         raise RuntimeError("secret")
 
@@ -233,7 +233,7 @@ async def test_a_fault_is_logged_once_and_not_told(kinds, caplog):
     peer.close()
 
 
-async def test_what_a_client_does_wrong_is_not_logged(caplog):
+async def test_client_errors_are_not_logged(caplog):
     peer = connected()
     await peer.call("/other/Range").end()
     await peer.call("/regatta.v1.KV/Range", b"\xff").end()
@@ -245,7 +245,7 @@ async def test_what_a_client_does_wrong_is_not_logged(caplog):
 
 
 async def ended_after(seconds: float, call: Answer) -> Answer:
-    """Return a new call once it has ended, which must be within one tick after *seconds*."""
+    """Wait for a new call to end, which must happen within one tick after *seconds*."""
     begun_s = clock.monotonic()
     await call.end()
     assert 0 <= round(clock.monotonic() - begun_s - seconds, 6) <= tick_s
@@ -257,7 +257,7 @@ def timeout(text: str) -> tuple:
 
 
 @pytest.mark.parametrize("method", ["Unary", "ClientStream"])
-async def test_a_call_ends_at_the_clients_deadline(kinds, method):
+async def test_call_ends_at_client_deadline(kinds, method):
     kinds.unary = kinds.client_stream = held = Held()
     peer = connected(kinds)
     call = await ended_after(
@@ -268,7 +268,7 @@ async def test_a_call_ends_at_the_clients_deadline(kinds, method):
     peer.close()
 
 
-async def test_a_call_ends_at_the_default_deadline_of_its_method():
+async def test_call_ends_at_default_deadline_of_method():
     kinds = Kinds(Unary=Policy(0.02))
     kinds.unary = Held()
     peer = connected(kinds)
@@ -277,7 +277,7 @@ async def test_a_call_ends_at_the_default_deadline_of_its_method():
     peer.close()
 
 
-async def test_a_proposed_write_may_take_effect_after_its_deadline(kinds):
+async def test_proposed_write_may_take_effect_after_deadline(kinds):
     kinds.unary = Held(proposed=True)
     peer = connected(kinds)
     call = await ended_after(0.02, peer.call("/tests.Kinds/Unary", data(), headers=timeout("20m")))
@@ -286,7 +286,7 @@ async def test_a_proposed_write_may_take_effect_after_its_deadline(kinds):
     peer.close()
 
 
-async def test_a_request_that_never_ends_meets_the_deadline_too(kinds):
+async def test_deadline_applies_to_incomplete_request(kinds):
     peer = connected(kinds)
     call = await ended_after(
         0.02, peer.call("/tests.Kinds/Unary", end=False, headers=timeout("20m"))
@@ -296,13 +296,13 @@ async def test_a_request_that_never_ends_meets_the_deadline_too(kinds):
 
 
 async def ticking(request, context):
-    """Answer three times, with pauses longer than the opening may take."""
+    """Respond three times, with pauses longer than the timeout for the first response."""
     for _ in range(3):
         yield request
         await asyncio.sleep(0.05)
 
 
-async def test_the_default_deadline_of_a_stream_is_for_its_opening_only():
+async def test_default_stream_deadline_covers_only_first_response():
     kinds = Kinds(ServerStream=Policy(0.03))
     kinds.server_stream = ticking
     peer = connected(kinds)
@@ -311,7 +311,7 @@ async def test_the_default_deadline_of_a_stream_is_for_its_opening_only():
     peer.close()
 
 
-async def test_the_clients_deadline_of_a_stream_is_for_all_of_it(kinds):
+async def test_client_deadline_covers_whole_stream(kinds):
     kinds.server_stream = ticking
     peer = connected(kinds)
     call = await ended_after(
@@ -322,7 +322,7 @@ async def test_the_clients_deadline_of_a_stream_is_for_all_of_it(kinds):
     peer.close()
 
 
-async def test_a_stream_that_never_opens_meets_the_default_deadline():
+async def test_stream_without_first_response_ends_at_default_deadline():
     async def silent(request, context):
         await asyncio.sleep(60)
         yield request
@@ -339,8 +339,8 @@ async def test_a_stream_that_never_opens_meets_the_default_deadline():
 
 
 @pytest.mark.parametrize("path", ["/tests.Kinds/Unary", "/tests.Kinds/ServerStream"])
-async def test_a_cancelled_call_lets_go_of_all_at_once(kinds, path):
-    """What handlers hold are snapshots: one that waits for the collector keeps pages from reuse."""
+async def test_cancelled_call_releases_resources_immediately(kinds, path):
+    """Handlers hold read snapshots, which block page reuse if they wait for garbage collection."""
     held: list[weakref.ref[Held]] = []
 
     async def hold(request, context):
@@ -368,7 +368,7 @@ async def test_a_cancelled_call_lets_go_of_all_at_once(kinds, path):
 
 
 @pytest.mark.parametrize("leave", ["reset", "vanish"])
-async def test_a_client_that_goes_away_cancels_its_handlers(kinds, leave):
+async def test_client_disconnect_cancels_handlers(kinds, leave):
     kinds.unary = held = Held()
     router = router_of(Store(), Upkeep(), kinds)
     peer = Peer(router)
@@ -386,7 +386,7 @@ async def test_a_client_that_goes_away_cancels_its_handlers(kinds, leave):
     peer.close()
 
 
-async def test_a_stream_whose_client_goes_away_is_closed(kinds):
+async def test_stream_is_closed_when_client_cancels(kinds):
     closed = asyncio.Event()
 
     async def endless(request, context):
@@ -408,7 +408,7 @@ async def test_a_stream_whose_client_goes_away_is_closed(kinds):
     peer.close()
 
 
-async def test_a_call_reset_before_its_task_began_leaves_nothing(kinds):
+async def test_call_reset_before_task_starts_leaks_nothing(kinds):
     kinds.unary = held = Held()
     router = router_of(Store(), Upkeep(), kinds)
     peer = Peer(router)
@@ -418,10 +418,10 @@ async def test_a_call_reset_before_its_task_began_leaves_nothing(kinds):
     peer.close()
 
 
-# Stopping
+# Shutdown
 
 
-async def test_close_ends_all_calls_and_refuses_new_ones(kinds):
+async def test_close_ends_all_calls_and_rejects_new_ones(kinds):
     tasks = asyncio.all_tasks()
     kinds.unary = held = Held()
     router = router_of(Store(), Upkeep(), kinds)
@@ -436,12 +436,12 @@ async def test_close_ends_all_calls_and_refuses_new_ones(kinds):
     assert asyncio.all_tasks() == tasks
     for call in [calls[0], late, peer.call("/tests.Kinds/Unary", data())]:
         assert (await call.end()).status == (Code.UNAVAILABLE, "the server is stopping")
-    assert (await rest.end()).headers[":status"] == "200"  # it was quicker
+    assert (await rest.end()).headers[":status"] == "200"  # it finished before close()
     assert (await peer.http("POST", "/v1/maintenance/hash").end()).headers[":status"] == "503"
     peer.close()
 
 
-async def test_a_write_proposed_before_the_stop_may_still_take_effect(kinds):
+async def test_write_proposed_before_shutdown_may_still_take_effect(kinds):
     kinds.unary = Held(proposed=True)
     router = router_of(Store(), Upkeep(), kinds)
     peer = Peer(router)
@@ -453,7 +453,7 @@ async def test_a_write_proposed_before_the_stop_may_still_take_effect(kinds):
     peer.close()
 
 
-async def test_a_graceful_stop_ends_only_calls_without_a_time_limit(kinds):
+async def test_graceful_shutdown_ends_only_long_lived_streams(kinds):
     kinds.unary = held = Held()
     services, _ = with_standard_services([Store(), Upkeep(), kinds], reflection=True)
     router = router_of(*services)
@@ -479,7 +479,7 @@ def pages(request) -> int:
     return limits.page_bytes_max
 
 
-async def test_a_stream_makes_its_next_answer_only_when_the_client_took_the_last(kinds):
+async def test_stream_builds_next_response_only_after_client_reads_previous(kinds):
     made = 0
 
     async def large(request, context):
@@ -505,7 +505,7 @@ async def test_a_stream_makes_its_next_answer_only_when_the_client_took_the_last
 
 @pytest.mark.parametrize("count", mostly_long([32, 256]))
 @pytest.mark.parametrize("method", ["Unary", "ServerStream"])
-async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(method, count):
+async def test_large_responses_are_built_only_as_client_reads(method, count):
     page = bytes(1 << 20)
     making = making_most = made = 0
 
@@ -530,7 +530,7 @@ async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(met
     calls = [peer.call(f"/tests.Kinds/{method}", data()) for _ in range(count)]
     for _ in range(20):
         await settle()
-    # Nothing is made for a client that has no window for it.
+    # No response is built while the client's flow control window is closed.
     assert made == 0
     peer.client.update_settings({4: 1 << 24})
     peer.pump()
@@ -543,7 +543,7 @@ async def test_large_answers_of_many_calls_are_made_as_the_client_takes_them(met
     peer.close()
 
 
-async def test_small_answers_are_made_all_at_once(kinds):
+async def test_small_responses_are_built_concurrently(kinds):
     kinds.unary = held = Held()
     peer = connected(kinds)
     calls = [peer.call("/tests.Kinds/Unary", data()) for _ in range(100)]
@@ -571,7 +571,7 @@ async def test_connections_do_not_wait_for_each_other():
         peer.close()
 
 
-async def test_a_stream_that_is_not_read_does_not_hold_up_the_others():
+async def test_unread_stream_does_not_block_others():
     async def large(request, context):
         for _ in range(3):
             yield Data(data=bytes(1 << 20))
@@ -593,7 +593,7 @@ async def test_a_stream_that_is_not_read_does_not_hold_up_the_others():
 
 
 @pytest.mark.parametrize("bound", ["idle_s_max", "total_s_max"])
-async def test_a_stream_that_is_not_read_expires_and_frees_its_snapshot(bound):
+async def test_unread_stream_expires_and_frees_snapshot(bound):
     freed = asyncio.Event()
 
     async def large(request, context):
@@ -648,7 +648,7 @@ async def test_headers_and_peer_reach_the_handler():
     peer.close()
 
 
-async def test_a_plain_request_that_goes_away_is_cancelled():
+async def test_reset_http_request_is_cancelled():
     upkeep = Upkeep()
     upkeep.hash = held = Held()
     peer = Peer(router_of(Store(), upkeep))
@@ -661,7 +661,7 @@ async def test_a_plain_request_that_goes_away_is_cancelled():
     peer.close()
 
 
-async def test_a_plain_request_whose_body_never_ends_is_given_up():
+async def test_http_request_with_incomplete_body_times_out():
     router = router_of(Store(), Upkeep())
     peer = Peer(router)
     call = peer.http("POST", "/v1/maintenance/hash", b"{", end=False)

@@ -1,4 +1,4 @@
-"""What common clients see of the services, over real sockets."""
+"""The services as seen by common clients, over real sockets."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ from tests.unit.server.api.services import Store, Upkeep
 
 
 class Node:
-    """A port with the services behind it."""
+    """A listener with the services behind it."""
 
     def __init__(self) -> None:
         self.store = Store()
@@ -33,7 +33,7 @@ class Node:
         self.router = router_of(*services)
 
     async def open(self) -> None:
-        """Listen on a free port, in plain text."""
+        """Listen on a free port, without TLS."""
 
         def connect(peer: str) -> Callable[[Call], None]:
             return self.router.connection(peer)
@@ -43,7 +43,7 @@ class Node:
         self.address = f"{host}:{port}"
 
     async def close(self) -> None:
-        """Stop, and see that nothing is left."""
+        """Stop, and check that no calls remain."""
         self.router.end_endless_calls()
         await self.listener.stop(1)
         await self.router.close()
@@ -62,7 +62,7 @@ async def running():
 
 @pytest.fixture(scope="module")
 def grpcurl() -> Callable[..., Awaitable[str]]:
-    """Runs grpcurl. It is there before the time of a test begins."""
+    """A function that runs grpcurl, which is prepared before the test's timeout starts."""
     path = grpcurl_path()
 
     async def run(*arguments: str) -> str:
@@ -94,13 +94,13 @@ async def test_grpcurl_lists_the_services(grpcurl):
     ],
 )
 @pytest.mark.long
-async def test_grpcurl_describes_what_is_served(grpcurl, symbol, line):
+async def test_grpcurl_describes_served_symbols(grpcurl, symbol, line):
     async with running() as node:
         assert line in await grpcurl(node.address, "describe", symbol)
 
 
 @pytest.mark.long
-async def test_grpcurl_reads_what_it_put(grpcurl):
+async def test_grpcurl_reads_back_its_put(grpcurl):
     async with running() as node:
         pair = {"table": "dGFibGVfMQ==", "key": "a2V5XzE="}
         put = json.dumps(pair | {"value": "dGFibGVfMXZhbHVlXzE="})
@@ -112,7 +112,7 @@ async def test_grpcurl_reads_what_it_put(grpcurl):
             assert answer["kvs"] == [{"key": pair["key"], "value": "dGFibGVfMXZhbHVlXzE="}]
 
 
-async def test_grpcios_reflection_client_finds_the_services():
+async def test_grpcio_reflection_client_finds_services():
     async with running() as node:
 
         def find() -> list[str]:
@@ -125,7 +125,7 @@ async def test_grpcios_reflection_client_finds_the_services():
         assert "regatta.v1.KV" in await asyncio.to_thread(find)
 
 
-async def test_grpcios_health_client_checks_and_watches():
+async def test_grpcio_health_client_checks_and_watches():
     async with running() as node, grpc.aio.insecure_channel(node.address) as channel:
         stub = health_pb2_grpc.HealthStub(channel)
         request = health_pb2.HealthCheckRequest(service="regatta.v1.KV")
@@ -143,7 +143,7 @@ async def test_grpcios_health_client_checks_and_watches():
         assert caught.value.code() == grpc.StatusCode.UNAVAILABLE
 
 
-async def test_grpcio_meets_its_deadline_and_cancels():
+async def test_grpcio_deadline_and_cancellation_end_call():
     async with running() as node, grpc.aio.insecure_channel(node.address) as channel:
         transact = channel.unary_unary(
             "/regatta.v1.KV/Txn",
@@ -160,7 +160,7 @@ async def test_grpcio_meets_its_deadline_and_cancels():
         await wait_until_async(lambda: not node.router.exchanges)
 
 
-async def test_grpcio_sees_codes_and_texts():
+async def test_grpcio_receives_codes_and_messages():
     async with running() as node, grpc.aio.insecure_channel(node.address) as channel:
 
         async def failure(path: str, request: bytes) -> tuple[grpc.StatusCode, str]:
@@ -171,7 +171,7 @@ async def test_grpcio_sees_codes_and_texts():
         table = regatta_pb2.RangeRequest(table="é".encode()).SerializeToString()
         unknown = (grpc.StatusCode.NOT_FOUND, "table not found")
         assert await failure("/regatta.v1.KV/Range", table) == unknown
-        undecodable = "cannot decode regatta.v1.RangeRequest: the tag at byte 0: cut short"
+        undecodable = "cannot decode regatta.v1.RangeRequest: the tag at byte 0: truncated"
         assert await failure("/regatta.v1.KV/Range", b"\xff") == (
             grpc.StatusCode.INVALID_ARGUMENT,
             undecodable,
@@ -183,7 +183,7 @@ async def test_grpcio_sees_codes_and_texts():
 
 
 def error(code: int, text: str) -> str:
-    """Return an error as REST answers it."""
+    """Return the JSON body of a REST error."""
     return f'{{"error":"{text}","code":{code},"message":"{text}"}}'
 
 
@@ -203,7 +203,7 @@ def error(code: int, text: str) -> str:
         (["-d", '{"limit":"a"}', "kv/range"], 400, error(3, "limit: not an integer")),
     ],
 )
-async def test_curl_gets_the_same_over_both_versions(version, arguments, status, answer):
+async def test_curl_gets_same_response_over_http1_and_http2(version, arguments, status, answer):
     async with running() as node:
         *options, path = arguments
         url = f"http://{node.address}/v1/{path}"

@@ -27,38 +27,38 @@ async def sleep_under(wheel: TimerWheel, limit_s: float | None, sleep_s: float) 
 
 
 @pytest.mark.parametrize("limit_s", [0.001, 0.010, 0.035, 0.1])
-async def test_a_limit_ends_its_body_in_time_and_never_early(limit_s):
+async def test_timeout_fires_on_time_and_never_early(limit_s):
     took_s = await elapsed_s(sleep_under(TimerWheel(), limit_s, 10))
     assert limit_s <= round(took_s, 6) <= round(limit_s + tick_s, 6)
 
 
-async def test_a_limit_of_zero_ends_the_body_before_it_begins():
+async def test_zero_timeout_fires_before_body_starts():
     with pytest.raises(DeadlineExceeded):
         async with TimerWheel().limit(0, too_late):
             pytest.fail("the body ran")
 
 
-async def test_a_body_within_its_limit_is_left_alone():
+async def test_body_within_timeout_is_not_cancelled():
     await sleep_under(TimerWheel(), 5, 0.001)
     await sleep_under(TimerWheel(), None, 0.001)
 
 
-async def test_limits_longer_than_a_revolution_survive_it():
+async def test_timeout_can_span_wheel_revolutions():
     wheel = TimerWheel()
-    # Two limits that share a slot, one revolution apart.
+    # Two timeouts that share a slot, one revolution apart.
     near = asyncio.create_task(elapsed_s(sleep_under(wheel, 0.055, 10)))
     far = asyncio.create_task(elapsed_s(sleep_under(wheel, 0.055 + slot_count * tick_s, 10)))
     assert await near == pytest.approx(0.06)
     assert await far == pytest.approx(0.06 + slot_count * tick_s)
 
 
-async def test_a_lifted_limit_no_longer_ends_its_body():
+async def test_cancelled_timeout_does_not_fire():
     async with TimerWheel().limit(0.02, too_late) as limit:
         limit.cancel()
         await asyncio.sleep(0.06)
 
 
-async def test_the_wheel_sleeps_when_nothing_is_limited():
+async def test_wheel_is_idle_without_timeouts():
     wheel = TimerWheel()
     assert wheel.is_idle
     async with wheel.limit(60, too_late):
@@ -67,7 +67,7 @@ async def test_the_wheel_sleeps_when_nothing_is_limited():
     assert wheel.is_idle
 
 
-def test_many_limits_share_one_timer():
+def test_many_timeouts_share_one_timer():
     async def limit_many() -> None:
         wheel = TimerWheel()
         tasks = [asyncio.create_task(sleep_under(wheel, 30, 0)) for _ in range(1000)]
@@ -79,7 +79,7 @@ def test_many_limits_share_one_timer():
     virtual_time.run(limit_many())
 
 
-async def test_cancellation_from_outside_stays_a_cancellation():
+async def test_external_cancellation_propagates():
     task = asyncio.create_task(sleep_under(TimerWheel(), 30, 30))
     await asyncio.sleep(0)
     task.cancel()
@@ -87,7 +87,7 @@ async def test_cancellation_from_outside_stays_a_cancellation():
         await task
 
 
-async def test_a_cancellation_that_meets_the_expiry_is_not_swallowed():
+async def test_cancellation_at_expiry_is_not_swallowed():
     limits = []
 
     async def body(wheel):
@@ -103,7 +103,7 @@ async def test_a_cancellation_that_meets_the_expiry_is_not_swallowed():
         await task
 
 
-async def test_of_nested_limits_the_shorter_one_speaks():
+async def test_shorter_of_nested_timeouts_raises_its_error():
     wheel = TimerWheel()
 
     def inner():

@@ -35,7 +35,7 @@ async def next_of(responses: AsyncGenerator[bytes]) -> WatchResponse:
 
 @asynccontextmanager
 async def sleeping(engine: Engine, **fields: Any) -> AsyncIterator[asyncio.Task[WatchResponse]]:
-    """Begin a watch, and yield the task for its second response once it waits for changes."""
+    """Start a watch, and yield the task for its second response once it waits for changes."""
     service = Watch(engine)
     engine.watches.continuer = WatchContinuer(*methods_of([service]).values())
     request, context = WatchRequest(table=TABLE, **fields), Context([], NOBODY, None)
@@ -52,7 +52,7 @@ async def sleeping(engine: Engine, **fields: Any) -> AsyncIterator[asyncio.Task[
 
 
 @for_each_selection
-def test_changes_of_other_keys_neither_wake_a_watch_nor_outdate_it(
+def test_changes_of_other_keys_neither_wake_nor_invalidate_watch(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fields: dict[str, bytes]
 ) -> None:
     steps: list[TableWatch] = []
@@ -76,7 +76,7 @@ def test_changes_of_other_keys_neither_wake_a_watch_nor_outdate_it(
 
 @for_each_selection
 @pytest.mark.parametrize("range_end", [None, b"l"], ids=["one key", "a large range"])
-def test_a_delete_wakes_a_watch(
+def test_delete_wakes_watch(
     tmp_path: Path, fields: dict[str, bytes], range_end: bytes | None
 ) -> None:
     pairs = [KeyValue(key=b"k%d" % number) for number in range(2 * limits.deleted_keys_max)]
@@ -91,7 +91,7 @@ def test_a_delete_wakes_a_watch(
     virtual_time.run(run())
 
 
-def test_a_sleeping_watch_gets_the_newest_revision_after_its_interval(tmp_path: Path) -> None:
+def test_sleeping_watch_gets_latest_revision_after_interval(tmp_path: Path) -> None:
     async def run() -> None:
         async with engine_in(tmp_path) as engine:
             await write(engine, put(b"first"))
