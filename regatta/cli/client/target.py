@@ -73,7 +73,7 @@ def add_connection_flags(
     group.add_argument(
         "--address",
         metavar="URL",
-        help="node URL (https, http, unix or unixs), or a comma-separated list of nodes; "
+        help="node URL (https://…, http://…, unix://… or unixs://…), or a comma-separated list; "
         f"host:port implies https (default {default_address})",
     )
     group.add_argument("--ca", metavar="FILE", help="CA certificate used to verify the server")

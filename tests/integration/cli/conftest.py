@@ -1,4 +1,4 @@
-"""Fixtures of the tests of commands: a node, and a user who has nothing but that."""
+"""Fixtures for command tests: a node, and a user configured for only that node."""
 
 import json
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ certificate = fixtures.certificate
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A node that the tests of a module share; Maintenance needs a token there."""
+    """A node shared by the tests of a module; its Maintenance service requires a token."""
     place = tmp_path_factory.mktemp("node")
     with Daemon(place, certificate, "--maintenance.token=sesame") as daemon:
         yield daemon
@@ -26,7 +26,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 
 @pytest.fixture
 def user(node: Daemon, tmp_path: Path) -> User:
-    """A user whose variables name the node."""
+    """A user whose environment points at the node."""
     return User(tmp_path, variables_of(node))
 
 
@@ -36,13 +36,13 @@ def table(user: User, request: pytest.FixtureRequest) -> str:
     name: str = request.node.name
     pairs = {"a": "1", "ab": "2", "b": "3"}
     lines = "\n".join(json.dumps({"key": key, "value": value}) for key, value in pairs.items())
-    assert user.run("load", name, typed=lines.encode()) == (SUCCESS, b"3 pairs stored\n", "")
+    assert user.run("load", name, typed=lines.encode()) == (SUCCESS, b"3 keys stored\n", "")
     return name
 
 
 @pytest.fixture
 def users(node: Daemon, request: pytest.FixtureRequest) -> Iterator[Table]:
-    """The same for tests that change it themselves."""
+    """An empty table that no other test uses, for tests that write through the client."""
     with client_of(node) as client:
         client.tables.create(request.node.name)
         yield client.table(request.node.name)

@@ -1,4 +1,4 @@
-"""Passes a lock from a killed command to another one."""
+"""Hands a lock over from a killed command to another command."""
 
 import signal
 import subprocess
@@ -19,7 +19,7 @@ def take_over_lock(user: User) -> float:
         assert refused.code == CONDITION_FALSE
         assert " holds the lock turns" in refused.err
         first.send_signal(signal.SIGKILL)
-        assert first.stdout.read() == b""  # its command has ended, too: nobody renews its lock
+        assert first.stdout.read() == b""  # its command has exited too, so nothing renews the lock
         begun_s = time.monotonic()
         assert user.run("lock", "turns", "--", "echo", "second") == (SUCCESS, b"second\n", "")
         return time.monotonic() - begun_s

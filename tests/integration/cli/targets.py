@@ -1,4 +1,4 @@
-"""What tests of the node that a command asks have in common."""
+"""Shared helpers for tests of target node selection."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from regatta.cli.client.target import Target
 
 @pytest.fixture(autouse=True)
 def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A user without variables and contexts, in a directory of its own."""
+    """An empty working directory, with no client variables and no contexts."""
     for name in (*target.NAMES, "context"):
         monkeypatch.delenv(f"REGATTA_CLIENT_{name.upper()}", raising=False)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
@@ -21,7 +21,7 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def found(*arguments: str) -> Target:
-    """Return what a command makes of its arguments."""
+    """Return the target that a command resolves from *arguments*."""
     parser = Parser("regatta test")
     target.add_flags(parser, reads=True)
     return target.find(parser.parse_args(arguments))

@@ -15,7 +15,7 @@ PROMPT = "prompt> "
 
 
 class Terminal:
-    """Types keys, and reads what appears."""
+    """Sends keystrokes to a terminal and reads its output."""
 
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
@@ -25,7 +25,7 @@ class Terminal:
         os.write(self._descriptor, keys.encode())
 
     def expect(self, text: str) -> str:
-        """Wait until a text appears; return what came before it."""
+        """Wait until *text* appears; return the output before it."""
 
         def has_appeared() -> bool:
             while select.select([self._descriptor], [], [], 0)[0]:

@@ -1,4 +1,4 @@
-"""No argument of any command causes a traceback, such as one that an unset variable left empty."""
+"""No bad argument, such as one left empty by an unset variable, causes a traceback."""
 
 import argparse
 import os
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.long
 place = targets.place
 
 BAD = ("", "0", "-1", str(1 << 63), str(1 << 64), "nan", "1e999", "\udcff", "x" * 5000)
-# Valid lines, in which one operand or one flag at a time gets a bad value.
+# Valid command lines; the tests replace one operand or flag value at a time with a bad value.
 LINES = {
     "get": ["t a", "t a b"],
     "put": ["t a 1", "t a 1 --if-absent"],
@@ -50,12 +50,12 @@ LINES = {
     "context": ["set a --address=localhost:1", "use a", "remove a"],
     "completion": ["bash"],
 }
-# These handle signals, or run until they are stopped: each needs a process of its own.
+# These commands handle signals or run until stopped, so each needs its own process.
 PROCESSES = {"watch": ["t a"], "lock": ["job"], "demo": [""]}
 
 
 def variations(name: str, line: str, values: tuple[str, ...]) -> Iterator[list[str]]:
-    """Yield a command with each of *values* for each operand, and for each flag of its own."""
+    """Yield command lines that put each of *values* in each operand and command-specific flag."""
     words, parser = line.split(), module_of(name).parser()
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
@@ -86,7 +86,7 @@ def _empty_input(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.mark.usefixtures("_empty_input")
 @pytest.mark.parametrize("name", LINES)
-def test_a_bad_argument_raises_no_exception(
+def test_bad_argument_raises_no_exception(
     name: str, node: Daemon, user: User, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for variable, value in (variables_of(node) | {"REGATTA_CLIENT_TOKEN": "sesame"}).items():
@@ -107,7 +107,7 @@ def test_a_bad_argument_raises_no_exception(
 
 
 @pytest.mark.parametrize("name", PROCESSES)
-def test_a_bad_argument_of_a_lasting_command_prints_no_traceback(name: str, user: User) -> None:
+def test_bad_argument_of_long_running_command_prints_no_traceback(name: str, user: User) -> None:
     assert user.run("put", "t", "a", "1").code == 0
     command = ["--", "true"] if name == "lock" else []
     for line in PROCESSES[name]:
@@ -119,7 +119,7 @@ def test_a_bad_argument_of_a_lasting_command_prints_no_traceback(name: str, user
             assert b"Traceback" not in first_line, arguments
 
 
-def test_a_refused_argument_is_a_usage_error(user: User) -> None:
+def test_argument_rejected_by_client_is_usage_error(user: User) -> None:
     too_large = 1 << 63
     assert failure(user.run("put", "t", "a", 1, f"--if-revision={too_large}")) == (
         WRONG_USAGE,
@@ -130,7 +130,7 @@ def test_a_refused_argument_is_a_usage_error(user: User) -> None:
     assert failure(user.run("txn", "t", typed=typed))[0] == WRONG_USAGE
 
 
-def test_an_error_outside_the_client_is_not_blamed_on_the_user() -> None:
+def test_error_outside_client_is_not_usage_error() -> None:
     with pytest.raises(ValueError, match="invalid literal") as caught:
         int("a")
     assert refused_argument(caught.value) is None

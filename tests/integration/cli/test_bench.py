@@ -11,7 +11,7 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("load", ["read", "write", "mixed", "scan"])
-def test_a_node_can_be_measured(user: User, load: str) -> None:
+def test_bench_reports_throughput_and_latency(user: User, load: str) -> None:
     done = user.run("bench", load, "--duration=300ms", "--keys=100", "-o", "json")
     assert done.code == SUCCESS, done.err
     found = json.loads(done.out)
@@ -21,14 +21,14 @@ def test_a_node_can_be_measured(user: User, load: str) -> None:
     assert b"regatta-bench" not in user.run("tables").out
 
 
-def test_a_measurement_that_can_not_begin_says_why(user: User) -> None:
+def test_bench_reports_why_it_cannot_start(user: User) -> None:
     code, line = failure(user.run("bench", "read", "--value-bytes=3000000"))
-    assert (code, "no number from 1 to 2,097,152" in line) == (WRONG_USAGE, True)
+    assert (code, "not a number from 1 to 2,097,152" in line) == (WRONG_USAGE, True)
     absent = failure(user.run("bench", "read", "--address=http://localhost:1"))
     assert absent[0] == NO_ANSWER
 
 
 def failure(done: Done) -> tuple[int, str]:
-    """Return the exit code and the first line of a command that has printed nothing."""
+    """Assert that standard output is empty; return the exit code and the first error line."""
     assert done.out == b""
     return done.code, done.err.splitlines()[0].removeprefix("regatta: ")

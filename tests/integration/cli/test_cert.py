@@ -1,4 +1,4 @@
-"""`regatta cert`, run as a user runs it."""
+"""`regatta cert`, run as a subprocess."""
 
 import logging
 import shutil
@@ -31,17 +31,17 @@ def cert(directory: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.fixture(scope="module")
 def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A directory in which everything was made once."""
+    """A directory with a CA, a node certificate and a client certificate."""
     directory = tmp_path_factory.mktemp("made")
     for arguments in (["ca"], ["node", "kv1.example.com", "10.0.0.1"], ["client", "orders"]):
         done = cert(directory, *arguments)
         assert (done.returncode, done.stderr) == (0, "")
-        assert done.stdout.startswith(f"Made in {directory}")
+        assert done.stdout.startswith(f"Created in {directory}")
     return directory
 
 
 @pytest.mark.long
-def test_only_the_owner_can_read_keys_and_others_all_else(made: Path) -> None:
+def test_keys_are_private_and_certificates_world_readable(made: Path) -> None:
     files = [path for path in made.rglob("*") if path.is_file()]
     assert len(files) == 4 + 6 + 3
     for path in files:
@@ -49,13 +49,13 @@ def test_only_the_owner_can_read_keys_and_others_all_else(made: Path) -> None:
 
 
 @pytest.mark.long
-def test_each_certificate_is_good_for_its_purpose_alone(made: Path) -> None:
+def test_each_certificate_is_valid_only_for_its_purpose(made: Path) -> None:
     node, client = made / "kv1.example.com", made / "orders"
     purposes = {
         (node / "server.crt", "ca.crt"): {"sslserver"},
         (node / "node.crt", "nodes-ca.crt"): {"sslserver", "sslclient"},
         (client / "client.crt", "ca.crt"): {"sslclient"},
-        (client / "client.crt", "nodes-ca.crt"): set(),  # a client can't pass for a node
+        (client / "client.crt", "nodes-ca.crt"): set(),  # a client cannot impersonate a node
     }
     for (certificate, ca), expected in purposes.items():
         command = ["openssl", "verify", "-x509_strict", "-CAfile", str(made / ca), "-purpose"]
@@ -70,7 +70,7 @@ def test_each_certificate_is_good_for_its_purpose_alone(made: Path) -> None:
 
 
 @pytest.mark.long
-def test_lifetimes_end_with_the_authority(tmp_path: Path) -> None:
+def test_certificate_does_not_outlive_its_ca(tmp_path: Path) -> None:
     def end(path: str) -> str:
         certificate = x509.load_pem_x509_certificate((tmp_path / path).read_bytes())
         return str(certificate.not_valid_after_utc)
@@ -81,7 +81,7 @@ def test_lifetimes_end_with_the_authority(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_nothing_is_ever_written_over(made: Path) -> None:
+def test_existing_files_are_never_overwritten(made: Path) -> None:
     before = {path: path.read_bytes() for path in made.rglob("*") if path.is_file()}
     for arguments, name in (
         (["ca"], "ca.crt"),
@@ -91,8 +91,8 @@ def test_nothing_is_ever_written_over(made: Path) -> None:
         done = cert(made, *arguments)
         assert done.returncode == 1
         assert done.stderr.splitlines() == [
-            f"regatta: {name} is there already, and is never written over",
-            "Move it away, or name another directory with --directory.",
+            f"regatta: {name} already exists and will not be overwritten",
+            "Move it away, or choose another directory with --directory.",
         ]
     assert before == {path: path.read_bytes() for path in made.rglob("*") if path.is_file()}
 
@@ -101,16 +101,16 @@ def test_nothing_is_ever_written_over(made: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "problem"),
     [
-        (["client", "a/b"], 2, "can't be the name of a directory"),
-        (["client", ".."], 2, "can't be the name of a directory"),
-        (["client", "a" * 65], 2, "no certificate can have such a name"),
-        (["node", "k\u00f6ln.example.com"], 2, "no certificate can have such a name"),
+        (["client", "a/b"], 2, "is not a valid directory name"),
+        (["client", ".."], 2, "is not a valid directory name"),
+        (["client", "a" * 65], 2, "invalid name for a certificate"),
+        (["node", "k\u00f6ln.example.com"], 2, "invalid name for a certificate"),
         (["client", "a", "--days=0"], 2, "--days"),
-        (["client", "a", "--directory=nowhere"], 1, "can't read nowhere/ca.crt: No such file"),
+        (["client", "a", "--directory=nowhere"], 1, "cannot read nowhere/ca.crt: No such file"),
         ([], 2, "KIND"),
     ],
 )
-def test_a_mistake_is_told_and_makes_nothing(
+def test_invalid_arguments_are_reported_and_create_nothing(
     made: Path, arguments: list[str], code: int, problem: str
 ) -> None:
     before = sorted(made.rglob("*"))
@@ -121,7 +121,7 @@ def test_a_mistake_is_told_and_makes_nothing(
     assert sorted(made.rglob("*")) == before
 
 
-def test_a_node_does_not_start_with_a_certificate_that_others_refuse(
+def test_node_does_not_start_with_certificate_that_peers_would_reject(
     made: Path, tmp_path: Path
 ) -> None:
     node = made / "kv1.example.com"
@@ -131,14 +131,14 @@ def test_a_node_does_not_start_with_a_certificate_that_others_refuse(
         "unable to get local issuer certificate": ("node", "ca"),
     }
     for reason, (own, ca) in wrong.items():
-        with pytest.raises(StartError, match=f"{ca}.crt does not vouch for .*: {reason}"):
+        with pytest.raises(StartError, match=f"cannot verify .* with .*{ca}.crt: {reason}"):
             mutual_tls(node / f"{own}.crt", node / f"{own}.key", node / f"{ca}.crt")
     shutil.copy(node / "node.key", tmp_path / "nodes-ca.crt")
     with pytest.raises(StartError, match="is a private key, where the certificate should be"):
         mutual_tls(node / "node.crt", node / "node.key", tmp_path / "nodes-ca.crt")
 
 
-def test_a_node_starts_with_a_certificate_that_has_expired_but_no_other_takes_it(
+def test_node_starts_with_expired_certificate_but_peers_reject_it(
     made: Path, tmp_path: Path
 ) -> None:
     ca = Issued.read(made / "nodes-ca.crt", made / "nodes-ca.key")
@@ -147,7 +147,7 @@ def test_a_node_starts_with_a_certificate_that_has_expired_but_no_other_takes_it
     (tmp_path / "node.key").write_bytes(late.key_pem)
     call, called = mutual_tls(tmp_path / "node.crt", tmp_path / "node.key", made / "nodes-ca.crt")
     problem = Expiry(called, tmp_path / "node.crt", LOG, "other nodes").problem(time.time())
-    assert problem.startswith("has expired on ")
-    assert "and other nodes refuse it" in problem
+    assert problem.startswith("expired on ")
+    assert "and other nodes reject it" in problem
     with pytest.raises(ssl.SSLError, match="certificate has expired"):
         shake_hands(call(), called)

@@ -1,4 +1,4 @@
-"""Rows in columns, for people."""
+"""Formatting rows as aligned columns."""
 
 import itertools
 from collections.abc import Iterator
@@ -13,23 +13,23 @@ from regatta.cli.output.columns import aligned, clipped, width_of
 @pytest.mark.parametrize(
     ("text", "width"), [("abc", 3), ("äbc", 3), ("a\u0308", 1), ("日本", 4), ("", 0)]
 )
-def test_a_text_takes_so_many_columns(text: str, width: int) -> None:
+def test_width_counts_terminal_columns(text: str, width: int) -> None:
     assert width_of(text) == width
 
 
 @given(some.text("aä日\u0308", max_size=12), some.integers(1, 12))
-def test_a_text_that_is_cut_fits_and_says_so(text: str, width: int) -> None:
+def test_truncated_text_fits_and_ends_in_ellipsis(text: str, width: int) -> None:
     cut = clipped(text, width)
     assert width_of(cut) <= width
     assert cut == text or cut.endswith("…")
 
 
-def test_columns_stand_below_each_other() -> None:
+def test_columns_are_aligned() -> None:
     rows = [("KEY", "VALUE"), ("日本", "1"), ("a", "22")]
     assert list(aligned(rows)) == ["KEY   VALUE", "日本  1", "a     22"]
 
 
-def test_a_table_of_any_length_comes_as_it_is_read() -> None:
+def test_rows_are_streamed() -> None:
     def rows() -> Iterator[Any]:
         yield from (("a", str(number)) for number in itertools.count())
 

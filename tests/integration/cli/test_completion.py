@@ -1,4 +1,4 @@
-"""Shells complete what is typed."""
+"""Shell completion."""
 
 import shlex
 import shutil
@@ -20,7 +20,7 @@ CASES = [
     (["get", "pictures", "ada", "-o", "js"], ["json", "jsonl"]),
     (["load", "pictures", "som"], ["some-file"]),
 ]
-# Does in bash what the tab key does, and prints what could stand there.
+# Simulates the tab key in bash, and prints the completions.
 TAB = """
 source <(regatta completion bash)
 COMP_WORDS=(regatta {words}) COMP_CWORD={last}
@@ -30,14 +30,14 @@ printf '%s\\n' "${{COMPREPLY[@]}}"
 
 
 def in_bash(user: User, words: list[str]) -> list[str]:
-    """Return what bash offers for the last word."""
+    """Return bash's completions for the last word."""
     done = user.shell(TAB.format(words=shlex.join(words), last=len(words)))
     assert done.err == ""
     return done.out.decode().split()
 
 
 def in_fish(user: User, words: list[str]) -> list[str]:
-    """Return what fish offers, which shows what each is as well."""
+    """Return fish's completions for the last word, without their descriptions."""
     line = shlex.quote(f"regatta {shlex.join(words)}")
     done = user.shell(f"fish -c 'regatta completion fish | source; complete -C \"$argv\"' {line}")
     return [offer.split("\t")[0] for offer in done.out.decode().splitlines()]
@@ -45,7 +45,7 @@ def in_fish(user: User, words: list[str]) -> list[str]:
 
 @pytest.mark.parametrize(("words", "offers"), CASES, ids=lambda words: "-".join(words))
 @pytest.mark.parametrize("offered", [in_bash, in_fish])
-def test_the_last_word_is_completed(
+def test_last_word_is_completed(
     user: User,
     offered: Callable[[User, list[str]], list[str]],
     words: list[str],
@@ -53,13 +53,13 @@ def test_the_last_word_is_completed(
 ) -> None:
     if offered is in_fish and shutil.which("fish") is None:
         pytest.skip("needs fish")
-    assert user.run("tables", "create", "pictures").code in (SUCCESS, 1)  # it may be there
+    assert user.run("tables", "create", "pictures").code in (SUCCESS, 1)  # it may already exist
     (user.home / "some-file").touch()
     assert offered(user, words) == offers
 
 
-def test_no_name_of_a_table_is_run(user: User) -> None:
-    """Whoever may make a table could else have others run what he likes."""
+def test_table_names_are_never_executed(user: User) -> None:
+    """Otherwise anyone who can create a table could run commands in other users' shells."""
     assert user.run("tables", "create", "run $(touch ran)").code == SUCCESS
     done = user.shell(TAB.format(words="get run", last=2))
     assert done == (SUCCESS, rb"run\ \$\(touch\ ran\)" + b"\n", "")
@@ -67,7 +67,7 @@ def test_no_name_of_a_table_is_run(user: User) -> None:
 
 
 @pytest.mark.parametrize("shell", SHELLS)
-def test_a_shell_understands_its_script(user: User, shell: str) -> None:
+def test_completion_script_has_valid_syntax(user: User, shell: str) -> None:
     if shutil.which(shell) is None:
         pytest.skip(f"needs {shell}")
     assert user.shell(f"regatta completion {shell} >script && {shell} -n script") == (0, b"", "")

@@ -1,4 +1,4 @@
-"""What goes wrong between a command and its node, and the exit code of each fault."""
+"""Errors between a command and its node, and their exit codes."""
 
 import os
 import socket
@@ -24,10 +24,10 @@ from tests.integration.cli.user import User, failure
 pytestmark = pytest.mark.long
 
 
-def test_exit_codes_tell_what_went_wrong(user: User, table: str) -> None:
+def test_exit_codes_identify_error(user: User, table: str) -> None:
     assert failure(user.run("get", table, "none")) == (
         NOT_FOUND,
-        f"there is no key none in {table}",
+        f"key none not found in {table}",
     )
     assert failure(user.run("scan", "none")) == (NOT_FOUND, "table not found: none")
     assert failure(user.run("put", table, "k" * (limits.key_bytes_max + 1), "v"))[0] == FAILED
@@ -39,7 +39,7 @@ def test_exit_codes_tell_what_went_wrong(user: User, table: str) -> None:
     code, line = failure(user.run("get", table, "a", "--address=http://localhost:1"))
     assert (code, line) == (
         NO_ANSWER,
-        "no connection to http://localhost:1: nobody listens there",
+        "no connection to http://localhost:1: connection refused",
     )
 
 
@@ -60,13 +60,13 @@ def test_exit_codes_tell_what_went_wrong(user: User, table: str) -> None:
         ("demo", "--port=100000"),
     ],
 )
-def test_what_no_node_can_be_asked_is_wrong_usage(user: User, arguments: tuple[object]) -> None:
+def test_invalid_request_is_usage_error(user: User, arguments: tuple[object]) -> None:
     done = user.run(*(os.fsdecode(one) if isinstance(one, bytes) else one for one in arguments))
     assert failure(done)[0] == WRONG_USAGE
     assert len(done.err.splitlines()) <= 2
 
 
-def test_a_table_that_is_not_there_has_its_exit_code(user: User, table: str) -> None:
+def test_missing_table_exits_with_not_found(user: User, table: str) -> None:
     user.variables["REGATTA_CLIENT_TOKEN"] = "sesame"
     assert user.run("backup", f"--table={table}").code == SUCCESS
     for command in ("backup", "restore"):
@@ -75,7 +75,7 @@ def test_a_table_that_is_not_there_has_its_exit_code(user: User, table: str) -> 
     assert failure(deleted) == (NOT_FOUND, "none: table not found")
 
 
-def test_a_certificate_that_is_not_trusted_is_taken_when_asked_to(user: User, table: str) -> None:
+def test_insecure_accepts_untrusted_certificate(user: User, table: str) -> None:
     del user.variables["REGATTA_CLIENT_CA"]
     code, line = failure(user.run("get", table, "a"))
     assert (code, "its certificate is not trusted" in line) == (NO_ANSWER, True)
@@ -83,15 +83,15 @@ def test_a_certificate_that_is_not_trusted_is_taken_when_asked_to(user: User, ta
     assert user.run("members", "list", "--insecure", "--token=sesame").code == SUCCESS
 
 
-def test_a_node_that_says_nothing_is_given_up_in_time(user: User) -> None:
+def test_silent_node_times_out(user: User) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         address = f"http://127.0.0.1:{silent.getsockname()[1]}"
         done = user.run("get", "table", "a", f"--address={address}", "--timeout=300ms")
     assert failure(done)[0] == NO_ANSWER
-    assert done.err.endswith("--timeout gives it longer.\n")
+    assert done.err.endswith("Increase --timeout to wait longer.\n")
 
 
-def test_a_node_that_ends_meanwhile_is_no_answer(
+def test_node_killed_during_request_exits_with_no_answer(
     user: User, tmp_path: Path, certificate: Certificate
 ) -> None:
     with Daemon(tmp_path, certificate) as node:
@@ -104,10 +104,10 @@ def test_a_node_that_ends_meanwhile_is_no_answer(
             node.kill_9()
             _, said = process.communicate(timeout=TIMEOUT_S)
         assert process.returncode == NO_ANSWER
-        assert said.startswith(b"regatta: the connection broke before the answer came")
+        assert said.startswith(b"regatta: the connection was lost before the response arrived")
 
 
-def test_a_command_that_is_interrupted_at_its_start_does_not_crash(user: User, table: str) -> None:
+def test_interrupt_during_protobuf_import_does_not_crash(user: User, table: str) -> None:
     (user.home / "script.py").write_text(f"""
 import os, signal, sys
 from google.protobuf.internal import builder

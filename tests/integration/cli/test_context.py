@@ -1,4 +1,4 @@
-"""Contexts: flags that are stored under a name."""
+"""Contexts: connection flags saved under a name."""
 
 import json
 import stat
@@ -14,7 +14,7 @@ from tests.integration.cli import targets
 place, found = targets.place, targets.found
 
 
-def test_contexts_are_kept_for_their_owner_alone(capfd: pytest.CaptureFixture[str]) -> None:
+def test_contexts_are_saved_in_owner_only_file(capfd: pytest.CaptureFixture[str]) -> None:
     context.run(["set", "home", "--address=a:1", "--token=secret"])
     context.run(["set", "away", "--address=b:1", "--insecure"])
     assert stat.S_IMODE(context_file.file_path().stat().st_mode) == 0o600
@@ -25,11 +25,11 @@ def test_contexts_are_kept_for_their_owner_alone(capfd: pytest.CaptureFixture[st
     assert found().insecure
     context.run(["remove", "away"])
     assert found().address == "https://localhost:8443"
-    with pytest.raises(StartError, match='there is no context "away"'):
+    with pytest.raises(StartError, match='context "away" does not exist'):
         context.run(["use", "away"])
 
 
-def test_a_list_is_stored_so_that_older_versions_use_its_first_node(
+def test_node_list_is_stored_so_that_older_versions_use_first_node(
     capfd: pytest.CaptureFixture[str],
 ) -> None:
     context.run(["set", "home", "--address=a:1, b:1,c:1"])
@@ -39,7 +39,7 @@ def test_a_list_is_stored_so_that_older_versions_use_its_first_node(
     assert capfd.readouterr().out == "* home  --address=a:1,b:1,c:1\n"
 
 
-def test_a_context_that_can_not_be_is_not_kept() -> None:
+def test_invalid_context_is_not_saved() -> None:
     for arguments in (
         [],
         ["--address=a"],
@@ -58,34 +58,34 @@ def test_a_context_that_can_not_be_is_not_kept() -> None:
         json.dumps({"used": "a", "contexts": {"a": {"address": "a:1", "timeout": "5s"}}}),
     ],
 )
-def test_a_damaged_file_of_contexts_is_told(text: str) -> None:
+def test_damaged_contexts_file_is_reported(text: str) -> None:
     context_file.file_path().parent.mkdir(parents=True)
     context_file.file_path().write_text(text)
     with pytest.raises(StartError, match=r"contexts\.json is damaged"):
         found()
 
 
-def test_contexts_are_never_kept_wherever_one_is(
+def test_contexts_are_not_saved_without_home_directory(
     monkeypatch: pytest.MonkeyPatch, place: Path
 ) -> None:
-    """Where nobody has a home, ~ stays what it is."""
+    """Without a home directory, ~ is not expanded and would be a relative path."""
     monkeypatch.setenv("XDG_CONFIG_HOME", "~nobody-like-that/config")
     assert found().address == "https://localhost:8443"
-    with pytest.raises(StartError, match="there is no home directory"):
+    with pytest.raises(StartError, match="no home directory"):
         context.run(["set", "home", "--address=a:1"])
     assert list(place.iterdir()) == []
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_of_contexts_may_be_edited_with_any_editor(encoding: str) -> None:
+def test_contexts_file_may_have_bom_and_crlf(encoding: str) -> None:
     assert context.run(["set", "home", "--address=a:1"]) == 0
     path = context_file.file_path()
     path.write_bytes(path.read_text().replace("\n", "\r\n").encode(encoding))
     assert context_file.read().find("home") == {"address": "a:1"}
 
 
-def test_a_file_of_contexts_that_others_can_change_is_refused() -> None:
+def test_contexts_file_writable_by_others_is_rejected() -> None:
     context.run(["set", "home", "--address=a:1"])
     context_file.file_path().chmod(0o666)
-    with pytest.raises(StartError, match="can be written by other users"):
+    with pytest.raises(StartError, match="is writable by other users"):
         found()

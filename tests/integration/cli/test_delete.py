@@ -1,4 +1,4 @@
-"""`regatta del`, in pipes and after a question."""
+"""`regatta del`, in pipes and with a confirmation prompt."""
 
 import pytest
 
@@ -19,12 +19,12 @@ def test_keys_are_deleted(user: User, table: str) -> None:
     assert user.run("del", table, "a", "--all", "--yes").code == WRONG_USAGE
 
 
-def test_a_table_that_is_not_there_is_named(user: User) -> None:
-    said = "regatta: there is no table none\n"
+def test_missing_table_is_reported(user: User) -> None:
+    said = "regatta: table none does not exist\n"
     assert user.run("del", "none", "a") == (SUCCESS, b"0\n", said)
 
 
-def test_an_empty_variable_of_a_shell_deletes_nothing(user: User, table: str) -> None:
+def test_empty_shell_variable_deletes_nothing(user: User, table: str) -> None:
     for flag in ("--prefix", "--from"):
         done = user.run("del", table, f"{flag}=", "--yes")
         assert (done.code, done.err.splitlines()[0]) == (WRONG_USAGE, f"regatta: {flag} is empty")
@@ -32,8 +32,8 @@ def test_an_empty_variable_of_a_shell_deletes_nothing(user: User, table: str) ->
     assert user.run("scan", table, "--count").out == b"3\n"
 
 
-def test_many_keys_are_deleted_after_a_question(user: User, table: str) -> None:
+def test_range_delete_asks_for_confirmation(user: User, table: str) -> None:
     assert user.run("del", table, "a", "b").out == b"2\n"
-    question = f"Delete 1 key of {table}? [y/N] "
+    question = f"Delete 1 key from {table}? [y/N] "
     assert user.see("del", table, "--all", typed="n\n") == (SUCCESS, f"n\n{question}0\n")
     assert user.see("del", table, "--all", typed="y\n") == (SUCCESS, f"y\n{question}1\n")

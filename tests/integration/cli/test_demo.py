@@ -1,4 +1,4 @@
-"""`regatta demo` has a node of its own, and leaves others alone."""
+"""`regatta demo` runs its own node, and does not touch other nodes."""
 
 import socket
 from contextlib import closing
@@ -14,24 +14,22 @@ pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize(("family", "host"), LOCALHOST)
-def test_a_port_that_somebody_has_is_not_taken(
-    user: User, family: socket.AddressFamily, host: str
-) -> None:
+def test_port_in_use_is_not_chosen(user: User, family: socket.AddressFamily, host: str) -> None:
     port = any_port()
     with closing(socket.socket(family)) as listener:
         try:
             listener.bind((host, port))
         except OSError:
-            pytest.skip(f"there is no {host} here")
+            pytest.skip(f"{host} is not available")
         listener.listen()
         assert free_port(port) != port
         done = user.run("demo", f"--port={port}")
     assert (done.code, done.out) == (WRONG_USAGE, b"")
-    assert done.err.startswith(f"regatta: can't listen on port {port}: Address already in use\n")
+    assert done.err.startswith(f"regatta: cannot listen on port {port}: Address already in use\n")
 
 
-def test_only_the_node_of_the_demonstration_gets_its_table(user: User) -> None:
-    """Another node may be the first to listen at the port, once it was found to be free."""
+def test_sample_table_is_never_written_to_another_node(user: User) -> None:
+    """Another node may bind the port after the demo has found it free."""
     (user.home / "script.py").write_text("""
 import os
 from regatta.cli.main import main

@@ -1,4 +1,4 @@
-"""A command says why it can't reach a node, also where gRPC doesn't know."""
+"""A command reports why it cannot reach a node, even when gRPC's error is incomplete."""
 
 import socket
 import threading
@@ -16,7 +16,7 @@ from testing.authority import Authority
 from testing.daemon import Certificate, Daemon, free_port
 
 pytestmark = pytest.mark.long
-NOBODY_LISTENS = "nobody listens there"
+NOBODY_LISTENS = "connection refused"
 
 
 @pytest.fixture(scope="module")
@@ -34,7 +34,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Daemon]:
 
 @pytest.fixture(params=[["127.0.0.1", "127.0.0.2"], ["127.0.0.1"]], ids=len)
 def _addresses(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> None:
-    """localhost has a second address, at which no node listens, or only gRPC knows of one."""
+    """Give localhost a second address without a listener, or one that only gRPC knows."""
     find = socket.getaddrinfo
 
     def find_more(host: str, port: Any, *arguments: Any, **options: Any) -> list[Any]:
@@ -45,37 +45,38 @@ def _addresses(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) 
 
 
 def said(address: str, ca: Path | None) -> str:
-    """Return what is said of a node of which gRPC says that nobody listens there."""
+    """Return the diagnosis for a node for which gRPC reported a refused connection."""
     error = NoConnection(f"no connection to {address}: {NOBODY_LISTENS}", address, "Is it running?")
     found = Target(address, str(ca) if ca else None, False, None, None, "", 5.0, False)
     return str(diagnose(error, found))
 
 
 @pytest.mark.usefixtures("_addresses")
-def test_the_fault_at_the_address_of_the_node_is_told(node: Daemon, tmp_path: Path) -> None:
+def test_error_at_listening_address_is_reported(node: Daemon, tmp_path: Path) -> None:
     ca = node.directory / "authority/ca.crt"
     address = f"https://localhost:{node.port}"
     assert said(address, ca) == (
         f"no connection to {address}: its certificate is for kv1.example.com, 10.0.0.1. "
-        f"Call it by one of them, as with --address=https://kv1.example.com:{node.port}"
+        "Connect using one of these names, for example "
+        f"--address=https://kv1.example.com:{node.port}"
     )
     other = Certificate.make(tmp_path).certificate_path
     assert "its certificate is not trusted" in said(address, other)
-    assert "begin with https://" in said(f"http://localhost:{node.port}", None)
-    assert "it speaks no TLS there" in said(f"https://localhost:{node.rest_port}", ca)
+    assert "Try https://" in said(f"http://localhost:{node.port}", None)
+    assert "the port does not use TLS" in said(f"https://localhost:{node.rest_port}", ca)
     assert NOBODY_LISTENS in said(f"https://localhost:{free_port()}", ca)
 
 
 @pytest.fixture
 def other(node: Daemon) -> Iterator[int]:
-    """A process at the node's port of ::1, which speaks neither TLS nor gRPC."""
+    """A listener on the node's port at ::1 that speaks neither TLS nor gRPC."""
     try:
         listener = socket.create_server(("::1", node.port), family=socket.AF_INET6)
     except OSError:
-        pytest.skip("there is no ::1 here, or the node has it")
+        pytest.skip("::1 is not available, or the node listens there")
 
     def answer() -> None:
-        with suppress(OSError):  # it is closed
+        with suppress(OSError):  # the listener was closed
             while True:
                 connection, _ = listener.accept()
                 with connection:
@@ -87,10 +88,12 @@ def other(node: Daemon) -> Iterator[int]:
     listener.close()
 
 
-def test_both_faults_are_told_where_localhost_has_two(other: int, tmp_path: Path) -> None:
+def test_both_errors_are_reported_when_localhost_has_two_listeners(
+    other: int, tmp_path: Path
+) -> None:
     ca = Certificate.make(tmp_path).certificate_path
     assert said(f"https://localhost:{other}", ca) == (
         f"no connection to https://localhost:{other}: its certificate is not trusted (127.0.0.1) "
-        "and it speaks no TLS there (::1). Name the one that is meant, as with "
+        "and the port does not use TLS (::1). Specify the IP address, for example "
         f"--address=https://127.0.0.1:{other}"
     )

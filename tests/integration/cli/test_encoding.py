@@ -1,4 +1,4 @@
-"""Bytes as people write and read them: whatever they are, they come back as they were."""
+"""Arbitrary bytes survive the round trip through command-line input and output."""
 
 import os
 
@@ -10,7 +10,7 @@ from regatta.cli.exits import SUCCESS
 from regatta.cli.formats.encoding import DECODERS, escape, readable, unescape
 from tests.integration.cli.user import User
 
-# Half of random bytes are no text at all, and half of what is text is harmless.
+# Random bytes are rarely text, and random text is mostly harmless, so add tricky characters.
 BYTES = some.one_of(
     some.binary(max_size=40),
     some.text(max_size=20).map(str.encode),
@@ -19,13 +19,13 @@ BYTES = some.one_of(
 
 
 @given(BYTES)
-def test_escaped_bytes_come_back_and_no_terminal_obeys_them(data: bytes) -> None:
+def test_escaped_bytes_round_trip_and_are_terminal_safe(data: bytes) -> None:
     assert unescape(escape(data)) == data
     assert not UNSAFE.search(escape(data))
 
 
 @given(BYTES)
-def test_what_a_terminal_shows_is_the_text_itself_or_escaped(data: bytes) -> None:
+def test_terminal_output_is_plain_text_or_escaped(data: bytes) -> None:
     assert readable(data) in (data.decode(errors="replace"), escape(data))
     assert not UNSAFE.search(readable(data))
     assert not UNSAFE_IN_LINES.search(readable(data, lines=True))
@@ -43,34 +43,34 @@ def test_what_a_terminal_shows_is_the_text_itself_or_escaped(data: bytes) -> Non
         ("base64", "", b""),
     ],
 )
-def test_words_of_the_command_line_become_bytes(encoding: str, text: str, data: bytes) -> None:
+def test_arguments_are_decoded_to_bytes(encoding: str, text: str, data: bytes) -> None:
     assert DECODERS[encoding](text) == data
 
 
 @pytest.mark.parametrize(
     ("encoding", "text", "reason"),
     [
-        ("escaped", r"\q", "a backslash is followed by"),
-        ("escaped", r"\x0", "a backslash is followed by"),
-        ("escaped", "a\\", "a backslash is followed by"),
-        ("hex", "0", "two digits a byte"),
-        ("base64", "AP8", "no base64"),
-        ("base64", "A\n==", "no base64"),
+        ("escaped", r"\q", "a backslash must be followed by"),
+        ("escaped", r"\x0", "a backslash must be followed by"),
+        ("escaped", "a\\", "a backslash must be followed by"),
+        ("hex", "0", "two digits per byte"),
+        ("base64", "AP8", "invalid base64"),
+        ("base64", "A\n==", "invalid base64"),
     ],
 )
-def test_what_is_written_wrong_is_explained(encoding: str, text: str, reason: str) -> None:
+def test_invalid_encoding_is_explained(encoding: str, text: str, reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
         DECODERS[encoding](text)
 
 
 @pytest.mark.long
-def test_keys_and_values_can_be_written_in_other_ways(user: User, table: str) -> None:
+def test_keys_and_values_accept_other_encodings_and_leading_dashes(user: User, table: str) -> None:
     assert user.run("put", table, "--in=escaped", r"\x00\xff", r"a\n").code == SUCCESS
     assert user.run("get", table, "--in=hex", "00ff").out == b"a\n"
     assert user.run("get", table, "--in=base64", "AP8=").out == b"a\n"
     assert user.run("put", table, "-1", "-2").code == SUCCESS
     assert user.run("get", table, "--", "-1").out == b"-2"
-    assert "stands behind --" in user.run("put", table, "key", "-value").err
+    assert "with a dash after --" in user.run("put", table, "key", "-value").err
     assert user.run("put", table, "--if-absent", "--", "-k", "--value").code == SUCCESS
     assert user.run("get", "--in=hex", "--", table, "2d6b").out == b"--value"
     assert user.run("put", "-o", "text", "--", "-t", "-k", "-v").code == SUCCESS
@@ -78,7 +78,7 @@ def test_keys_and_values_can_be_written_in_other_ways(user: User, table: str) ->
 
 
 @pytest.mark.long
-def test_the_bytes_of_the_command_line_count_in_every_locale(user: User, table: str) -> None:
+def test_argument_bytes_are_preserved_in_any_locale(user: User, table: str) -> None:
     if user.shell("localedef -i de_DE -f ISO-8859-1 ./de_DE.ISO-8859-1").code:
         pytest.skip("needs localedef and its sources")
     user.variables |= {"LOCPATH": str(user.home), "LC_ALL": "de_DE.ISO-8859-1"}
@@ -91,4 +91,4 @@ def test_the_bytes_of_the_command_line_count_in_every_locale(user: User, table: 
     assert os.fsencode(other) in user.run("tables").out.splitlines()
     assert user.run("tables", "create", f"{table}-\xe4").code == SUCCESS
     assert user.run("scan", f"{table}-\xe4") == (SUCCESS, b"", "")
-    assert user.run("tables", "create", other).err.endswith(r"-\xfc is no UTF-8" + "\n")
+    assert user.run("tables", "create", other).err.endswith(r"-\xfc is not valid UTF-8" + "\n")

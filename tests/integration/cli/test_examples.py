@@ -1,4 +1,4 @@
-"""What pages say to type prints what they show; all other examples can be typed."""
+"""The examples in the manual print the output shown, and the examples in the help parse."""
 
 import itertools
 import re
@@ -22,12 +22,12 @@ pytestmark = pytest.mark.long
 
 PAGES = ("changes.md", "command-line.md")
 PIECE = re.compile(r"^```sh\n(.*?)^```\n(?:```text\n(.*?)^```$)?", re.MULTILINE | re.DOTALL)
-END = re.compile(r"[&|<>)]")  # of a command in a line of a shell
+END = re.compile(r"[&|<>)]")  # ends a command in a shell line
 
 
 @pytest.fixture
 def demo(tmp_path: Path) -> Iterator[User]:
-    """A user with a node for a demonstration, which is gone with all that it had in the end."""
+    """A user with a running `regatta demo`, which must leave no files behind."""
     temporary = tmp_path / "tmp"
     temporary.mkdir()
     found = User(tmp_path, {"TMPDIR": str(temporary)})
@@ -44,29 +44,31 @@ def demo(tmp_path: Path) -> Iterator[User]:
     assert list(temporary.iterdir()) == []
 
 
-def test_the_pages_show_what_commands_print(demo: User) -> None:
+def test_manual_examples_print_output_shown(demo: User) -> None:
     pages = [PIECE.findall((ROOT / "docs" / page).read_text()) for page in PAGES]
     assert all(pages)
     for commands, shown in itertools.chain(*pages):
         done = demo.shell(f"set -e\n{commands}")
-        # A value that goes into a pipe has no line end behind it.
+        # A value written to a pipe has no trailing newline.
         assert (done.out.decode().rstrip("\n"), done.code) == (shown.rstrip("\n"), SUCCESS), (
             done.err
         )
 
 
-def test_the_readme_shows_what_a_terminal_shows(user: User) -> None:
+def test_readme_example_prints_output_shown(user: User) -> None:
     pieces = PIECE.findall((ROOT / "README.md").read_text())
-    ((commands, shown),) = [piece for piece in pieces if "/regatta put" in piece[0]]
-    assert user.see_shell(commands.replace(".venv/bin/", "")) == (SUCCESS, shown)
+    ((commands, shown),) = [piece for piece in pieces if "regatta put" in piece[0]]
+    code, seen = user.see_shell(commands)
+    notice = "regatta: watching users, with all changes after revision 1\n"  # on standard error
+    assert (code, seen.replace(notice, "")) == (SUCCESS, shown)
 
 
 def commands_in(line: str) -> list[list[str]]:
-    """Return the words behind each `regatta` in a line of a shell."""
+    """Return the arguments of each `regatta` command in a shell line."""
     return [shlex.split(END.split(part)[0]) for part in line.split("regatta ")[1:]]
 
 
-def test_every_command_has_three_examples_that_its_parser_takes() -> None:
+def test_every_command_has_three_examples_that_parse() -> None:
     assert EXAMPLES.keys() == COMMANDS.keys() - {"cheat"}
     for name, examples in EXAMPLES.items():
         assert len(examples) == 3
@@ -76,4 +78,4 @@ def test_every_command_has_three_examples_that_its_parser_takes() -> None:
             for first, *words in found:
                 own = list(itertools.takewhile("--".__ne__, words))  # a command to run may follow
                 _, rest = module_of(first).parser().parse_known_args(own)
-                assert FLAGS.read(rest)[1] == [], line  # all else is a node's flag
+                assert FLAGS.read(rest)[1] == [], line  # everything else must be a node flag

@@ -16,7 +16,7 @@ ANY = bytes(range(256))
 STDIN = "--keys-from=-"
 
 
-def test_a_value_comes_back_byte_for_byte(user: User, table: str, tmp_path: Path) -> None:
+def test_value_round_trips_byte_for_byte(user: User, table: str, tmp_path: Path) -> None:
     assert user.run("put", table, "any", "-", typed=ANY) == (SUCCESS, b"", "")
     assert user.run("get", table, "any") == (SUCCESS, ANY, "")
     (tmp_path / "file").write_bytes(ANY[::-1])
@@ -27,8 +27,8 @@ def test_a_value_comes_back_byte_for_byte(user: User, table: str, tmp_path: Path
 
 
 @pytest.mark.smoke
-def test_several_values_come_with_their_keys(user: User, table: str) -> None:
-    missing = f"regatta: there is no key none in {table}\n"
+def test_several_values_are_printed_with_their_keys(user: User, table: str) -> None:
+    missing = f"regatta: key none not found in {table}\n"
     assert user.run("get", table, "b", "none", "a") == (NOT_FOUND, b"b\t3\na\t1\n", missing)
 
 
@@ -43,7 +43,7 @@ def test_keys_are_read_from_standard_input(user: User, table: str, encoding: str
     )
 
 
-def test_such_keys_are_written_as_those_of_the_command_line(user: User, table: str) -> None:
+def test_keys_from_file_are_decoded_like_arguments(user: User, table: str) -> None:
     assert user.run("put", table, "--in=hex", "ff", "35").code == SUCCESS
     assert user.run("get", table, STDIN, typed=b"\xff\n").out == b"\xff\t5\n"
     assert (
@@ -52,18 +52,18 @@ def test_such_keys_are_written_as_those_of_the_command_line(user: User, table: s
     assert user.run("get", table, STDIN, "--in=hex", typed=b"z").code == WRONG_USAGE
 
 
-def test_what_is_no_list_of_keys_is_refused(user: User, table: str) -> None:
+def test_invalid_key_file_is_rejected(user: User, table: str) -> None:
     for typed, reason in (
         (b"a\0\n", "it has zero bytes"),
-        (b"a" * (2 << 20), "a line is far longer"),
+        (b"a" * (2 << 20), "a line is too long"),
     ):
         code, line = failure(user.run("get", table, STDIN, typed=typed))
-        assert (code, f"can't read standard input: {reason}" in line) == (WRONG_USAGE, True)
-    assert failure(user.run("get", table, "--keys-from=none"))[1].startswith("can't read none")
+        assert (code, f"cannot read standard input: {reason}" in line) == (WRONG_USAGE, True)
+    assert failure(user.run("get", table, "--keys-from=none"))[1].startswith("cannot read none")
 
 
-def test_standard_input_is_read_only_where_that_is_asked_for(user: User, table: str) -> None:
-    """In a shell's loop it would take the lines of all later rounds."""
+def test_standard_input_is_read_only_on_request(user: User, table: str) -> None:
+    """In a shell loop, reading it would consume the lines of all later iterations."""
     assert failure(user.run("get", table, typed=b"a"))[0] == WRONG_USAGE
     assert STDIN in user.run("get", table, "-", typed=b"a").err
     assert user.run("get", table, STDIN) == (SUCCESS, b"", "")
@@ -76,17 +76,17 @@ def test_any_number_of_keys_is_read(user: User, users: Table) -> None:
     users.update(dict.fromkeys(keys[::2], b"1"))
     done = user.run("get", users.name.decode(), STDIN, typed=b"\n".join(keys))
     assert (done.code, done.out) == (NOT_FOUND, b"".join(key + b"\t1\n" for key in keys[::2]))
-    assert "no key 00001, 00003, " in done.err
-    assert "00019 and 5990 more in" in done.err
+    assert "key 00001, 00003, " in done.err
+    assert "00019 and 5990 more not found in" in done.err
 
 
-def test_values_are_read_that_are_too_large_for_one_call(user: User, users: Table) -> None:
+def test_values_too_large_for_one_request_are_read(user: User, users: Table) -> None:
     users["large"] = value = bytes(limits.value_bytes_max)
     done = user.run("get", users.name.decode(), *["large"] * 9, "-o", "raw")
     assert (done.code, done.out == value * 9) == (SUCCESS, True)
 
 
-def test_keys_before_a_forbidden_one_are_printed(tmp_path: Path, certificate: Certificate) -> None:
+def test_keys_before_denied_key_are_printed(tmp_path: Path, certificate: Certificate) -> None:
     rights = files.write_all(tmp_path / "access.yaml")
     with Daemon(tmp_path, certificate, f"--api.access-filename={rights}") as node:
         operator, reader = (
@@ -99,8 +99,8 @@ def test_keys_before_a_forbidden_one_are_printed(tmp_path: Path, certificate: Ce
     assert "reader may not read" in done.err
 
 
-def test_a_get_loads_only_what_it_needs(user: User, table: str) -> None:
-    """In a loop, its start is what takes the time."""
+def test_get_imports_no_heavy_modules(user: User, table: str) -> None:
+    """In a shell loop, startup dominates the run time."""
     heavy = {"asyncio.base_events", "regatta.config", "rich", "yaml", "uvloop", "aiohttp", "shtab"}
     heavy |= {"dis", "google.protobuf.descriptor", "grpc", "logging", "shutil"}
     (user.home / "script.py").write_text(f"""

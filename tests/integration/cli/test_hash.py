@@ -8,7 +8,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_a_hash_is_another_one_after_a_write(user: User, table: str) -> None:
+def test_hash_changes_after_write(user: User, table: str) -> None:
     first, again = (user.run("hash", table, "--token=sesame").out for _ in range(2))
     assert first == again
     assert user.run("put", table, "a", "2").code == SUCCESS

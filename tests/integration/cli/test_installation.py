@@ -1,4 +1,4 @@
-"""Packages that share files are found by what pip writes of each."""
+"""Conflicting packages are detected by their dist-info directories."""
 
 from pathlib import Path
 
@@ -16,7 +16,9 @@ from regatta.cli import installation
         (["regatta-0.5.0", "regatta_client-0.6.0"], "regatta regatta-client regatta-kv"),
     ],
 )
-def test_what_to_remove_is_told(tmp_path: Path, folders: list[str], removed: str | None) -> None:
+def test_warning_names_packages_to_uninstall(
+    tmp_path: Path, folders: list[str], removed: str | None
+) -> None:
     for name in folders:
         (tmp_path / f"{name}.dist-info").mkdir()
     found = installation.warnings(tmp_path)
@@ -24,6 +26,6 @@ def test_what_to_remove_is_told(tmp_path: Path, folders: list[str], removed: str
     assert all(f"run `pip uninstall {removed}`, then" in warning for warning in found)
 
 
-def test_other_modules_that_are_missing_stay_errors() -> None:
+def test_other_missing_modules_are_reraised() -> None:
     with pytest.raises(ModuleNotFoundError, match="yaml"):
         installation.explained(ModuleNotFoundError("no yaml", name="yaml"))

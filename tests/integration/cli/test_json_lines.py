@@ -1,4 +1,4 @@
-"""Pairs as lines of JSON."""
+"""Keys and values as JSON lines."""
 
 import json
 
@@ -8,7 +8,7 @@ from regatta.base.printable import UNSAFE
 from regatta.cli.formats.json_lines import field, to_json
 from tests.integration.cli.reading import read
 
-# Half of random bytes are no text at all, and half of what is text is harmless.
+# Random bytes are rarely text, and random text is mostly harmless, so add tricky characters.
 BYTES = some.one_of(
     some.binary(max_size=40),
     some.text(max_size=20).map(str.encode),
@@ -17,8 +17,8 @@ BYTES = some.one_of(
 
 
 @given(BYTES, BYTES)
-def test_a_line_of_json_has_the_same_pair_again(key: bytes, value: bytes) -> None:
-    key += b"k"  # none is empty
+def test_json_line_round_trips(key: bytes, value: bytes) -> None:
+    key += b"k"  # keys cannot be empty
     line = to_json(field("key", key) | field("value", value))
     assert read(line.encode()) == [(key, value)]
     assert not UNSAFE.search(line)

@@ -1,4 +1,4 @@
-"""Modules that are loaded when they are used."""
+"""Lazy module imports."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_a_module_that_was_put_off_is_there_when_it_is_used(user: User) -> None:
+def test_lazy_module_is_imported_on_first_use(user: User) -> None:
     (user.home / "script.py").write_text("""
 from regatta.cli.client.connection import UNUSED
 from regatta.cli.client.lazy import import_lazily

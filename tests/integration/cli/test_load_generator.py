@@ -1,4 +1,4 @@
-"""The client that measures, joined to a Session without a socket."""
+"""The benchmark client, connected to a server Session without a socket."""
 
 import random
 
@@ -17,7 +17,7 @@ HEADERS = headers_for(parse_address("localhost:1"), None)
 
 
 class Server:
-    """Answers the calls of one client when the test asks for it, by its own clock."""
+    """A server for one client, with a fake clock; it responds only when the test says so."""
 
     def __init__(self, *messages: tuple[float, bytes], key_count: int = 1000) -> None:
         self.calls: list[Call] = []
@@ -39,11 +39,11 @@ class Server:
         self.move()
 
     def move(self) -> None:
-        """Carry bytes to and fro until there are none."""
+        """Exchange bytes until neither side has any to send."""
         exchange(self.client, self.session)
 
     def answer(self, code: Code = Code.OK, text: str = "") -> list[bytes]:
-        """End all calls that are under way, and return what they asked."""
+        """Finish all requests in flight, and return their messages."""
         calls, self.calls[:] = self.calls[:], []
         asked = [call.take_messages() for call in calls]
         for call in calls:
@@ -58,7 +58,7 @@ class Server:
         self.client.close()
 
 
-def test_an_answer_brings_the_next_call_with_another_key() -> None:
+def test_each_response_triggers_request_with_new_key() -> None:
     server = Server((1.0, b"key-" + NUMBER + b"!"))
     seen = set()
     for _ in range(50):
@@ -77,7 +77,7 @@ def test_an_answer_brings_the_next_call_with_another_key() -> None:
 
 
 @pytest.mark.parametrize("before", [16384 - 5 - n for n in range(14)])
-def test_a_number_may_lie_in_two_frames(before: int) -> None:
+def test_key_number_may_span_two_frames(before: int) -> None:
     server = Server((1.0, b"x" * before + NUMBER + b"y" * 20000), key_count=10**12)
     for message in server.answer():
         assert message[5:].strip(b"xy").isdigit()
@@ -85,14 +85,14 @@ def test_a_number_may_lie_in_two_frames(before: int) -> None:
     server.close()
 
 
-def test_calls_are_mixed_as_asked() -> None:
+def test_requests_are_mixed_by_share() -> None:
     server = Server((0.1, b"a" + NUMBER), (1.0, b"b" + NUMBER))
     asked = b"".join(message[5:6] for _ in range(250) for message in server.answer())
     assert 130 < asked.count(b"a") < 270
     server.close()
 
 
-def test_failures_are_counted_by_what_the_server_says() -> None:
+def test_failures_are_counted_by_server_message() -> None:
     server = Server((1.0, NUMBER))
     server.answer(Code.NOT_FOUND, "table not found: grün")
     server.answer(Code.NOT_FOUND)
@@ -106,7 +106,7 @@ def test_failures_are_counted_by_what_the_server_says() -> None:
     server.close()
 
 
-def test_calls_that_are_cut_off_are_not_made_again() -> None:
+def test_reset_streams_are_not_replaced() -> None:
     server = Server((1.0, NUMBER))
     for call in server.calls:
         call.send_head(200, [])
@@ -118,7 +118,7 @@ def test_calls_that_are_cut_off_are_not_made_again() -> None:
     server.close()
 
 
-def test_latencies_are_known_to_a_32nd() -> None:
+def test_latencies_are_accurate_to_one_32nd() -> None:
     server, chance = Server((1.0, NUMBER)), random.Random(7)
     steps_ns = sorted(int(10 ** chance.uniform(0, 12)) for _ in range(300))
     for step_ns in steps_ns:
@@ -130,10 +130,10 @@ def test_latencies_are_known_to_a_32nd() -> None:
     server.close()
 
 
-def test_calls_that_make_no_sense_are_refused() -> None:
+def test_invalid_templates_are_rejected() -> None:
     for digits_at in 1, 13, 2**64 - 1:
-        with pytest.raises(ValueError, match="needs room"):
+        with pytest.raises(ValueError, match="too short"):
             Template(1.0, "/", NUMBER, digits_at)
     for templates, key_count in ([], 1), ([Template(1.0, "/", NUMBER, 0)], 0):
-        with pytest.raises(ValueError, match="must be"):
+        with pytest.raises(ValueError, match="are required"):
             BusyClient(HEADERS, Tally(), templates, key_count=key_count, seed=0, clock_ns=int)

@@ -16,8 +16,8 @@ from tests.integration.python_client.shared_node import options, stopped
 from tests.integration.python_client.waiters import wait_for_waiters
 
 pytestmark = pytest.mark.long
-HOLDER = 0  # its number in the network
-# Every process inherits a lock on the file `busy`. One ignores SIGTERM, and one needs time.
+HOLDER = 0  # the holder's ID in the simulated network
+# Every process inherits a lock on the file `busy`. One ignores SIGTERM, and one exits slowly.
 JOB = """
 exec 9>busy; flock 9
 (trap '' TERM; sleep 600) &
@@ -27,7 +27,7 @@ echo finished
 """
 
 
-def test_the_job_is_gone_before_the_next_holder_starts(tmp_path: Path) -> None:
+def test_job_is_gone_before_next_holder_starts(tmp_path: Path) -> None:
     with proxied_cluster(tmp_path, seed=0) as driver:
         driver.start()
         port = driver.network.add_line(HOLDER, 1, driver.nodes[1].port, 0.0)
@@ -45,10 +45,10 @@ def test_the_job_is_gone_before_the_next_holder_starts(tmp_path: Path) -> None:
     assert successor.code == SUCCESS
     assert int(successor.out) > token
     assert (holder.returncode, out) == (FAILED, b"cleaned\n")
-    assert b"not renewed in time: the command was ended" in err
+    assert b"not renewed in time: the command was terminated" in err
 
 
-def test_a_failed_release_is_reported_and_keeps_the_exit_code(tmp_path: Path, certificate) -> None:
+def test_failed_release_is_reported_and_keeps_exit_code(tmp_path: Path, certificate) -> None:
     with Daemon(tmp_path, certificate) as node:
         job = f"kill -KILL {node.process_id}; exit 7"
         done = User(tmp_path, variables_of(node)).run(
@@ -58,9 +58,7 @@ def test_a_failed_release_is_reported_and_keeps_the_exit_code(tmp_path: Path, ce
     assert "could not release the lock job" in str(done.err)
 
 
-def test_a_wait_ends_with_its_exit_code_although_the_node_hangs(
-    tmp_path: Path, certificate
-) -> None:
+def test_wait_timeout_keeps_its_exit_code_when_node_hangs(tmp_path: Path, certificate) -> None:
     words = "lock", "job", "--wait=3s", "--", "true"
     with Daemon(tmp_path, certificate) as node, Client(**options(node)) as db:
         db.lock("job", ttl_s=3600).acquire()
@@ -69,4 +67,4 @@ def test_a_wait_ends_with_its_exit_code_although_the_node_hangs(
             with stopped(node):
                 _, err = waiter.communicate(timeout=TIMEOUT_S)
     assert waiter.returncode == CONDITION_FALSE
-    assert b"no node says who holds the lock job" in err
+    assert b"an unknown client holds the lock job" in err

@@ -51,7 +51,7 @@ while (number := os.read(reader, 1)[0]) != signal.SIGALRM:
 
 @contextmanager
 def holding(user: User, *words: object) -> Iterator[Popen]:
-    """Run `regatta lock` in a session of its own, from the command's first line of output on."""
+    """Run `regatta lock` in its own session, and yield once the command prints its first line."""
     pipe = subprocess.PIPE
     with user.start("lock", *words, stdout=pipe, stderr=pipe, start_new_session=True) as holder:
         try:
@@ -75,7 +75,7 @@ def state_of(pid: int) -> str:
 
 @pytest.mark.parametrize("send", [os.kill, os.killpg])
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
-def test_a_signal_stops_the_whole_tree_before_the_next_holder_starts(user, send, number) -> None:
+def test_signal_stops_whole_tree_before_next_holder_starts(user, send, number) -> None:
     with (
         holding(user, "tree", "--", "sh", "-c", TREE) as holder,
         user.start("lock", "tree", "--", *PROBE) as successor,
@@ -88,7 +88,7 @@ def test_a_signal_stops_the_whole_tree_before_the_next_holder_starts(user, send,
 
 @pytest.mark.parametrize("send", [os.kill, os.killpg])
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSTOP])
-def test_the_tree_of_a_killed_or_paused_holder_is_gone_before_expiry(user, send, number) -> None:
+def test_tree_of_killed_or_paused_holder_is_gone_before_expiry(user, send, number) -> None:
     name = f"{send.__name__}-{number}"
     with holding(user, name, "--ttl=4s", "--", "sh", "-c", TREE.replace("9\n", f"9\n{STUBBORN}")
                  ) as holder:  # fmt: skip
@@ -98,17 +98,17 @@ def test_the_tree_of_a_killed_or_paused_holder_is_gone_before_expiry(user, send,
             holder.send_signal(signal.SIGCONT)
             _, err = holder.communicate(timeout=TIMEOUT_S)
             assert holder.returncode == FAILED
-            assert b"not renewed in time: the command was ended" in err
+            assert b"not renewed in time: the command was terminated" in err
 
 
-def test_the_tree_of_a_killed_supervisor_is_killed(user: User) -> None:
+def test_tree_of_killed_supervisor_is_killed(user: User) -> None:
     with holding(user, "orphans", "--", "sh", "-c", f"echo $PPID >parent; {TREE}") as holder:
         os.kill(int((user.home / "parent").read_text()), signal.SIGKILL)
         assert user.run("lock", "orphans", "--", *PROBE).code == SUCCESS
         assert holder.wait(TIMEOUT_S) == -signal.SIGKILL
 
 
-def test_a_deleted_lock_stops_the_whole_tree(user: User, users: Table) -> None:
+def test_deleting_lock_stops_whole_tree(user: User, users: Table) -> None:
     words = "gone", f"--table={users.name.decode()}", "--ttl=6s"
     with holding(user, *words, "--", "sh", "-c", TREE.replace("9\n", f"9\n{STUBBORN}")) as holder:
         users.delete("gone")
@@ -116,7 +116,7 @@ def test_a_deleted_lock_stops_the_whole_tree(user: User, users: Table) -> None:
         assert subprocess.run(PROBE, cwd=user.home, check=False).returncode == SUCCESS
 
 
-def test_the_lock_is_kept_while_a_child_cleans_up(user: User) -> None:
+def test_lock_is_kept_while_child_cleans_up(user: User) -> None:
     child = "trap 'echo cleaning; cat go; exit' TERM; echo begin; while :; do sleep 0.05; done"
     os.mkfifo(user.home / "go")
     with holding(user, "clean", "--", "sh", "-c", 'sh -c "$0"; true', child) as holder:
@@ -127,7 +127,7 @@ def test_the_lock_is_kept_while_a_child_cleans_up(user: User) -> None:
         assert (line_of(holder), holder.wait(TIMEOUT_S)) == ("done", -signal.SIGTERM)
 
 
-def test_a_child_that_ignores_the_signal_is_killed_after_the_command(user: User) -> None:
+def test_child_that_ignores_signal_is_killed_after_command(user: User) -> None:
     script = "exec 9>busy; flock 9; (trap '' TERM; echo begin; sleep 600); true"
     with holding(user, "stubborn", "--", "sh", "-c", script) as holder:
         holder.terminate()
@@ -145,7 +145,7 @@ def test_background_jobs_finish_under_the_lock(user: User) -> None:
 
 
 @pytest.mark.parametrize("starter", ["setsid", "nohup"])
-def test_a_daemon_outlives_a_command_that_exits_by_itself(user: User, starter: str) -> None:
+def test_daemon_outlives_command_that_exits_normally(user: User, starter: str) -> None:
     done = user.run("lock", "daemon", "--", "sh", "-c", f"{starter} sleep 600 >&- 2>&- & echo $!")
     daemon = int(done.out)
     assert (done.code, state_of(daemon) in ("R", "S", "D")) == (SUCCESS, True)
@@ -164,7 +164,7 @@ def test_each_signal_arrives_once(user: User, send) -> None:
         assert holder.returncode == SUCCESS
 
 
-def test_a_signal_for_a_server_spares_its_children(user: User) -> None:
+def test_sighup_and_sigusr1_are_not_sent_to_children(user: User) -> None:
     script = "trap 'echo got' HUP USR1; sleep 600 & echo begin; echo $!; while :; do wait; done"
     with holding(user, "server", "--", "sh", "-c", script) as holder:
         child = int(line_of(holder))
@@ -176,7 +176,7 @@ def test_a_signal_for_a_server_spares_its_children(user: User) -> None:
         assert holder.wait(TIMEOUT_S) == -signal.SIGTERM
 
 
-def test_the_command_inherits_signal_settings_and_descriptors(user: User) -> None:
+def test_command_inherits_signal_settings_and_descriptors(user: User) -> None:
     show = "sh -c 'grep -E \"Sig(Ign|Blk)\" /proc/self/status; ls /proc/self/fd; cat <&5' 5<<<five"
     direct = user.shell(f"trap '' HUP INT; {show}")
     assert direct.out.endswith(b"five\n")
@@ -184,14 +184,14 @@ def test_the_command_inherits_signal_settings_and_descriptors(user: User) -> Non
 
 
 @pytest.mark.parametrize("setting", ["", "LC_CTYPE=C", "LC_CTYPE=C.UTF-8"])
-def test_the_command_inherits_the_locale(user: User, setting: str) -> None:
+def test_command_inherits_locale(user: User, setting: str) -> None:
     start = f"unset LANG LC_ALL LC_CTYPE; {setting}"
     direct = user.shell(f"{start} printenv LC_CTYPE")
     assert user.shell(f"{start} regatta lock locale -- printenv LC_CTYPE") == direct
 
 
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGSEGV, signal.SIGINT, signal.SIGPIPE])
-def test_the_fatal_signal_is_reported_without_a_core_dump(user: User, number: int) -> None:
+def test_fatal_signal_is_reported_without_core_dump(user: User, number: int) -> None:
     program = "ulimit -c hard; exec regatta lock fatal -- sh -c 'ulimit -c 0; kill -$0 $$' $0"
     pipe, command = subprocess.PIPE, ["bash", "-c", program, str(int(number))]
     with subprocess.Popen(command, cwd=user.home, env=user.variables, stderr=pipe) as holder:
@@ -201,13 +201,13 @@ def test_the_fatal_signal_is_reported_without_a_core_dump(user: User, number: in
         assert holder.communicate()[1] == b""
 
 
-def test_programs_that_cannot_run_keep_their_exit_codes(user: User) -> None:
+def test_exit_codes_of_commands_that_cannot_run(user: User) -> None:
     def run(text: str, mode: int) -> int:
         (user.home / "job").write_text(text)
         (user.home / "job").chmod(mode)
         return user.run("lock", "codes", "--", "./job").code
 
-    assert failure(user.run("lock", "codes", "--", "./job")) == (2, "there is no command ./job")
+    assert failure(user.run("lock", "codes", "--", "./job")) == (2, "command not found: ./job")
     assert run("#!/bin/sh\n", 0o644) == 2
     assert failure(user.run("lock", "codes", "--", "./job")) == (2, "./job is not executable")
     assert run("#!/no/such/shell\n", 0o755) == 126
@@ -215,7 +215,7 @@ def test_programs_that_cannot_run_keep_their_exit_codes(user: User) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGQUIT])
-def test_a_signal_ends_the_wait_for_the_lock(user: User, users: Table, number: int) -> None:
+def test_signal_cancels_wait_for_lock(user: User, users: Table, number: int) -> None:
     words = "queue", f"--table={users.name.decode()}", "--ttl=1h", "--"
     with holding(user, *words, "sh", "-c", "echo begin; sleep 600") as holder:
         with user.start("lock", *words, "touch", "ran", stderr=subprocess.PIPE) as waiter:
@@ -229,20 +229,20 @@ def test_a_signal_ends_the_wait_for_the_lock(user: User, users: Table, number: i
     assert list(users) == []
 
 
-def test_no_command_starts_with_a_lock_that_is_about_to_expire(user: User) -> None:
+def test_command_does_not_start_if_lock_is_about_to_expire(user: User) -> None:
     done = user.run("lock", "brief", "--ttl=1ms", "--", "touch", "ran")
     assert done.code != SUCCESS
     assert not (user.home / "ran").exists()
 
 
 @pytest.mark.parametrize("ttl_s", [1, 4, 15, 3600])
-def test_the_schedule_outlasts_a_renewal_at_a_hanging_node(ttl_s: float) -> None:
+def test_schedule_outlasts_renewal_at_hung_node(ttl_s: float) -> None:
     schedule = Schedule.of(ttl_s)
     term_s = schedule.grace_s + schedule.margin_s
     assert term_s + schedule.poll_s < ttl_s / 3 < schedule.start_s_min < ttl_s * 2 / 3
 
 
-def test_keys_of_a_terminal_send_their_signals_once(user: User) -> None:
+def test_terminal_keys_send_their_signals_once(user: User) -> None:
     (user.home / "recorder.py").write_text(RECORDER)
     with interactive_shell(user) as terminal:
         terminal.type(f"regatta lock keys -- {sys.executable} recorder.py\n")
@@ -251,13 +251,13 @@ def test_keys_of_a_terminal_send_their_signals_once(user: User) -> None:
         for key, number in (CTRL_C, 2), (CTRL_BACKSLASH, 3), (CTRL_C, 2):
             terminal.type(key)
             assert "got" not in terminal.expect(f"got {number}.")
-            os.kill(holder, signal.SIGUSR1)  # which would follow a duplicate
+            os.kill(holder, signal.SIGUSR1)  # a marker: any duplicate would arrive before it
             assert "got" not in terminal.expect("got 10.")
         os.kill(holder, signal.SIGALRM)
         assert terminal.exit_status() == SUCCESS
 
 
-def test_a_command_reads_the_terminal_and_can_be_suspended(user: User) -> None:
+def test_command_reads_terminal_and_can_be_suspended(user: User) -> None:
     with interactive_shell(user) as terminal:
         terminal.type("regatta lock suspend --ttl=1h -- sed s/^/read:/\none\n")
         terminal.expect("read:one")
@@ -270,7 +270,7 @@ def test_a_command_reads_the_terminal_and_can_be_suspended(user: User) -> None:
 
 
 @pytest.mark.skipif(shutil.which("less") is None, reason="needs less")
-def test_a_pager_reads_the_terminal_while_the_command_runs(user: User) -> None:
+def test_pager_reads_terminal_while_command_runs(user: User) -> None:
     with interactive_shell(user) as terminal:
         terminal.type("regatta lock pager -- seq -f line%.0f. 1000000 | less\n")
         terminal.expect("line1.")

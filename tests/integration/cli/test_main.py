@@ -1,4 +1,4 @@
-"""The command `regatta`, run as a user runs it."""
+"""The `regatta` command, run as a subprocess."""
 
 import os
 import platform
@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[3]
 
 
 def regatta(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run the command to its end."""
+    """Run the command to completion."""
     command = [sys.executable, "-m", "regatta", *arguments]
     return subprocess.run(command, capture_output=True, text=True, timeout=20, check=False)
 
@@ -56,7 +56,7 @@ def test_help_is_shown_in_locales_that_lack_some_characters() -> None:
 
 
 @pytest.mark.parametrize("argument", ["version", "--version", "-v", "-V"])
-def test_version_names_the_release_and_the_python_below_it(argument: str) -> None:
+def test_version_prints_release_and_python_version(argument: str) -> None:
     done = regatta(argument)
     assert (done.returncode, done.stderr) == (0, "")
     first, empty, *rest = done.stdout.splitlines()
@@ -72,19 +72,19 @@ def test_version_names_the_release_and_the_python_below_it(argument: str) -> Non
         (["--api.adress=a:1"], ["unknown flag: --api.adress", "Did you mean --api.address?"]),
         (["--port=80"], ["unknown flag: --port", "Did you mean --api.address?"]),
         (["-p", "80"], ["unknown flag: -p", "Did you mean --api.address?"]),
-        (["--raft.node-id=0"], ["--raft.node-id must not be 0", "Number the nodes from 1."]),
+        (["--raft.node-id=0"], ["--raft.node-id must not be 0", "Node ids start at 1."]),
         (
             ["--dev-mode", "false"],
             [
                 'unexpected argument: "false"',
-                "A bool flag takes its value with an equals sign: --flag=false.",
+                "A boolean flag takes its value after an equals sign: --flag=false.",
             ],
         ),
         (
             ["follower"],
             [
-                "a follower needs the address of its leader",
-                "Add --replication.leader-address=https://HOST:8443, the clients' port of a node.",
+                "a follower requires the address of its leader cluster",
+                "Add --replication.leader-address=https://HOST:8443, using a node's API port.",
             ],
         ),
         (
@@ -109,14 +109,14 @@ def test_version_names_the_release_and_the_python_below_it(argument: str) -> Non
         (
             ["--kafka.topics=^orders-.*"],
             [
-                '--kafka.topics: "^orders-.*" is not a topic, and regular expressions are not '
-                "supported",
-                "A topic has 1 to 249 letters, digits, dots, underscores and hyphens.",
+                '--kafka.topics: "^orders-.*" is not a topic name, and regular expressions are '
+                "not supported",
+                "A topic name consists of 1 to 249 letters, digits, dots, underscores and hyphens.",
             ],
         ),
         (
             ["--kafka.property=group.id=x"],
-            ['--kafka.property: "group.id" can\'t be given', "Use --kafka.group-id."],
+            ['--kafka.property: "group.id" cannot be set', "Use --kafka.group-id."],
         ),
         (
             ["--kafka.property", "client.id=a", "sasl.password=hunter2"],
@@ -127,7 +127,7 @@ def test_version_names_the_release_and_the_python_below_it(argument: str) -> Non
         ),
     ],
 )
-def test_a_mistake_is_told_in_two_lines(arguments: list[str], lines: list[str]) -> None:
+def test_usage_error_is_reported_in_two_lines(arguments: list[str], lines: list[str]) -> None:
     done = regatta(*arguments)
     assert done.returncode == 2
     assert done.stdout == ""
@@ -135,7 +135,7 @@ def test_a_mistake_is_told_in_two_lines(arguments: list[str], lines: list[str]) 
 
 
 @pytest.mark.smoke
-def test_a_node_without_a_certificate_tells_how_to_get_one(tmp_path: Path) -> None:
+def test_missing_certificate_error_says_how_to_get_one(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "regatta"],
         cwd=tmp_path,
@@ -147,13 +147,13 @@ def test_a_node_without_a_certificate_tells_how_to_get_one(tmp_path: Path) -> No
     )
     assert done.returncode == 1
     assert done.stderr.splitlines() == [
-        "regatta: there is no file hack/server.crt",
-        "Name both files with --api.cert-filename and --api.key-filename, "
-        "or pass --dev-mode to have a self-signed pair made.",
+        "regatta: hack/server.crt does not exist",
+        "Specify both files with --api.cert-filename and --api.key-filename, "
+        "or pass --dev-mode to generate a self-signed pair.",
     ]
 
 
-def test_a_reader_that_has_gone_is_no_error() -> None:
+def test_closed_output_pipe_is_not_an_error() -> None:
     reading, writing = os.pipe()
     os.close(reading)
     process = subprocess.run(
@@ -167,7 +167,7 @@ def test_a_reader_that_has_gone_is_no_error() -> None:
     assert (process.returncode, process.stderr) == (0, b"")
 
 
-def test_closed_standard_streams_are_replaced_before_a_file_takes_their_number() -> None:
+def test_closed_standard_streams_are_reopened_before_files_reuse_their_descriptors() -> None:
     script = (
         "import os; os.close(2); os.close(1)\n"
         "from regatta.cli.main import open_standard_streams\n"
@@ -177,15 +177,15 @@ def test_closed_standard_streams_are_replaced_before_a_file_takes_their_number()
     assert subprocess.run([sys.executable, "-c", script], timeout=20, check=False).returncode == 0
 
 
-def test_a_start_does_not_wait_for_what_only_operators_and_rest_need() -> None:
-    """To load aiohttp takes as long as all else."""
+def test_node_startup_does_not_import_aiohttp() -> None:
+    """Importing aiohttp would double the startup time."""
     code = "import regatta.server.node.serve, sys; print('aiohttp' in sys.modules)"
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout == "False\n"
 
 
-def test_the_end_runs_no_exit_handlers_beside_threads_of_other_libraries() -> None:
-    # That of OpenSSL frees what librdkafka's threads may still use, which is a segmentation fault.
+def test_exit_skips_atexit_handlers() -> None:
+    # OpenSSL's exit handler frees memory that librdkafka's threads may still use, causing a crash.
     code = (
         "import atexit, sys; atexit.register(print, 'handled'); sys.argv = ['regatta', 'version']; "
         "from regatta.cli.main import entry; entry()"

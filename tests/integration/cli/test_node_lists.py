@@ -1,4 +1,4 @@
-"""Commands that are given a list of nodes, of which one is down or hangs."""
+"""Commands that are given a list of nodes, one of which is down or hung."""
 
 import json
 import os
@@ -25,7 +25,7 @@ def url(node: Daemon) -> str:
 
 
 def user_of(home: Path, node: Daemon, *addresses: str) -> User:
-    """Return a user who trusts the certificate of *node*, and asks *addresses*."""
+    """Return a user who trusts the certificate of *node*, and connects to *addresses*."""
     variables = {
         "REGATTA_CLIENT_ADDRESS": ", ".join(addresses),
         "REGATTA_CLIENT_CA": str(node.certificate.certificate_path),
@@ -61,7 +61,7 @@ def lost(request: pytest.FixtureRequest, nodes: list[Daemon]) -> Iterator[Daemon
         os.kill(first.process_id, signal.SIGCONT)
 
 
-def test_every_command_works_without_the_first_node(
+def test_every_command_works_without_first_node(
     nodes: list[Daemon], lost: Daemon, tmp_path: Path
 ) -> None:
     user = user_of(tmp_path, lost, *map(url, nodes))
@@ -82,10 +82,10 @@ def test_every_command_works_without_the_first_node(
     done = user.shell(script)
     assert done.code == SUCCESS, done.err
     assert done.out.decode().splitlines() == [
-        *("2", "a\t2", "b\t1", "2", "a\t2", "1", "1", "a\t2", "1 pair stored", "1", "a\t2"),
+        *("2", "a\t2", "b\t1", "2", "a\t2", "1", "1", "a\t2", "1 key stored", "1", "a\t2"),
         *("1", "locked", "3", "node 2"),
     ]
-    asking = f"regatta: asking {url(nodes[1])}\n"
+    asking = f"regatta: using node {url(nodes[1])}\n"
     for command in ("hash", "replication status", "status -o json"):
         done = user.run(*command.split())
         assert (done.code, done.err) == (SUCCESS, asking)
@@ -99,7 +99,7 @@ def test_every_command_works_without_the_first_node(
         assert "watched" in watch.lines(1)[0]
 
 
-def test_a_watched_status_moves_to_the_next_node(
+def test_status_watch_fails_over_to_next_node(
     node: Daemon, tmp_path: Path, certificate: Certificate
 ) -> None:
     pipe = subprocess.PIPE
@@ -109,26 +109,26 @@ def test_a_watched_status_moves_to_the_next_node(
             assert process.stdout is not None
             assert process.stderr is not None
             try:
-                assert process.stderr.readline() == f"regatta: asking {url(first)}\n".encode()
+                assert process.stderr.readline() == f"regatta: using node {url(first)}\n".encode()
                 assert json.loads(process.stdout.readline())["id"] == "1"
                 first.kill_9()
-                assert process.stderr.readline() == f"regatta: asking {url(node)}\n".encode()
+                assert process.stderr.readline() == f"regatta: using node {url(node)}\n".encode()
             finally:
                 process.kill()
 
 
 @pytest.mark.parametrize("uses_grpc", ["0", "1"])
-def test_a_write_is_not_sent_to_a_hanging_node(
+def test_write_is_not_sent_to_hung_node(
     node: Daemon, hanging: str, tmp_path: Path, uses_grpc: str
 ) -> None:
     user = user_of(tmp_path, node, hanging, url(node))
     user.variables["REGATTA_CLIENT_GRPC"] = uses_grpc
-    # The timeout ends before the client would give up connecting.
+    # The timeout expires before the client would give up connecting.
     assert user.run("incr", "counts", uses_grpc, "--timeout=2.9") == (SUCCESS, b"1\n", "")
 
 
 @pytest.mark.parametrize("command", ["get t a", "put t a 1", "hash", "watch t", "lock a -- true"])
-def test_the_error_names_the_fault_of_each_node(
+def test_error_gives_reason_for_each_node(
     node: Daemon, hanging: str, tmp_path: Path, command: str
 ) -> None:
     down, no_tls = f"https://127.0.0.1:{free_port()}", f"https://127.0.0.1:{node.rest_port}"
@@ -138,4 +138,4 @@ def test_the_error_names_the_fault_of_each_node(
     assert done.code == NO_ANSWER
     line = done.err.splitlines()[-2]  # the remedy follows
     assert all(address in line for address in (down, no_tls, hanging))
-    assert f"no connection to {down}: nobody listens there" in line
+    assert f"no connection to {down}: connection refused" in line

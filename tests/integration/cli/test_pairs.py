@@ -1,4 +1,4 @@
-"""Pairs in every form that -o names, for programs and on terminals."""
+"""The output formats of -o, in pipes and on terminals."""
 
 import json
 
@@ -10,7 +10,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_pairs_have_forms_for_programs(user: User, table: str) -> None:
+def test_json_jsonl_and_table_formats(user: User, table: str) -> None:
     def scan(*arguments: str) -> str:
         return user.run("scan", table, *arguments).out.decode()
 
@@ -31,7 +31,7 @@ HOSTILE = b"\x1b[2J\x1b]0;owned\x07caf\xc3\xa9\xe2\x80\xae\xff"
 SHOWN = r"\x1b[2J\x1b]0;owned\x07café\xe2\x80\xae\xff"
 
 
-def test_no_value_can_give_orders_to_a_terminal(user: User, table: str) -> None:
+def test_values_cannot_inject_terminal_control_sequences(user: User, table: str) -> None:
     assert user.run("put", table, "hostile", "-", typed=HOSTILE).code == SUCCESS
     assert user.see("get", table, "hostile") == (SUCCESS, f"{SHOWN}\n")
     for form in ("text", "table", "raw", "raw0"):
@@ -47,23 +47,23 @@ def test_no_value_can_give_orders_to_a_terminal(user: User, table: str) -> None:
         assert "\x1b" not in seen
 
 
-def test_what_is_shown_can_be_given_back(user: User, table: str) -> None:
+def test_escaped_output_is_accepted_as_input(user: User, table: str) -> None:
     assert user.run("put", table, "--in=escaped", "copy", SHOWN).code == SUCCESS
     assert user.run("get", table, "copy").out == HOSTILE
 
 
-def test_text_of_several_lines_is_shown_as_such(user: User, table: str) -> None:
+def test_multiline_value_keeps_its_lines_only_in_get(user: User, table: str) -> None:
     assert user.run("put", table, "poem", "-", typed=b"one\n\ttwo\n").code == SUCCESS
     assert user.see("get", table, "poem") == (SUCCESS, "one\n\ttwo\n")
     assert "poem\tone\\n\\ttwo\\n\n" in user.see("scan", table)[1]
 
 
-def test_errors_are_two_lines_at_most(user: User, table: str) -> None:
+def test_error_escapes_control_characters(user: User, table: str) -> None:
     code, seen = user.see("get", table, "\x1b[2J")
-    assert (code, seen) == (NOT_FOUND, f"regatta: there is no key \\x1b[2J in {table}\n")
+    assert (code, seen) == (NOT_FOUND, f"regatta: key \\x1b[2J not found in {table}\n")
 
 
-def test_a_table_fits_the_terminal(user: User, table: str) -> None:
+def test_table_format_fits_terminal(user: User, table: str) -> None:
     assert user.run("put", table, "long", "x" * 1000).code == SUCCESS
     lines = user.see("scan", table, "-o", "table")[1].splitlines()
     assert max(map(len, lines)) <= 80

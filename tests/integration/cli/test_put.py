@@ -1,4 +1,4 @@
-"""`regatta put`, with conditions, and with values from elsewhere."""
+"""`regatta put`: conditions, and values from files and standard input."""
 
 import shlex
 
@@ -11,7 +11,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_a_put_may_have_a_condition(user: User, table: str) -> None:
+def test_conditional_put(user: User, table: str) -> None:
     def put(*arguments: str) -> tuple[int, str]:
         done = user.run("put", table, *arguments)
         return done.code, done.out.decode()
@@ -26,9 +26,9 @@ def test_a_put_may_have_a_condition(user: User, table: str) -> None:
     assert user.run("get", table, "a", "c").out == b"a\t1\nc\t6\n"
 
 
-def test_a_terminal_is_read_only_when_it_is_asked_for(user: User, table: str) -> None:
+def test_terminal_is_read_only_on_request(user: User, table: str) -> None:
     code, seen = user.see("put", table, "key")
-    assert (code, seen.splitlines()[0]) == (WRONG_USAGE, "regatta: there is no value")
+    assert (code, seen.splitlines()[0]) == (WRONG_USAGE, "regatta: missing value")
     assert user.see("put", table, "key", "-", typed="typed\n\x04")[0] == SUCCESS
     assert user.run("get", table, "key").out == b"typed\n"
 
@@ -46,9 +46,7 @@ def test_a_terminal_is_read_only_when_it_is_asked_for(user: User, table: str) ->
     ],
     ids=["pipe", "file", "string", "wrapper", "script", "group", "loop"],
 )
-def test_a_missing_value_is_read_from_a_pipe_or_a_file(
-    user: User, users: Table, script: str
-) -> None:
+def test_omitted_value_is_read_from_pipe_or_file(user: User, users: Table, script: str) -> None:
     (user.home / "value").write_text("x\n")
     (user.home / "put.sh").write_text('regatta put "$1" k\ntrue\n')
     done = user.shell(f"set -f; t={users.name.decode()}; {script}")
@@ -66,14 +64,14 @@ def test_a_missing_value_is_read_from_a_pipe_or_a_file(
     ],
     ids=["file", "pipe", "substitution", "script", "sourced"],
 )
-def test_a_row_without_a_value_does_not_take_the_rows_behind_it(
+def test_row_without_value_does_not_consume_later_rows(
     user: User, users: Table, script: str
 ) -> None:
     (user.home / "rows").write_text("d\ne 5\nf\n")
     (user.home / "loop.sh").write_text("while read k v; do regatta put $t $k $v; echo $?; done")
     done = user.shell(f"set -f; export t={users.name.decode()}; {script}")
     assert done.out == b"2\n0\n2\n"
-    assert "- for what comes from standard input" in done.err
+    assert "- to read standard input" in done.err
     assert dict(users.items()) == {b"e": b"5"}
 
 
@@ -94,7 +92,7 @@ SCRIPTS = {
 
 @pytest.mark.parametrize("shell", ["sh", "bash"])
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_input_that_a_script_has_not_read_is_the_value(
+def test_input_that_script_has_not_read_is_used_as_value(
     user: User, users: Table, shell: str, name: str
 ) -> None:
     (user.home / "keys").write_text("k\n")
@@ -121,7 +119,9 @@ LOOPS = {
 
 @pytest.mark.parametrize("shell", ["sh", "bash"])
 @pytest.mark.parametrize("name", LOOPS)
-def test_a_loop_of_a_script_keeps_its_rows(user: User, users: Table, shell: str, name: str) -> None:
+def test_put_does_not_consume_input_of_script_loop(
+    user: User, users: Table, shell: str, name: str
+) -> None:
     (user.home / "rows").write_text("d\ne 5\nf\n")
     (user.home / "one").write_text('regatta put $t "$@"; exit $?\n')
     (user.home / "script").write_text(LOOPS[name] + "\n")
@@ -129,7 +129,7 @@ def test_a_loop_of_a_script_keeps_its_rows(user: User, users: Table, shell: str,
     assert (done.out, dict(users.items())) == (b"2\n0\n2\n", {b"e": b"5"})
 
 
-def test_a_missing_value_is_not_read_from_the_null_device(user: User, table: str) -> None:
+def test_omitted_value_is_not_read_from_dev_null(user: User, table: str) -> None:
     assert user.shell(f"regatta put {table} a </dev/null").code == WRONG_USAGE
     assert user.run("get", table, "a").out == b"1"
 
@@ -137,13 +137,13 @@ def test_a_missing_value_is_not_read_from_the_null_device(user: User, table: str
 @pytest.mark.parametrize(
     ("value", "leftover"),
     [
-        ("1\r", "a carriage return, as lines of Windows end"),
+        ("1\r", "a carriage return (a Windows line ending)"),
         ("\ufeff1", "a byte-order mark"),
         ("\u201chello\u201d", "typographic quotes"),
         ("'it\u2019s'", ""),
     ],
 )
-def test_what_was_left_around_a_value_is_not_stored_without_a_word(
+def test_stray_characters_around_value_are_stored_with_warning(
     user: User, table: str, value: str, leftover: str
 ) -> None:
     said = f"regatta: the value is stored with {leftover}\n" if leftover else ""

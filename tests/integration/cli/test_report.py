@@ -1,4 +1,4 @@
-"""`regatta report`: what is in its file, and what is not."""
+"""`regatta report`: what the archive contains, and what it must not contain."""
 
 import tarfile
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 SECRETS = "sesame-of-a-flag", "sesame-of-a-file", "sesame-of-a-property"
 OF_A_FLAG, OF_A_FILE, OF_A_PROPERTY = SECRETS
-MISSPELT = "sesame-of-nothing"  # the node doesn't know that it is one
+MISSPELT = "sesame-of-nothing"  # under a misspelt setting, so it is not recognised as a secret
 STORED_KEY, STORED_VALUE = "key-of-a-user", "value-of-a-user"
 CONFIG = f"""
 kafka:
@@ -26,7 +26,7 @@ kafka:
 
 @pytest.fixture
 def node(tmp_path: Path, certificate: Certificate) -> Iterator[Daemon]:
-    """A node with secrets of all kinds in its settings, and a pair."""
+    """A node with every kind of secret in its settings, and one stored key."""
     place = tmp_path / "node"
     place.mkdir()
     (place / "token").write_text(OF_A_FILE)
@@ -49,7 +49,7 @@ def user(tmp_path: Path) -> User:
 
 
 def report(user: User, node: Daemon, *flags: str) -> tuple[dict[str, str], str]:
-    """Return the files of a report by their names, and what the command has said."""
+    """Return the files of a report by name, and the command's output."""
     path = user.home / "report.tar.gz"
     path.unlink(missing_ok=True)
     done = user.run("report", f"--output={path}", *flags, *node.command()[3:])
@@ -60,24 +60,22 @@ def report(user: User, node: Daemon, *flags: str) -> tuple[dict[str, str], str]:
         return {name: file.read().decode() for name, file in found.items()}, done.out.decode()
 
 
-def test_it_has_all_of_a_node_but_its_secrets_and_what_users_store(
-    user: User, node: Daemon
-) -> None:
-    # Whatever got into the log by mistake.
+def test_report_is_complete_but_has_no_secrets_or_user_data(user: User, node: Daemon) -> None:
+    # Simulate secrets that leaked into the log.
     with node.stderr_path.open("a") as log:
         log.write(" ".join(SECRETS))
     files, said = report(user, node)
     for name, text in files.items():
         for secret in (*SECRETS, MISSPELT, STORED_KEY, STORED_VALUE, "PRIVATE KEY"):
             assert secret not in text, name
-    assert "Look through it before you pass it on" in said
-    assert "could not be had" not in said
+    assert "Review the archive before sharing it" in said
+    assert "Could not collect" not in said
     assert "maintenance.token: ***" in files["settings.txt"]
     assert f"raft.address: 127.0.0.1:{node.raft_port}   (--raft.address)" in files["settings.txt"]
     assert files["readyz.txt"].startswith("200 OK")
     assert "regatta_tables 1.0" in files["metrics.txt"]
     assert "users" in files["status.txt"]
-    assert "1     well" in files["cluster.txt"]
+    assert "1     healthy" in files["cluster.txt"]
     assert '"role": "voter"' in files["members.txt"]
     assert f"process {node.process_id}," in files["process.txt"]
     assert "serving" in files["log.txt"]
@@ -87,7 +85,7 @@ def test_it_has_all_of_a_node_but_its_secrets_and_what_users_store(
     assert "Version: " in files["versions.txt"]
 
 
-def test_of_a_node_that_is_down_it_has_what_there_is(user: User, node: Daemon) -> None:
+def test_report_of_stopped_node_contains_what_is_available(user: User, node: Daemon) -> None:
     node.kill_9()
     files, said = report(user, node, f"--log={node.stderr_path}")
     for name in ("readyz.txt", "metrics.txt", "status.txt", "process.txt"):
@@ -99,16 +97,16 @@ def test_of_a_node_that_is_down_it_has_what_there_is(user: User, node: Daemon) -
     assert "data.mdb" in files["data-directory.txt"]
 
 
-def test_a_wrong_setting_keeps_nothing_else_out(user: User, node: Daemon) -> None:
+def test_invalid_setting_does_not_prevent_other_parts(user: User, node: Daemon) -> None:
     node.kill_9()
     files, said = report(user, node, f"--log={node.stderr_path}", "--api.workers=many")
-    assert 'settings.txt: --api.workers: "many" is not a whole number' in said
+    assert 'settings.txt: --api.workers: "many" is not an unsigned 64-bit integer' in said
     assert {"data-directory.txt", "log.txt", "machine.txt", "versions.txt"} <= files.keys()
 
 
-def test_it_writes_over_no_file(user: User) -> None:
+def test_report_never_overwrites_file(user: User) -> None:
     (user.home / "there").write_text("mine")
     done = user.run("report", "--output=there")
     assert done.code == 2
-    assert "can't write there: File exists\nName another file with --output." in done.err
+    assert "cannot write there: File exists\nChoose another file with --output." in done.err
     assert (user.home / "there").read_text() == "mine"

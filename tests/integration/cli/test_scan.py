@@ -1,4 +1,4 @@
-"""`regatta scan`: which keys it chooses."""
+"""`regatta scan`: key selection."""
 
 import pytest
 
@@ -7,7 +7,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_a_scan_chooses_keys(user: User, table: str) -> None:
+def test_scan_selects_keys_by_prefix_range_and_limit(user: User, table: str) -> None:
     def scan(*arguments: str) -> str:
         return user.run("scan", table, *arguments).out.decode()
 

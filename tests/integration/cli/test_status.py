@@ -1,4 +1,4 @@
-"""`regatta status`, once and all the time."""
+"""`regatta status`, with and without --watch."""
 
 import json
 import os
@@ -13,12 +13,12 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_the_status_names_tables(user: User, table: str) -> None:
+def test_status_lists_tables(user: User, table: str) -> None:
     assert table in user.run("status").out.decode()
     assert json.loads(user.run("status", "-o", "json").out)["tables"][table]["leader"] == "1"
 
 
-def test_what_is_interrupted_says_so_by_its_exit_code(user: User) -> None:
+def test_interrupted_command_exits_with_130(user: User) -> None:
     reading, writing = os.pipe()
     with user.start("status", "--watch", "-o", "json", stdout=writing) as process:
         os.read(reading, 1)
@@ -28,7 +28,7 @@ def test_what_is_interrupted_says_so_by_its_exit_code(user: User) -> None:
     os.close(writing)
 
 
-def test_a_status_that_is_watched_begins_anew_at_the_top(user: User, table: str) -> None:
+def test_status_watch_redraws_screen(user: User, table: str) -> None:
     seen = user.shell("timeout -s INT 8 script -qc 'regatta status --watch' /dev/null")
     looks = seen.out.decode().split("\x1b[H\x1b[J")[1:]
     assert len(looks) > 1

@@ -12,7 +12,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_tables_are_made_listed_and_deleted(user: User) -> None:
+def test_tables_are_created_listed_and_deleted(user: User) -> None:
     assert user.run("tables", "--", "create", "one", "two") == (SUCCESS, b"", "")
     assert {b"one", b"two"} <= set(user.run("tables").out.splitlines())
     assert "one" in [table["name"] for table in json.loads(user.run("tables", "-o", "json").out)]
@@ -23,7 +23,7 @@ def test_tables_are_made_listed_and_deleted(user: User) -> None:
     assert user.run("tables", "one").code == WRONG_USAGE
 
 
-def test_revisions_continue_above_a_raised_revision(user: User) -> None:
+def test_revisions_continue_above_raised_revision(user: User) -> None:
     assert user.run("tables", "create", "raised").code == SUCCESS
     assert user.run("tables", "raise-revision", "raised").code == WRONG_USAGE
     assert user.run("tables", "raise-revision", "missing", "--above=5").code == NOT_FOUND
@@ -42,7 +42,7 @@ NAMES = [
 ]
 
 
-def test_other_commands_take_the_names_that_a_pipe_gets(user: User) -> None:
+def test_piped_table_names_are_accepted_by_other_commands(user: User) -> None:
     for name in NAMES:
         assert user.run("put", os.fsdecode(name), "key", "value").code == SUCCESS
     assert set(NAMES) <= set(user.run("tables").out.splitlines())

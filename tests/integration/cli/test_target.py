@@ -1,4 +1,4 @@
-"""Which node a command asks: flags weigh more than variables, and those more than a context."""
+"""Target selection: flags take precedence over variables, and variables over a context."""
 
 import os
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.integration.cli.user import User
 place, found = targets.place, targets.found
 
 
-def test_without_anything_it_is_the_node_of_this_machine() -> None:
+def test_default_target_is_localhost() -> None:
     assert found() == Target(
         address="https://localhost:8443",
         ca=None,
@@ -38,7 +38,7 @@ def test_without_anything_it_is_the_node_of_this_machine() -> None:
         ("unixs:///run/a", "unixs:///run/a"),
     ],
 )
-def test_an_address_without_a_scheme_is_one_with_tls(flag: str, address: str) -> None:
+def test_address_without_scheme_uses_tls(flag: str, address: str) -> None:
     assert found(f"--address={flag}").address == address
 
 
@@ -53,7 +53,7 @@ def test_an_address_without_a_scheme_is_one_with_tls(flag: str, address: str) ->
         ("unix:///run/a,,b/c,unixs:///d,e", "unix:///run/a,,b/c unixs:///d,e"),
     ],
 )
-def test_a_list_of_nodes_is_the_same_in_a_flag_a_variable_and_a_context(
+def test_node_list_parses_alike_in_flag_variable_and_context(
     flag: str, addresses: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     expected = tuple(addresses.split())
@@ -65,25 +65,25 @@ def test_a_list_of_nodes_is_the_same_in_a_flag_a_variable_and_a_context(
     assert found().addresses == expected
 
 
-def test_an_existing_socket_is_not_taken_for_a_list(place: Path) -> None:
+def test_existing_socket_path_is_not_split_at_commas(place: Path) -> None:
     address = f"unix://{place}/a,b:1"
     assert found(f"--address={address}").others == ("https://b:1",)
     (place / "a,b:1").touch()
     assert found(f"--address={address}").addresses == (address,)
 
 
-def test_the_last_of_repeated_address_flags_counts() -> None:
+def test_last_repeated_address_flag_wins() -> None:
     assert found("--address=a:1,b:1", "--address=c:1").addresses == ("https://c:1",)
 
 
-def test_the_token_of_a_context_goes_to_any_of_its_nodes_and_to_no_other() -> None:
+def test_context_token_is_sent_only_to_listed_nodes() -> None:
     context.run(["set", "home", "--address=a:1,b:1", "--token=secret"])
     assert found("--address=b:1").token == "secret"
     assert found("--address=https://b:1, a:1").token == "secret"
     assert found("--address=a:1,b:1,c:1").token == ""
 
 
-def test_each_group_of_flags_is_from_the_first_place_that_has_any(
+def test_each_flag_group_comes_from_first_source_that_sets_it(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     context.run(["set", "home", "--address=a:1", "--ca=c", "--cert=d", "--key=e", "--timeout=3"])
@@ -97,14 +97,14 @@ def test_each_group_of_flags_is_from_the_first_place_that_has_any(
     assert found("--timeout=7").timeout_s == 7.0
 
 
-def test_the_token_of_a_context_goes_to_its_own_node_alone(
+def test_context_token_is_not_sent_to_another_address(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     context.run(["set", "home", "--address=a:1", "--token=secret"])
     assert found().token == "secret"
     assert found("--address=https://a:1").token == "secret"
     assert found("--address=b:1").token == ""
-    assert found("--address=b:1", "--context=home").token == "secret"  # who says so means it
+    assert found("--address=b:1", "--context=home").token == "secret"  # explicitly requested
     monkeypatch.setenv("REGATTA_CLIENT_ADDRESS", "b:1")
     assert found().token == ""
     assert found("--context=home")[:1] == ("https://a:1",)
@@ -112,7 +112,7 @@ def test_the_token_of_a_context_goes_to_its_own_node_alone(
     assert found().token == ""
 
 
-def test_a_token_may_stand_in_a_file(place: Path) -> None:
+def test_token_is_read_from_file(place: Path) -> None:
     (place / "token").write_text("secret\n")
     assert found("--token-file=token").token == "secret"
     for encoding in ("utf-8-sig", "utf-16"):  # as Notepad and PowerShell save it
@@ -126,27 +126,27 @@ def test_a_token_may_stand_in_a_file(place: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "reason"),
     [
-        (["--token=a", "--address=http://a:1"], "a token is not sent without TLS"),
-        (["--token=a", "--address=a:1,http://b:1"], "a token is not sent without TLS"),
-        (["--ca=a", "--address=a:1,http://b:1"], "http://b:1 has no TLS, but --ca"),
-        (["--address=a:1,b"], "'https://b' is no address"),
-        (["--address=, ,"], "is no address"),
-        (["--address="], "is no address"),
-        (["--cert=a"], "--cert and --key go together"),
-        (["--token-file=none"], "can't read none: No such file"),
+        (["--token=a", "--address=http://a:1"], "cannot send a token without TLS"),
+        (["--token=a", "--address=a:1,http://b:1"], "cannot send a token without TLS"),
+        (["--ca=a", "--address=a:1,http://b:1"], "http://b:1 does not use TLS, but --ca"),
+        (["--address=a:1,b"], "invalid address 'https://b'"),
+        (["--address=, ,"], "invalid address"),
+        (["--address="], "invalid address"),
+        (["--cert=a"], "--cert and --key must be used together"),
+        (["--token-file=none"], "cannot read none: No such file"),
         (["--timeout=soon"], "argument --timeout: invalid seconds value: 'soon'"),
         (["--timeout=0"], "argument --timeout: invalid seconds value: '0'"),
-        (["--context=none"], 'there is no context "none"'),
+        (["--context=none"], 'context "none" does not exist'),
         (["--tok=secret"], "unknown flag: --tok$"),
     ],
 )
-def test_what_can_not_be_is_wrong_usage(arguments: list[str], reason: str) -> None:
+def test_invalid_connection_flags_are_usage_errors(arguments: list[str], reason: str) -> None:
     with pytest.raises(StartError, match=reason) as caught:
         found(*arguments)
     assert caught.value.usage
 
 
-def test_the_development_certificate_is_trusted_here_alone_and_told_once(
+def test_development_certificate_is_trusted_only_locally_and_reported_once(
     place: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     (place / "hack").mkdir()
@@ -165,7 +165,7 @@ def test_the_development_certificate_is_trusted_here_alone_and_told_once(
 
 
 @pytest.mark.long
-def test_a_token_is_not_in_the_list_of_processes(user: User) -> None:
+def test_token_is_hidden_from_process_list(user: User) -> None:
     reading, writing = os.pipe()
     flags = ("--watch", "-o", "json", "--token=hunter2")
     with user.start("status", *flags, stdout=writing) as process:

@@ -1,4 +1,4 @@
-"""Standard output and standard error that are closed, full or not read."""
+"""Standard streams that are closed, full or not being read."""
 
 import shutil
 
@@ -11,15 +11,15 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_streams_that_are_closed_are_empty(user: User, table: str) -> None:
+def test_closed_streams_act_like_dev_null(user: User, table: str) -> None:
     done = user.shell(f"""
         regatta load {table} <&-
         regatta get {table} a >&- && regatta get {table} none 2>&-
     """)
-    assert done == (NOT_FOUND, b"0 pairs stored\n", "")
+    assert done == (NOT_FOUND, b"0 keys stored\n", "")
 
 
-def test_a_reader_that_has_had_enough_is_no_error(user: User, table: str) -> None:
+def test_reader_closing_pipe_early_is_not_an_error(user: User, table: str) -> None:
     assert user.shell(f"""
         set -e
         for i in $(seq 20000); do echo "{{\\"key\\":\\"$i\\",\\"value\\":\\"12345678\\"}}"; done |
@@ -30,23 +30,23 @@ def test_a_reader_that_has_had_enough_is_no_error(user: User, table: str) -> Non
     """) == (SUCCESS, b'1\t12345678\n{"key": "1", "value": "12345678"}\n0\n', "")
 
 
-def test_a_full_disk_is_told(user: User, table: str) -> None:
+def test_full_disk_is_reported(user: User, table: str) -> None:
     done = user.shell(f"regatta dump {table} >/dev/full")
-    problem = "regatta: can't write to standard output: No space left on device\n"
+    problem = "regatta: cannot write to standard output: No space left on device\n"
     assert done == (FAILED, b"", problem)
 
 
 @pytest.mark.parametrize("unbuffered", ["", "1"])
-def test_a_value_that_is_written_in_part_is_told(user: User, table: str, unbuffered: str) -> None:
+def test_partial_write_is_reported(user: User, table: str, unbuffered: str) -> None:
     assert user.run("put", table, "long", "-", typed=bytes(100_000)).code == SUCCESS
     done = user.shell(f"ulimit -f 1; PYTHONUNBUFFERED={unbuffered} regatta get {table} long >file")
-    assert done == (FAILED, b"", "regatta: can't write to standard output: File too large\n")
+    assert done == (FAILED, b"", "regatta: cannot write to standard output: File too large\n")
 
 
-def test_what_is_done_does_not_need_anybody_who_reads_of_it(
+def test_command_completes_when_its_output_is_not_read(
     user: User, table: str, node: Daemon
 ) -> None:
-    """Neither what it prints, nor what it says on standard error, as about a certificate here."""
+    """This covers both standard output and standard error, here a notice about a certificate."""
     del user.variables["REGATTA_CLIENT_CA"]
     (user.home / "hack").mkdir()
     shutil.copy(node.certificate.certificate_path, user.home / "hack/server.crt")
@@ -62,9 +62,9 @@ def test_what_is_done_does_not_need_anybody_who_reads_of_it(
 
 
 @pytest.mark.parametrize("command", ["members list", "cert ca", "check raft", "backup"])
-def test_every_command_tells_of_a_full_disk(user: User, node: Daemon, command: str) -> None:
+def test_every_command_reports_full_disk(user: User, node: Daemon, command: str) -> None:
     user.variables["REGATTA_CLIENT_TOKEN"] = "sesame"
     shutil.copytree(node.directory / "raft", user.home / "raft")
     done = user.shell(f"regatta {command} >/dev/full")
-    assert done.err == "regatta: can't write to standard output: No space left on device\n"
+    assert done.err == "regatta: cannot write to standard output: No space left on device\n"
     assert done.code == FAILED

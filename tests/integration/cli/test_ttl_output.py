@@ -1,4 +1,4 @@
-"""`regatta dump` and `regatta load` keep the time that pairs have left."""
+"""`regatta dump` and `regatta load` preserve the remaining TTL of keys."""
 
 import json
 import time
@@ -15,13 +15,13 @@ hour_ms = 3_600_000
 
 
 @pytest.mark.long
-def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str) -> None:
+def test_loaded_key_has_ttl_that_remained_at_dump(user: User, table: str) -> None:
     assert user.run("put", table, "ends", "soon", "--ttl=1h").code == SUCCESS
     dumped = user.run("dump", table).out
     lines = [json.loads(line) for line in dumped.splitlines()]
     assert [one for one in lines if "ttl_ms" in one] == [lines[-1]]
     assert 0.9 * hour_ms < lines[-1]["ttl_ms"] <= hour_ms
-    time.sleep(1.5)  # as if the file had been kept for long
+    time.sleep(1.5)  # simulate a dump that was stored for a while
     begun_ms = time.time() * 1000
     assert user.run("load", f"{table}-2", typed=dumped).code == SUCCESS
     ended_ms = time.time() * 1000
@@ -30,12 +30,12 @@ def test_a_loaded_pair_has_as_much_time_as_the_dumped_one(user: User, table: str
     ]
     deadlines = {one["key"]: one["deadline_ms"] for one in found if "deadline_ms" in one}
     assert list(deadlines) == ["ends"]
-    # The clocks of the node and of this process are one, but the node begins with whole seconds.
+    # The node and this process share a clock, but the node's time starts at a whole second.
     assert begun_ms - 1000 < deadlines["ends"] - lines[-1]["ttl_ms"] < ended_ms + 1000
 
 
 @pytest.mark.long
-def test_a_loaded_pair_ends(user: User, table: str) -> None:
+def test_loaded_key_expires(user: User, table: str) -> None:
     text = b'{"key": "a", "value": "2", "ttl_ms": 300}\n{"key": "ab", "value": "2"}\n'
     assert user.run("load", table, typed=text).code == SUCCESS
     wait_until(lambda: user.run("get", table, "a").code != SUCCESS, "the expiry")
@@ -55,13 +55,13 @@ def test_a_loaded_pair_ends(user: User, table: str) -> None:
         "key\tvalue\tttl_ms\na\t1\t5\nb\t1\n",
     ],
 )
-def test_files_of_people_have_it_too(text: str) -> None:
+def test_ttl_is_read_from_json_and_csv(text: str) -> None:
     found, said = times_left(text.encode())
     assert found == {b"a": 5, b"b": 0}
-    assert "left out" not in said
+    assert "ignored" not in said
 
 
-def test_other_names_of_key_and_value_leave_it_its_name() -> None:
+def test_ttl_column_works_with_custom_key_and_value_columns() -> None:
     table = b"id,name,ttl_ms\n1,ada,5\n"
     assert times_left(table, ("id", "name"))[0] == {b"1": 5}
     assert times_left(table, ("id", "ttl_ms"))[0] == {b"1": 0}
@@ -84,7 +84,7 @@ WRONG = [
 
 
 @pytest.mark.parametrize("given", WRONG)
-def test_what_is_no_time_is_refused_by_its_line(given: str) -> None:
+def test_invalid_ttl_is_rejected_with_line_number(given: str) -> None:
     lines = '{"key": "a", "value": "1", "ttl_ms": 5}\n{"key": "b", "value": "1", "ttl_ms": %s}'
     cells = "key,value,ttl_ms\na,1,5\nb,1,%s\n"
     with pytest.raises(ValueError, match='line 2: "ttl_ms" must be a whole number'):
@@ -94,13 +94,13 @@ def test_what_is_no_time_is_refused_by_its_line(given: str) -> None:
 
 
 @pytest.mark.long
-def test_nothing_is_stored_of_a_file_with_a_wrong_time(user: User, table: str) -> None:
+def test_file_with_invalid_ttl_stores_nothing(user: User, table: str) -> None:
     (user.home / "file").write_text('{"key":"c","value":""}\n{"key":"d","value":"","ttl_ms":-1}\n')
     done = user.run("load", table, "file")
     assert done.code == WRONG_USAGE
     assert done.err == (
         'regatta: line 2: "ttl_ms" must be a whole number of milliseconds from 1 to '
-        "3,153,600,000,000: write 0 or leave it out for a pair that has no end\n"
-        "Nothing is stored.\n"
+        "3,153,600,000,000: use 0 or omit it for a key that does not expire\n"
+        "Nothing was stored.\n"
     )
     assert user.run("scan", table, "--count").out == b"3\n"

@@ -1,4 +1,4 @@
-"""`regatta txn`: all of it is done, or nothing."""
+"""`regatta txn`: atomic transactions."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.integration.cli.user import User
 pytestmark = pytest.mark.long
 
 
-def test_a_transaction_is_done_as_a_whole(user: User, table: str) -> None:
+def test_transaction_runs_atomically(user: User, table: str) -> None:
     lines = b"if a == 1\nif exists b\nthen put a 7\nthen get a\nthen del b\nelse get b\n"
     assert user.run("txn", table, typed=lines) == (SUCCESS, b"a\t7\n", "")
     assert user.run("txn", table, typed=lines) == (CONDITION_FALSE, b"", "")
@@ -21,8 +21,8 @@ def test_a_transaction_is_done_as_a_whole(user: User, table: str) -> None:
     assert wrong.err.startswith("regatta: line 2: ")
 
 
-def test_who_types_lines_is_told_how_to_end_them(user: User, table: str) -> None:
+def test_terminal_input_prompts_for_ctrl_d(user: User, table: str) -> None:
     code, seen = user.see("txn", table, typed="then get a\n\x04")
     assert code == SUCCESS
-    assert "Ctrl-D ends them.\n" in seen
+    assert "finish with Ctrl-D.\n" in seen
     assert seen.endswith("a\t1\n")

@@ -1,4 +1,4 @@
-"""What the lines of `regatta txn` mean."""
+"""Parsing the input of `regatta txn`."""
 
 import io
 
@@ -74,7 +74,7 @@ from regatta.cli.subcommands.txn import read_txn
         (['then put 00ff ""'], "hex", Txn([], [Operation("put", b"\0\xff", b"")], [])),
     ],
 )
-def test_lines_are_understood(lines: list[str], encoding: str, expected: Txn) -> None:
+def test_valid_lines_are_parsed(lines: list[str], encoding: str, expected: Txn) -> None:
     assert parse(lines, DECODERS[encoding]) == expected
 
 
@@ -92,7 +92,7 @@ def test_lines_are_understood(lines: list[str], encoding: str, expected: Txn) ->
         "\xab\\q\xbb",
     ],
 )
-def test_a_word_that_is_no_quotation_is_taken_as_it_is(word: str) -> None:
+def test_word_with_unbalanced_quote_is_literal(word: str) -> None:
     lines = [f"if {word} != 1", f'then put "a b" {word}', "then put 'c d' 1"]
     assert parse(lines, DECODERS["text"]) == Txn(
         [Comparison(word.encode(), "!=", b"1")],
@@ -101,18 +101,18 @@ def test_a_word_that_is_no_quotation_is_taken_as_it_is(word: str) -> None:
     )
 
 
-def test_apostrophes_of_two_words_are_no_quotation_if_a_word_would_be_missing() -> None:
+def test_apostrophes_are_literal_if_quoting_would_leave_too_few_words() -> None:
     found = parse(["then put 'tis dogs'"], DECODERS["text"])
     assert found.then == [Operation("put", b"'tis", b"dogs'")]
 
 
-def test_a_carriage_return_in_quotes_is_kept() -> None:
+def test_carriage_return_in_quotes_is_kept() -> None:
     found = read_txn(io.BytesIO(b'then put a "b\rc"\r\n'), DECODERS["text"])
     assert found.then == [Operation("put", b"a", b"b\rc")]
 
 
 @given(some.binary(), some.binary())
-def test_any_bytes_can_be_said_in_quotes(key: bytes, value: bytes) -> None:
+def test_any_bytes_can_be_written_in_double_quotes(key: bytes, value: bytes) -> None:
     words = [escape(data).replace('"', '\\"') for data in (key, value)]
     found = parse(['then put "{}" "{}"'.format(*words)], DECODERS["text"])
     assert found.then == [Operation("put", key, value)]
@@ -121,24 +121,28 @@ def test_any_bytes_can_be_said_in_quotes(key: bytes, value: bytes) -> None:
 @pytest.mark.parametrize(
     ("lines", "encoding", "reason"),
     [
-        ([], "text", "there is nothing to do"),
-        (["if a == 1"], "text", "there is nothing to do"),
-        (["then get a", "put a 1"], "text", 'line 2: a line begins with .* not with "put"'),
-        (["if a = 1"], "text", "line 1: write `if KEY == VALUE`"),
-        (["if exists"], "text", "line 1: write `if KEY == VALUE`"),
-        (["then"], "text", "line 1: write `put KEY VALUE`"),
-        (["then put a"], "text", "line 1: write `put KEY VALUE`"),
-        (["then get a b"], "text", "line 1: write `put KEY VALUE`"),
-        (['then get "a'], "text", "line 1: a quote has no end"),
-        (['then get "a"b'], "text", "line 1: a quote has no end, or no space behind it"),
+        ([], "text", "has no operations"),
+        (["if a == 1"], "text", "has no operations"),
+        (["then get a", "put a 1"], "text", 'line 2: expected if, then or else, not "put"'),
+        (["if a = 1"], "text", "line 1: expected `if KEY == VALUE`"),
+        (["if exists"], "text", "line 1: expected `if KEY == VALUE`"),
+        (["then"], "text", "line 1: expected `put KEY VALUE`"),
+        (["then put a"], "text", "line 1: expected `put KEY VALUE`"),
+        (["then get a b"], "text", "line 1: expected `put KEY VALUE`"),
+        (['then get "a'], "text", "line 1: unterminated quote"),
+        (['then get "a"b'], "text", "line 1: unterminated quote, or missing space after it"),
         *(
-            ([f"then put a {wrong}"], "text", "line 1: a quote has no end, or no space behind it")
+            (
+                [f"then put a {wrong}"],
+                "text",
+                "line 1: unterminated quote, or missing space after it",
+            )
             for wrong in ("'b c", "'b c'd", "\u201cb c", "b c\u201d", "\u2018b c")
         ),
-        (["then get `a` b"], "text", "line 1: ` is an accent: put the word in quotes"),
-        (["then get xy"], "hex", "line 1: hex has two digits"),
+        (["then get `a` b"], "text", "line 1: ` is an accent, not a quote: put the word in quotes"),
+        (["then get xy"], "hex", "line 1: invalid hex: use two digits"),
     ],
 )
-def test_a_wrong_line_is_named(lines: list[str], encoding: str, reason: str) -> None:
+def test_syntax_error_names_line(lines: list[str], encoding: str, reason: str) -> None:
     with pytest.raises(ValueError, match=reason):
         parse(lines, DECODERS[encoding])

@@ -1,4 +1,4 @@
-"""`regatta watch`: which changes it prints and how, what it waits for, and when it ends."""
+"""`regatta watch`: filtering, output formats, reconnection and exit."""
 
 import json
 from pathlib import Path
@@ -15,8 +15,10 @@ from tests.integration.cli.watching import client_of, watching
 
 pytestmark = pytest.mark.long
 
+KEY_WITH_RANGE = "a key cannot be combined with --prefix, --from or --to"
 
-def test_each_change_is_a_line_at_once(user: User, users: Table) -> None:
+
+def test_each_change_is_printed_immediately(user: User, users: Table) -> None:
     with watching(user, users) as watch:
         users["ada"] = "1\t2\\\n3"
         assert watch.lines(1) == [r"put	ada	1\t2\\\n3"]
@@ -25,14 +27,14 @@ def test_each_change_is_a_line_at_once(user: User, users: Table) -> None:
         assert watch.end() == (INTERRUPTED, b"", b"")
 
 
-def test_a_large_range_that_was_deleted_is_a_line(user: User, users: Table) -> None:
+def test_large_range_delete_is_one_line(user: User, users: Table) -> None:
     users.update({f"a{number}": "" for number in range(limits.deleted_keys_max + 1)})
     with watching(user, users) as watch:
         users.delete_range(prefix="a")
         assert watch.lines(1) == ["delete-range	a	b"]
 
 
-def test_only_what_was_asked_for_is_printed(user: User, users: Table) -> None:
+def test_only_selected_keys_are_printed(user: User, users: Table) -> None:
     with (
         watching(user, users, "a") as one,
         watching(user, users, "--prefix=a", "--keys") as some,
@@ -45,7 +47,7 @@ def test_only_what_was_asked_for_is_printed(user: User, users: Table) -> None:
         assert others.lines(2) == ["put	ab	2", "put	ab	5"]
 
 
-def test_json_has_everything(user: User, users: Table) -> None:
+def test_json_output_has_all_fields(user: User, users: Table) -> None:
     users.update({"a": "1", "b": "2"})
     with watching(user, users, "--state", "-o", "json") as watch:
         state = [json.loads(line) for line in watch.lines(4)]
@@ -54,7 +56,7 @@ def test_json_has_everything(user: User, users: Table) -> None:
         changes = [json.loads(line) for line in watch.lines(3)]
     begin, end = state[-1]["position"], changes[-1].pop("position")
     assert end.startswith(f"{done.revision}-")
-    assert [one.pop("position") for one in changes[:-1]] == [begin, begin]  # more is to come
+    assert [one.pop("position") for one in changes[:-1]] == [begin, begin]  # revision incomplete
     assert [one.pop("revision") for one in changes] == [done.revision] * 3
     assert changes == [
         {"event": "put", "key": "a", "value": "3", "create_revision": done.revision - 1},
@@ -68,7 +70,7 @@ def test_json_has_everything(user: User, users: Table) -> None:
     ]
 
 
-def test_it_goes_on_where_another_one_ended(user: User, users: Table) -> None:
+def test_watch_resumes_from_revision_or_position(user: User, users: Table) -> None:
     first = users.put("a", "1").revision
     users["a"] = "2"
     with watching(user, users, f"--since={first}", "-o", "json") as watch:
@@ -80,7 +82,7 @@ def test_it_goes_on_where_another_one_ended(user: User, users: Table) -> None:
     assert begin["event"] == "progress"
 
 
-def test_it_goes_on_when_a_node_is_restarted(tmp_path: Path, certificate: Certificate) -> None:
+def test_watch_resumes_after_node_restart(tmp_path: Path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate) as node, client_of(node) as client:
         user = User(tmp_path, variables_of(node))
         users = client.table("users")
@@ -88,33 +90,33 @@ def test_it_goes_on_when_a_node_is_restarted(tmp_path: Path, certificate: Certif
         with watching(user, users) as watch:
             users["a"] = "1"
             node.kill_9()
-            assert watch.said().endswith("; trying again")
+            assert watch.said().endswith("; retrying")
             node.start()
             users["a"] = "2"
             assert watch.lines(2) == ["put	a	1", "put	a	2"]
-            while (said := watch.said()).endswith("; trying again"):
+            while (said := watch.said()).endswith("; retrying"):
                 pass  # there may be several reasons
             assert said.startswith("watching users, with all changes after revision ")
 
 
-def test_a_closed_pipe_ends_it_without_a_change(user: User, users: Table) -> None:
+def test_closed_pipe_ends_watch_without_waiting_for_change(user: User, users: Table) -> None:
     with watching(user, users) as watch:
         watch.out.close()
         assert watch.process.wait(TIMEOUT_S) == SUCCESS
         assert watch.said() == ""
 
 
-def test_history_that_is_gone_is_an_error_that_says_what_to_do(user: User, users: Table) -> None:
+def test_lost_history_is_error_with_remedy(user: User, users: Table) -> None:
     revision = users.put("a", "1").revision
     wrong = f"{revision}-{'0' * 32}"
     done = user.run("watch", users.name.decode(), f"--since={wrong}")
     assert failure(done) == (FAILED, "the table was restored or reset")
-    assert done.err.splitlines()[1] == "Read it anew, with --state or without --since."
+    assert done.err.splitlines()[1] == "Read it again, with --state or without --since."
     with watching(user, users, f"--since={wrong}", "--state") as watch:
         assert watch.lines(2) == [r"delete-range	\x00	\x00", "put	a	1"]
 
 
-def test_a_replaced_state_is_deleted_in_every_form_of_output(user: User, users: Table) -> None:
+def test_replaced_state_is_deleted_in_every_output_format(user: User, users: Table) -> None:
     flags = f"--since={users.put('a', '1').revision}-{'0' * 32}", "--state"
     with (
         watching(user, users, *flags, "--prefix=a", "--keys") as text,
@@ -133,16 +135,18 @@ def test_a_replaced_state_is_deleted_in_every_form_of_output(user: User, users: 
     ("words", "code", "problem"),
     [
         (["nowhere"], NOT_FOUND, "table not found: nowhere"),
-        (["users", "a", "--prefix=a"], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
-        (["users", "a", "--prefix="], WRONG_USAGE, "a key goes without --prefix, --from and --to"),
+        (["users", "a", "--prefix=a"], WRONG_USAGE, KEY_WITH_RANGE),
+        (["users", "a", "--prefix="], WRONG_USAGE, KEY_WITH_RANGE),
         (["users", ""], WRONG_USAGE, "the key is empty"),
         (["users", " ", "--in=hex"], WRONG_USAGE, "the key is empty"),
-        (["users", "--since=0"], WRONG_USAGE, "argument --since: '0' is no revision"),
+        (["users", "--since=0"], WRONG_USAGE, "argument --since: '0' is not a revision"),
         (["users", "--exec="], WRONG_USAGE, "--exec is empty"),
-        (["users", "--"], WRONG_USAGE, "there is no command behind --"),
-        (["users", "--", "-key"], WRONG_USAGE, "there is no command -key"),
+        (["users", "--"], WRONG_USAGE, "missing command after --"),
+        (["users", "--", "-key"], WRONG_USAGE, "command not found: -key"),
     ],
 )
-def test_mistakes_are_explained(user: User, words: list[str], code: int, problem: str) -> None:
+def test_invalid_arguments_are_explained(
+    user: User, words: list[str], code: int, problem: str
+) -> None:
     found, text = failure(user.run("watch", *words))
     assert (found, text[: len(problem)]) == (code, problem)

@@ -1,4 +1,4 @@
-"""`regatta watch --exec`: when a command runs, what it is told, and how it ends."""
+"""`regatta watch --exec`: when the command runs, what it receives, and how it is stopped."""
 
 import asyncio
 import json
@@ -21,14 +21,14 @@ SHOW = 'echo "$REGATTA_COUNT $REGATTA_EVENT $REGATTA_KEY=${REGATTA_VALUE-none}"'
 
 
 def change_of(key: bytes) -> Update:
-    """Return the update of a watch for a pair that was written."""
+    """Return the watch update for a put of *key*."""
     position = Position(2)
     change = Change(key, b"", 2, Pair(key, b"", 2, 2), None, position)
     return Update("changes", position, (change,))
 
 
-def test_quick_changes_are_for_one_more_run(user: User, users: Table) -> None:
-    """The first runs the command at once, and what comes meanwhile waits for its end."""
+def test_changes_during_run_are_batched_for_next_run(user: User, users: Table) -> None:
+    """The first change starts the command immediately; later ones wait until it exits."""
     script = f"echo begin; {SHOW}; until test -e go; do sleep 0.02; done; echo end"
     with watching(user, users, "--exec", script) as watch:
         users["a"] = "0"
@@ -43,7 +43,7 @@ def test_quick_changes_are_for_one_more_run(user: User, users: Table) -> None:
         assert watch.end() == (INTERRUPTED, b"", b"")
 
 
-def test_no_text_of_others_is_run(user: User, users: Table) -> None:
+def test_keys_and_values_are_never_executed(user: User, users: Table) -> None:
     text = "$(touch ran) `touch ran`; touch ran \"'\n%s"
     with watching(user, users, "--exec", 'printf "%s\\0" "$REGATTA_KEY" "$REGATTA_VALUE"') as watch:
         users[text] = text
@@ -52,7 +52,7 @@ def test_no_text_of_others_is_run(user: User, users: Table) -> None:
     assert not (user.home / "ran").exists()
 
 
-def test_what_no_variable_holds_is_on_standard_input(user: User, users: Table) -> None:
+def test_data_unfit_for_variables_is_on_standard_input(user: User, users: Table) -> None:
     large = "x" * 1_000_000
     script = f"{SHOW}; cat; echo"
     with watching(user, users, "--", "sh", "-c", script) as watch:
@@ -67,7 +67,7 @@ def test_what_no_variable_holds_is_on_standard_input(user: User, users: Table) -
             assert (first, found["key"], found["value"], end) == (shown, key, value, "")
 
 
-def test_the_state_is_for_one_run(user: User, users: Table) -> None:
+def test_initial_state_is_passed_in_one_run(user: User, users: Table) -> None:
     users.update({"a": "1", "b": "2"})
     with watching(user, users, "--state", "--exec", SHOW) as watch:
         assert watch.lines(1) == ["2 put b=2"]
@@ -75,16 +75,16 @@ def test_the_state_is_for_one_run(user: User, users: Table) -> None:
         assert watch.lines(1) == ["1 put a=3"]
 
 
-def test_a_failure_is_reported_and_retried(user: User, users: Table) -> None:
+def test_failed_command_is_reported_and_retried(user: User, users: Table) -> None:
     users.update({"a": "1", "b": "2"})
     with watching(user, users, "--state", "--exec", f"test -e go && {SHOW}") as watch:
-        assert watch.said() == "the command has failed with exit code 1; trying again within 1 s"
+        assert watch.said() == "the command failed with exit code 1; retrying within 1 s"
         (user.home / "go").touch()
         assert watch.lines(1) == ["2 put b=2"]
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
-def test_the_whole_tree_of_the_command_is_stopped(user: User, users: Table, number: int) -> None:
+def test_whole_process_tree_is_stopped(user: User, users: Table, number: int) -> None:
     """The output of the watch ends only when all processes that share it have exited."""
     script = "setsid sh -c 'echo begin; exec sleep 600' & timeout 600 sleep 600; echo continued"
     with watching(user, users, "--exec", script) as watch:
@@ -93,7 +93,7 @@ def test_the_whole_tree_of_the_command_is_stopped(user: User, users: Table, numb
         assert watch.end(number)[1] == b""
 
 
-def test_a_second_signal_kills_the_command(user: User, users: Table) -> None:
+def test_second_signal_kills_command(user: User, users: Table) -> None:
     script = "trap 'echo ignored' TERM; echo begin; while :; do sleep 0.05; done"
     with watching(user, users, "--exec", script) as watch:
         users["a"] = "1"
@@ -103,14 +103,14 @@ def test_a_second_signal_kills_the_command(user: User, users: Table) -> None:
         assert watch.end(signal.SIGTERM)[:2] == (-signal.SIGTERM, b"")
 
 
-def test_a_failure_ends_it_if_that_is_wanted(user: User, users: Table) -> None:
+def test_fail_fast_exits_on_failure(user: User, users: Table) -> None:
     with watching(user, users, "--fail-fast", "--exec", "kill -9 $$") as watch:
         users["a"] = "1"
-        assert watch.said() == "the command was ended by signal 9 (Killed)"
+        assert watch.said() == "the command was killed by signal 9 (Killed)"
         assert watch.process.wait(TIMEOUT_S) == FAILED
 
 
-def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
+def test_table_deletion_ends_watch_after_pending_changes_are_run(
     user: User, users: Table, node: Daemon
 ) -> None:
     script = f"echo begin; until test -e go; do sleep 0.02; done; {SHOW}"
@@ -125,7 +125,7 @@ def test_a_deleted_table_ends_it_after_a_run_for_all_changes(
         assert watch.process.wait(TIMEOUT_S) == NOT_FOUND
 
 
-def test_changes_that_wait_for_long_are_mentioned(
+def test_long_pending_changes_are_reported(
     monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     async def run() -> str:
@@ -145,13 +145,13 @@ def test_changes_that_wait_for_long_are_mentioned(
     monkeypatch.setattr("regatta.cli.watching.runner.notice_s", 0.3)
     assert re.fullmatch(
         r"regatta: the command has been running for \d+ s, "
-        r"and 1 changed key must wait for its end\n",
+        r"and 1 changed key must wait for it to finish\n",
         asyncio.run(run()),
     )
 
 
-def test_signals_reach_the_command(user: User, users: Table) -> None:
-    """Also what a shell has started, and it may take its time to end."""
+def test_signals_reach_command(user: User, users: Table) -> None:
+    """They also reach the shell's children, which get time to exit."""
     ending = "trap 'sleep 0.2; echo end; exit' TERM; echo begin; while :; do sleep 0.05; done"
     (user.home / "slow").write_text(ending)
     with watching(user, users, "--exec", "sh slow; true") as watch:

@@ -1,4 +1,4 @@
-"""What docs/changes.md says to do works as it stands there."""
+"""The recipes in docs/changes.md work as written."""
 
 import re
 import shlex
@@ -36,7 +36,7 @@ http {
 
 @contextmanager
 def running(command: Sequence[str], user: User) -> Iterator[None]:
-    """Run a command in this block."""
+    """Keep a command running for the duration of the block."""
     with subprocess.Popen(command, cwd=user.home, env=user.variables) as process:
         try:
             yield
@@ -45,14 +45,14 @@ def running(command: Sequence[str], user: User) -> Iterator[None]:
 
 
 def program(user: User, node: Daemon, text: str) -> list[str]:
-    """Write a program as the page has it, for this node, and return the command that runs it."""
+    """Write a program from the page, adapted to *node*; return the command that runs it."""
     (user.home / "hack").mkdir(exist_ok=True)
     shutil.copy(node.certificate.certificate_path, user.home / "hack/server.crt")
     (user.home / "program.py").write_text(text.replace(":8443", f":{node.port}"))
     return [sys.executable, "program.py"]
 
 
-def test_a_cache_prints_what_the_page_shows(user: User, node: Daemon) -> None:
+def test_cache_example_prints_output_shown(user: User, node: Daemon) -> None:
     text, shown = CACHE
     command = program(user, node, text)
     done = subprocess.run(
@@ -61,17 +61,17 @@ def test_a_cache_prints_what_the_page_shows(user: User, node: Daemon) -> None:
     assert (done.stdout.decode(), done.stderr) == (shown, b"")
 
 
-def test_a_copy_in_another_system_misses_nothing(user: User, node: Daemon) -> None:
+def test_sqlite_mirror_example_misses_no_change(user: User, node: Daemon) -> None:
     command = program(user, node, COPY[0])
 
     def copied() -> dict[bytes, bytes]:
         with sqlite3.connect(user.home / "copy.db") as copy, suppress(sqlite3.OperationalError):
             return dict(copy.execute("SELECT key, value FROM users"))
-        return {}  # it has no table yet
+        return {}  # the table does not exist yet
 
     with client_of(node) as client:
         users = client.table("users")
-        for value in "1", "2":  # the second time, it goes on where it was killed
+        for value in "1", "2":  # the second run resumes where the first was killed
             pairs = {b"a": value, b"b": value, b"c": value, b"d/1": value, b"\0\xff": value}
             users.update(pairs)
             expected = {key: value.encode() for key in pairs}
@@ -85,7 +85,7 @@ def test_a_copy_in_another_system_misses_nothing(user: User, node: Daemon) -> No
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
-def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
+def test_systemd_accepts_unit(tmp_path: Path) -> None:
     (unit,) = re.findall(r"^```ini\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
     assert not set(unit) & set("$%\\")  # systemd would expand these, also within quotes
     path = tmp_path / "nginx-site.service"
@@ -96,7 +96,7 @@ def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(NGINX is None, reason="needs nginx")
-def test_a_web_server_follows_its_configuration(user: User, users: Table) -> None:
+def test_nginx_example_reloads_on_configuration_change(user: User, users: Table) -> None:
     port, programs = free_port(), user.home / "bin"
     (user.home / "nginx.conf").write_text(SETTINGS)
     (user.home / "site.conf").touch()

@@ -1,4 +1,4 @@
-"""What the command of `regatta watch` gets after a failure, and after a state was replaced."""
+"""The input of a `regatta watch` command after a failure, and after the state is replaced."""
 
 import asyncio
 import json
@@ -42,7 +42,7 @@ class Recorded(Runner):
 
 
 def play(runner: Runner, *steps: Update | float) -> None:
-    """Add updates and let seconds pass, and then end the watch."""
+    """Play *steps* (updates, or seconds to wait), then end the watch."""
 
     async def run() -> None:
         running = asyncio.create_task(runner.run())
@@ -54,7 +54,7 @@ def play(runner: Runner, *steps: Update | float) -> None:
     virtual_time.run(run())
 
 
-def test_the_wait_doubles_up_to_a_limit_and_a_new_change_shortens_it() -> None:
+def test_backoff_doubles_up_to_limit_and_new_change_shortens_it() -> None:
     runner = Recorded(lambda words: "b" in words)
     play(runner, put("a"), 95, put("b"), 100)
     waits_s = [later - earlier for earlier, later in pairwise(runner.times_s)]
@@ -62,13 +62,13 @@ def test_the_wait_doubles_up_to_a_limit_and_a_new_change_shortens_it() -> None:
     assert runner.inputs == [["a"]] * 8 + [["a", "b"]]
 
 
-def test_a_retry_never_gets_half_a_state() -> None:
+def test_retry_never_gets_partial_state() -> None:
     runner = Recorded(lambda words: "state-end" in words)
     play(runner, put("a"), 0.5, put("b"), BEGIN, put("c", kind="state"), 2, END, 100)
     assert runner.inputs == [["a"], ["a"], ["a", "b", "state-begin", "c", "state-end"]]
 
 
-def test_the_end_of_the_watch_ends_the_retries() -> None:
+def test_retries_stop_when_watch_ends() -> None:
     runner = Recorded(lambda _: False)
     play(runner, put("a"), 0.5)
     assert runner.inputs == [["a"], ["a"]]
@@ -82,7 +82,7 @@ def test_failed_changes_are_compacted_when_they_fill_a_batch(monkeypatch) -> Non
     assert max(map(len, runner.inputs)) < 25
 
 
-def test_changes_wait_behind_a_full_batch_and_none_is_lost(monkeypatch) -> None:
+def test_changes_queue_after_full_batch_and_none_is_lost(monkeypatch) -> None:
     monkeypatch.setattr("regatta.cli.watching.change_batch.batch_bytes_max", 1000)
     runner = Recorded(lambda _: len(runner.inputs) > 5)
     keys = [str(number) for number in range(100)]
@@ -107,7 +107,7 @@ A = put("a", "1", "state")
         (b"", True, [BEGIN, END], ["delete a"]),
     ],
 )
-def test_a_new_state_deletes_what_was_known(
+def test_new_state_deletes_previous_state(
     range_end: bytes, is_resumed: bool, updates: Sequence[Update], lines: list[str]
 ) -> None:
     async def source() -> AsyncIterator[Update]:

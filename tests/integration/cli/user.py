@@ -1,4 +1,4 @@
-"""Somebody who types commands: on a terminal, or in a pipe."""
+"""A simulated user who runs commands on a terminal or with pipes."""
 
 import os
 import pty
@@ -17,7 +17,7 @@ ROOT = Path(__file__).parents[3]
 
 
 class Done(NamedTuple):
-    """What came of a command."""
+    """The result of a command."""
 
     code: int
     out: bytes
@@ -25,13 +25,13 @@ class Done(NamedTuple):
 
 
 def failure(done: Done) -> tuple[int, str]:
-    """Return the exit code and the first line of a command that has printed nothing."""
+    """Assert that standard output is empty; return the exit code and the first error line."""
     assert done.out == b""
     return done.code, done.err.splitlines()[0].removeprefix("regatta: ")
 
 
 def variables_of(node: Daemon) -> dict[str, str]:
-    """Return the variables that have commands ask a node."""
+    """Return the environment variables that point commands at a node."""
     return {
         "REGATTA_CLIENT_ADDRESS": f"127.0.0.1:{node.port}",
         "REGATTA_CLIENT_CA": str(node.certificate.certificate_path),
@@ -39,7 +39,7 @@ def variables_of(node: Daemon) -> dict[str, str]:
 
 
 class User:
-    """Has a home of its own, and these variables."""
+    """A user with a private home directory and environment."""
 
     def __init__(self, home: Path, variables: Mapping[str, str]) -> None:
         self.home = home
@@ -48,26 +48,26 @@ class User:
         self.variables = {"HOME": str(home), "PATH": programs, "PYTHONPATH": paths, **variables}
 
     def start(self, *arguments: object, **files: Any) -> "subprocess.Popen[bytes]":
-        """Start a command; *files* are standard streams as subprocess has them."""
+        """Start a command; *files* are passed to Popen, usually to set the standard streams."""
         command = [sys.executable, "-m", "regatta", *map(str, arguments)]
         return subprocess.Popen(command, cwd=self.home, env=self.variables, **files)
 
     def run(self, *arguments: object, typed: bytes = b"") -> Done:
-        """Run a command to its end, with pipes for all streams."""
+        """Run a command to completion, with pipes for all streams."""
         pipe = subprocess.PIPE
         with self.start(*arguments, stdin=pipe, stdout=pipe, stderr=pipe) as process:
             try:
                 out, err = process.communicate(typed, TIMEOUT_S)
             finally:
-                process.kill()  # it would be waited for
+                process.kill()  # otherwise leaving the block would wait for it
         return Done(process.returncode, out, err.decode())
 
     def see(self, *arguments: object, typed: str = "") -> tuple[int, str]:
-        """Run a command on a terminal; return its exit code, and all that one sees."""
+        """Run a command on a terminal; return its exit code and all terminal output."""
         return self.see_shell(shlex.join(["regatta", *map(str, arguments)]), typed)
 
     def see_shell(self, script: str, typed: str = "") -> tuple[int, str]:
-        """Do the same with lines of a shell."""
+        """Run a shell script on a terminal; return its exit code and all terminal output."""
         terminal, inside = pty.openpty()
         with subprocess.Popen(
             ["bash", "-c", script],
@@ -79,7 +79,7 @@ class User:
             try:
                 os.write(terminal, typed.encode())
                 seen = b""
-                with suppress(OSError):  # the end of a terminal is an error
+                with suppress(OSError):  # reading a closed terminal raises EIO
                     while piece := os.read(terminal, 1 << 16):
                         seen += piece
                 code = process.wait(TIMEOUT_S)
@@ -89,7 +89,7 @@ class User:
         return code, seen.decode().replace("\r\n", "\n")
 
     def shell(self, script: str) -> Done:
-        """Run lines of a shell, in which `regatta` is the command."""
+        """Run a shell script with `regatta` on its PATH."""
         done = subprocess.run(
             ["bash", "-c", script],
             cwd=self.home,

@@ -1,4 +1,4 @@
-"""A watch that runs while a test changes things."""
+"""Runs `regatta watch` in the background while a test changes keys."""
 
 import signal
 import subprocess
@@ -12,7 +12,7 @@ from tests.integration.cli.user import User
 
 
 class Watching:
-    """`regatta watch`, whose lines are read as they come."""
+    """A running `regatta watch`, whose output is read line by line."""
 
     def __init__(self, process: "subprocess.Popen[bytes]") -> None:
         assert process.stdout is not None
@@ -28,7 +28,7 @@ class Watching:
         return self._err.readline().decode().removeprefix("regatta: ").removesuffix("\n")
 
     def end(self, number: int = signal.SIGINT) -> tuple[int, bytes, bytes]:
-        """Send a signal; return the exit code, and what is left of the output."""
+        """Send a signal; return the exit code and the remaining output."""
         self.process.send_signal(number)
         out, err = self.process.communicate(timeout=TIMEOUT_S)
         return self.process.returncode, out, err
@@ -36,7 +36,7 @@ class Watching:
 
 @contextmanager
 def watching(user: User, table: Table, *arguments: object) -> Iterator[Watching]:
-    """Run a watch that gets all that changes in this block."""
+    """Run a watch that sees every change made in the block."""
     pipe, name = subprocess.PIPE, table.name.decode()
     with user.start("watch", name, *arguments, stdout=pipe, stderr=pipe) as process:
         found = Watching(process)
