@@ -12,7 +12,7 @@ def command(word: str, node: Daemon, directory: Path, *flags: str) -> list[str]:
 
 
 def run(word: str, node: Daemon, directory: Path, *flags: str, **options: Any) -> tuple[int, str]:
-    """Run a command and return its exit code and all that it says."""
+    """Run a command and return its exit code and combined output."""
     directory.mkdir(exist_ok=True)
     done = subprocess.run(
         command(word, node, directory, *flags),

@@ -1,4 +1,4 @@
-"""Fixtures of the tests that need a whole server."""
+"""Fixtures for tests that need a complete server."""
 
 import itertools
 from collections.abc import Iterator
@@ -21,19 +21,19 @@ table_numbers = itertools.count(1)
 def shared_daemon(
     tmp_path_factory: pytest.TempPathFactory, certificate: Certificate
 ) -> Iterator[Daemon]:
-    """A running daemon that all these tests share; each keeps to its own tables."""
+    """A running daemon shared by all these tests; each test uses its own tables."""
     with Daemon(tmp_path_factory.mktemp("daemon"), certificate) as daemon:
         yield daemon
 
 
 @pytest.fixture(scope="module")
 def calls(shared_daemon: Daemon) -> Iterator[KV]:
-    """The blocking calls of the shared daemon."""
+    """A blocking KV stub for the shared daemon."""
     with shared_daemon.channel() as channel:
         yield KV(channel)
 
 
 @pytest.fixture
 def table(calls: KV) -> Table:
-    """A table of the shared daemon that no other test uses, not there before its first write."""
+    """A table private to the test, on the shared daemon; the first write creates it."""
     return Table(calls, b"table_%d" % next(table_numbers))

@@ -17,7 +17,7 @@ from testing.nodes import make_nodes
 from testing.waiting import TIMEOUT_S
 
 TABLE = b"table"
-# The logs keep next to nothing.
+# Retain almost no log entries.
 FLAGS = (
     "--raft.log-kept-bytes=100000",
     "--raft.log-max-bytes=100000",
@@ -27,7 +27,7 @@ FLAGS = (
 
 
 def fill(node: Daemon, count: int, size: int, *, tables: int = 1) -> None:
-    """Write *count* pairs of *size* bytes to each table, and delete some of them."""
+    """Write *count* keys with values of *size* bytes to each table, and delete some of them."""
     with node.channel() as channel:
         stub = KV(channel)
         for number in range(tables):
@@ -47,7 +47,7 @@ def fill(node: Daemon, count: int, size: int, *, tables: int = 1) -> None:
 
 @contextmanager
 def writing(node: Daemon) -> Iterator[None]:
-    """Put and delete pairs all the time."""
+    """Put and delete keys continuously in the background."""
     stop = threading.Event()
 
     def write() -> None:
@@ -76,7 +76,7 @@ def writing(node: Daemon) -> Iterator[None]:
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
-    """Three nodes, of which the last one has never run."""
+    """Three nodes; the last one has never been started."""
     nodes = make_nodes(tmp_path, 3, *FLAGS)
     try:
         for node in nodes[:2]:
@@ -90,7 +90,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
 
 
 def stop_during_copy(nodes: list[Daemon]) -> float:
-    """Stop two nodes while the third is suspended in a copy; return how long that takes."""
+    """Stop two nodes while the third is suspended in a snapshot transfer; return the duration."""
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
     nodes[2].wait_for_line("group 10001 is copied from another node")

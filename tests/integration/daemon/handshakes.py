@@ -33,7 +33,7 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iterator[Daemon]:
-    """A node with reader processes, which serves alice, and operators over TLS."""
+    """A node with reader processes that admits only alice and uses TLS on its admin port."""
     directory = tmp_path_factory.mktemp("node")
     files = directory / "tls"
     shutil.copytree(authority.directory / "localhost", files)
@@ -51,7 +51,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, authority: Authority) -> Iter
 
 
 async def outcome(port: int, context: ssl.SSLContext) -> str:
-    """Return the status of a request on a new connection, or why there is none."""
+    """Return the HTTP status of a request on a new connection, or the TLS error."""
     try:
         reader, writer = await asyncio.open_connection("localhost", port, ssl=context)
         writer.write(LIST)
@@ -63,7 +63,7 @@ async def outcome(port: int, context: ssl.SSLContext) -> str:
 
 
 def longest_read_s(node: Daemon, done: threading.Event) -> float:
-    """Read until it is *done*, apart from the loop that has its hands full with the storm."""
+    """Read until *done* is set; runs outside the event loop, which is busy with handshakes."""
     longest_s = 0.0
     with node.channel() as channel:
         kv = KV(channel)
@@ -76,7 +76,7 @@ def longest_read_s(node: Daemon, done: threading.Event) -> float:
 
 
 def read_during_handshakes(node: Daemon, authority: Authority) -> float:
-    """Check the results of many handshakes; return the longest time of a concurrent read."""
+    """Check the results of many handshakes; return the highest latency of a concurrent read."""
     ca = authority.directory / "ca.crt"
     contexts = {
         "200": client_context(ca, authority.directory / "alice"),

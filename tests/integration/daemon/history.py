@@ -1,8 +1,8 @@
-"""What one client may find after a crash, given what was acknowledged to it. No I/O, no chance.
+"""The states that a client may see after a crash, given its acknowledged writes. No I/O.
 
-Each client writes in a key space of its own, one operation at a time, so that a crash leaves just
-one question: did the operation that was under way take effect or not? Both are right, anything
-between them is not. Values are never used twice, so that half an operation can't look like none.
+Each client writes to its own key space, one operation at a time, so a crash leaves just one
+question: did the in-flight operation take effect? Either outcome is valid; a partial one is not.
+Values are never reused, so a partly applied operation cannot be mistaken for an unapplied one.
 """
 
 import random
@@ -41,14 +41,14 @@ class DeleteRange:
 
 @dataclass(frozen=True)
 class Txn:
-    """Set and delete several keys at once, provided that *guard* has the value known for it."""
+    """Set and delete several keys atomically, provided that *guard* has its expected value."""
 
     guard: bytes
-    guard_value: bytes | None  # None: no such key is known, so nothing is compared
+    guard_value: bytes | None  # None: the key should not exist, and nothing is compared
     steps: Sequence[Put | DeleteRange]
 
     def apply(self, state: State) -> State:
-        """Return the state after this operation on *state*; the guard is taken to hold."""
+        """Return the state after this operation on *state*, assuming that the guard holds."""
         for step in self.steps:
             state = step.apply(state)
         return state
@@ -58,41 +58,41 @@ Operation = Put | DeleteRange | Txn
 
 
 class HistoryError(AssertionError):
-    """The server's state can't come from the client's history."""
+    """The server's state is inconsistent with the client's history."""
 
 
 @dataclass
 class History:
-    """One client's writes: the acknowledged state and the one operation under way."""
+    """One client's writes: the acknowledged state and the in-flight operation."""
 
     prefix: bytes
     acknowledged: State = field(default_factory=dict)
     in_flight: Operation | None = None
-    revision: int = 0  # of the newest acknowledged write
+    revision: int = 0  # of the latest acknowledged write
 
     def begin(self, operation: Operation) -> None:
-        """Note that *operation* is being sent."""
+        """Record that *operation* is being sent."""
         if self.in_flight is not None:
-            raise ValueError("a client has one operation under way at most")
+            raise ValueError("a client can have only one operation in flight")
         self.in_flight = operation
 
     def acknowledge(self, revision: int) -> None:
-        """Note that the operation under way was answered with success.
+        """Record that the in-flight operation succeeded.
 
-        Raises HistoryError if *revision* is not newer than that of the write before.
+        Raises HistoryError if *revision* is not higher than the revision of the previous write.
         """
         if self.in_flight is None:
-            raise ValueError("no operation is under way")
+            raise ValueError("no operation is in flight")
         if revision <= self.revision:
-            raise HistoryError(f"revision {revision} was given after {self.revision}")
+            raise HistoryError(f"revision {revision} was returned after {self.revision}")
         self.revision = revision
         self.acknowledged = self.in_flight.apply(self.acknowledged)
         self.in_flight = None
 
     def settle(self, found: State) -> bool:
-        """Take *found*, all pairs with the client's prefix, as the truth after a crash.
+        """Check and adopt *found*, the keys with the client's prefix that exist after a crash.
 
-        Return whether the operation under way took effect. Raises HistoryError if *found* is
+        Return whether the in-flight operation took effect. Raises HistoryError if *found* is
         neither the acknowledged state nor that state with the whole operation applied.
         """
         candidates = [(False, self.acknowledged)]
@@ -106,15 +106,15 @@ class History:
 
 
 def difference(expected: State, found: State) -> str:
-    """Return one line that names the keys that *found* lacks, has too many, or has wrong."""
+    """Return one line that lists the missing, unexpected and changed keys in *found*."""
     missing = sorted(expected.keys() - found.keys())
     surplus = sorted(found.keys() - expected.keys())
     changed = sorted(key for key in expected.keys() & found.keys() if expected[key] != found[key])
-    return f"missing {missing}, surplus {surplus}, other value {changed}"
+    return f"missing {missing}, unexpected {surplus}, wrong value {changed}"
 
 
 class Workload:
-    """Makes one client's operations from a seed: puts, transactions and deletes of ten keys."""
+    """Generates a client's operations from a seed: puts, transactions and deletes of ten keys."""
 
     def __init__(self, history: History, seed: str) -> None:
         self._history = history
@@ -122,17 +122,17 @@ class Workload:
         self._value_count = 0
 
     def next_operation(self) -> Operation:
-        """Return an operation that fits the acknowledged state."""
+        """Return an operation that is consistent with the acknowledged state."""
         kind = self._chance.choices(("put", "txn", "delete"), weights=(6, 3, 1))[0]
-        if kind == "put" or not self._history.revision:  # only a put makes the table
+        if kind == "put" or not self._history.revision:  # only a put creates the table
             return self._put(self._key(self._group(), self._chance.randrange(KEYS_PER_GROUP)))
         if kind == "delete":
             return self._delete(self._group(), 0, KEYS_PER_GROUP)
         return self._txn()
 
     def _txn(self) -> Txn:
-        # Half of one group is deleted, half of it set, and half of another is set: a reader of
-        # the outcome sees from the keys alone whether all of it happened.
+        # Delete half of one group, set its other half, and set half of another group. The keys
+        # alone then show whether the whole transaction was applied.
         first, second = self._chance.sample(range(GROUP_COUNT), 2)
         half = KEYS_PER_GROUP // 2
         steps: list[Put | DeleteRange] = [self._delete(first, 0, half)]
@@ -145,7 +145,7 @@ class Workload:
         return self._chance.randrange(GROUP_COUNT)
 
     def _key(self, group: int, number: int) -> bytes:
-        # A number past the group's last key is fine as the end of a range: it sorts behind it.
+        # A number past the group's last key is a valid range end, as it sorts after that key.
         return self._history.prefix + b"%02d/%02d" % (group, number)
 
     def _put(self, key: bytes) -> Put:

@@ -1,4 +1,4 @@
-"""The calls of the Maintenance service."""
+"""A client for the Maintenance service."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from testing.waiting import TIMEOUT_S
 
 
 class Maintenance:
-    """The calls of regatta.v1.Maintenance on a channel."""
+    """The RPCs of regatta.v1.Maintenance on a channel."""
 
     def __init__(self, channel: Any) -> None:
         service = "regatta.v1.Maintenance"
@@ -16,12 +16,12 @@ class Maintenance:
         self._reset = unary(channel, service, "Reset", ResetResponse)
 
     def hash(self) -> int:
-        """Return the hash of everything."""
+        """Return the hash of all tables."""
         value: int = self._hash(HashRequest(), timeout=TIMEOUT_S).hash
         return value
 
     def header(self) -> Any:
-        """Return the header of a Hash."""
+        """Return the header of a Hash response."""
         return self._hash(HashRequest(), timeout=TIMEOUT_S).header
 
     def reset(self, **options: Any) -> ResetResponse:

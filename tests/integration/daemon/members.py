@@ -16,7 +16,7 @@ sys.exit(main())"""
 
 
 def members(node: Daemon) -> dict[int, MemberStatus]:
-    """Return the members as a node has them, by id."""
+    """Return the members as seen by *node*, keyed by ID."""
     listed = call_members(node, "List", ListMembersRequest())
     return {one.id: one for one in listed.members}
 
@@ -33,14 +33,14 @@ def command(node: Daemon, *arguments: object) -> subprocess.CompletedProcess[str
 
 
 def change(node: Daemon, *arguments: object) -> str:
-    """Run it until all tables have followed, and return what it says."""
+    """Run `regatta members`, wait until all tables have applied the change; return the output."""
     done = command(node, *arguments, "--wait")
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
 
 def is_known(nodes: list[Daemon]) -> bool:
-    """Tell whether all nodes are in the catalogue's record, with what they say of themselves."""
+    """Return whether the catalogue lists all nodes, and each has reported its version."""
     found = members(nodes[0])
     return len(found) == len(nodes) and all(one.version for one in found.values())
 
@@ -56,7 +56,7 @@ def put_in_place(nodes: list[Daemon], asked: Daemon, old: int, new: int) -> Daem
 
 
 class Patched(Daemon):
-    """A node of a version with other features."""
+    """A node that advertises different features, as another version would."""
 
     features = 0
 

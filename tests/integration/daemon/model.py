@@ -1,7 +1,7 @@
-"""What the tables of a node hold and answer, in the plainest way that the contract can be put.
+"""A minimal reference model of a node's tables and responses, written from the API contract.
 
-Nothing here knows the daemon. Requests and answers are protobuf messages; an answer has all that
-the daemon's has but the header, of which only the revision is foretold.
+The model is independent of the daemon. Requests and responses are protobuf messages. A response
+equals the daemon's except for the header, of which the model predicts only the revision.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -33,14 +33,14 @@ Request = RangeRequest | PutRequest | DeleteRangeRequest | TxnRequest
 
 
 class Refusal(Exception):
-    """The error that a request is answered with; its arguments are code and text."""
+    """The error response to a request; the arguments are the status code and the message."""
 
 
 INVALID, PRECONDITION, EXHAUSTED = "INVALID_ARGUMENT", "FAILED_PRECONDITION", "RESOURCE_EXHAUSTED"
 
 
 class Page(NamedTuple):
-    """Some pairs of a range."""
+    """One page of a range."""
 
     pairs: list[KeyValue]
     more: bool
@@ -51,17 +51,17 @@ class Table:
 
     def __init__(self) -> None:
         self.pairs: dict[bytes, KeyValue] = {}
-        # Index and term of the last entry in the log. The first one is the leader's own.
+        # Index and term of the last log entry. The first entry is the leader's no-op.
         self.revision = self.term = 1
 
     def copy(self) -> "Table":
-        """Return a table that may go another way from here."""
+        """Return an independent copy of the table."""
         twin = Table()
         twin.pairs, twin.revision, twin.term = dict(self.pairs), self.revision, self.term
         return twin
 
     def in_order(self) -> list[KeyValue]:
-        """Return every pair."""
+        """Return all key-value pairs in key order."""
         return [self.pairs[key] for key in sorted(self.pairs)]
 
     def selected(self, key: bytes, range_end: bytes) -> list[KeyValue]:
@@ -75,7 +75,7 @@ class Table:
         ]
 
     def pages(self, request: Any) -> Iterator[Page]:
-        """Yield the pages, at least one, that a range of any kind selects."""
+        """Yield the pages, at least one, for a range request or a range operation."""
         found = self.selected(request.key, request.range_end)
         if isinstance(request, RangeRequest):
             found = [pair for pair in found if passes(request, pair)]
@@ -99,7 +99,7 @@ class Table:
         yield Page(pairs, cut)
 
     def put(self, request: Any, answer: Filled) -> Filled:
-        """Store a pair, and fill an empty *answer* of Put."""
+        """Store a key, and fill in *answer*, an empty Put response."""
         before = self.pairs.get(request.key)
         if before is not None and request.prev_kv:
             answer.prev_kv.CopyFrom(before)
@@ -112,7 +112,7 @@ class Table:
         return answer
 
     def delete(self, request: Any, answer: Filled) -> Filled:
-        """Delete pairs, and fill an empty *answer* of DeleteRange."""
+        """Delete keys, and fill in *answer*, an empty DeleteRange response."""
         found = self.selected(request.key, request.range_end)
         if request.prev_kv:
             page = next(self.pages(RangeRequest(key=request.key, range_end=request.range_end)))
@@ -126,7 +126,7 @@ class Table:
         return answer
 
     def holds(self, compare: Compare) -> bool:
-        """Tell whether a comparison holds."""
+        """Return whether a comparison holds."""
         found = self.selected(compare.key, compare.range_end)
         if not found or not compare.HasField("value"):
             return bool(found)
@@ -169,7 +169,7 @@ class Table:
 
     @staticmethod
     def answer_of(page: Page, request: Any, answer: Filled) -> Filled:
-        """Fill an empty *answer* of a range from a page."""
+        """Fill in *answer*, an empty range response, from a page."""
         answer.more, answer.count = page.more, len(page.pairs)
         if not request.count_only:
             answer.kvs.extend(page.pairs)
@@ -183,31 +183,31 @@ class Model:
         self.tables: dict[bytes, Table] = {}
 
     def restart(self) -> None:
-        """Begin a new term in every table, with an entry of its own."""
+        """Start a new term in every table, which appends a no-op entry."""
         for table in self.tables.values():
             table.term += 1
             table.revision += 1
 
     def range(self, request: RangeRequest) -> RangeResponse:
-        """Return what Range answers, or raise Refusal; as the others do."""
+        """Return the response to Range. Like the other methods, raise Refusal for an error."""
         table = self._readable(request)
         return Table.answer_of(next(table.pages(request)), request, RangeResponse())
 
     def iterate_range(self, request: RangeRequest) -> list[RangeResponse]:
-        """Return every message that IterateRange answers."""
+        """Return all response messages of IterateRange."""
         pages = list(self._readable(request).pages(request))
-        # A limit that cuts the range does not make the stream promise more than there is.
+        # The last message never sets `more`, even if a limit truncates the range.
         pages[-1] = pages[-1]._replace(more=False)
         return [Table.answer_of(page, request, RangeResponse()) for page in pages]
 
     def put(self, request: PutRequest) -> PutResponse:
-        """Return what Put answers."""
+        """Return the response to Put."""
         check_names(request)
         check_lengths(request, "key", "value")
         return self._write(request.table, lambda table: table.put(request, PutResponse()))
 
     def delete_range(self, request: DeleteRangeRequest) -> DeleteRangeResponse:
-        """Return what DeleteRange answers."""
+        """Return the response to DeleteRange."""
         check_names(request)
         check_lengths(request, "key")
         return self._write(
@@ -217,7 +217,7 @@ class Model:
         )
 
     def txn(self, request: TxnRequest) -> TxnResponse:
-        """Return what Txn answers."""
+        """Return the response to Txn."""
         if not request.table:
             raise Refusal(INVALID, "table must be set")
         for part in (*request.compare, *operations_of(request)):
@@ -240,9 +240,9 @@ class Model:
     def _write(
         self, name: bytes, change: Callable[[Table], Answer], *, adds_data: bool = True
     ) -> Answer:
-        """Change a table, which is made if data is added, and add the revision to the answer.
+        """Change a table, creating it if data is added, and set the revision in the response.
 
-        A change that is refused is undone. Its entry is in the log nevertheless.
+        A rejected change is rolled back, but its entry stays in the log.
         """
         if name not in self.tables and not adds_data:
             return change(Table())
@@ -256,7 +256,7 @@ class Model:
 
 
 def passes(request: RangeRequest, pair: KeyValue) -> bool:
-    """Tell whether a pair is within the filters of a request."""
+    """Return whether a key-value pair passes the revision filters of a request."""
     return (
         pair.mod_revision >= request.min_mod_revision
         and pair.mod_revision <= (request.max_mod_revision or pair.mod_revision)
@@ -271,7 +271,7 @@ def operations_of(request: TxnRequest) -> Sequence[RequestOp]:
 
 
 def is_write(request: Request) -> bool:
-    """Tell whether a request goes into the log."""
+    """Return whether a request is appended to the log."""
     if isinstance(request, TxnRequest):
         return not all(operation.HasField("request_range") for operation in operations_of(request))
     return not isinstance(request, RangeRequest)
@@ -286,7 +286,7 @@ def check_size(request: Request) -> None:
 
 
 def check_options(request: Any) -> None:
-    """Raise Refusal for options of a range that make no sense."""
+    """Raise Refusal for invalid range options."""
     if request.limit < 0:
         raise Refusal(INVALID, "limit must be a positive number")
     if request.keys_only and request.count_only:
@@ -311,7 +311,7 @@ def check_names(request: Any) -> None:
 
 
 def too_long(field: str, size: int) -> tuple[str, str]:
-    """Return the refusal of a field with so many bytes."""
+    """Return the error for a field that is too long at *size* bytes."""
     kind, bytes_max = ("value", VALUE_BYTES_MAX) if field == "value" else ("key", KEY_BYTES_MAX)
     return (
         PRECONDITION,
@@ -328,7 +328,7 @@ def check_lengths(request: Any, *fields: str) -> None:
 
 
 def check_part(part: Any) -> None:
-    """Raise Refusal for a part of a transaction that the call of that kind would not take."""
+    """Raise Refusal for a part of a transaction that would be invalid as a standalone request."""
     body = part
     if isinstance(part, RequestOp):
         kind = part.WhichOneof("request")

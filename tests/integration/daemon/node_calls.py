@@ -14,7 +14,7 @@ PUT_ATTEMPT_S = 10.0  # a put that times out is retried
 
 
 def put(node: Daemon, key: bytes, value: bytes = b"value") -> ResponseHeader:
-    """Write a pair, again and again while there is no leader."""
+    """Write a key, retrying while there is no leader."""
     with node.channel() as channel:
         header: ResponseHeader | None = None
 
@@ -38,7 +38,7 @@ def put(node: Daemon, key: bytes, value: bytes = b"value") -> ResponseHeader:
 
 
 def keys(node: Daemon, *, linearizable: bool = False, **metadata: str) -> list[bytes]:
-    """Return the keys that a node answers."""
+    """Return all keys of the table, as read from *node*."""
     everything = RangeRequest(
         table=TABLE, key=b"\0", range_end=b"\0", linearizable=linearizable, keys_only=True
     )
@@ -49,7 +49,7 @@ def keys(node: Daemon, *, linearizable: bool = False, **metadata: str) -> list[b
 
 
 def metrics(node: Daemon) -> dict[str, float]:
-    """Return the metrics of a node by their names, with labels if they have any."""
+    """Return the metrics of a node, keyed by name including any labels."""
     with urlopen(f"http://127.0.0.1:{node.rest_port}/metrics", timeout=TIMEOUT_S) as answer:
         lines = answer.read().decode().splitlines()
     return {
@@ -59,11 +59,11 @@ def metrics(node: Daemon) -> dict[str, float]:
 
 
 def readiness(node: Daemon) -> str:
-    """Return what /readyz says."""
+    """Return the response body of /readyz."""
     try:
         with urlopen(f"http://127.0.0.1:{node.rest_port}/readyz", timeout=TIMEOUT_S) as answer:
             return str(answer.read().decode())
     except HTTPError as error:
         return error.read().decode()
     except URLError:
-        return ""  # it is on its way up
+        return ""  # the node is still starting

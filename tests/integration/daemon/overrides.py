@@ -1,4 +1,4 @@
-"""Runs a daemon and its reader processes with other values in regatta.base.limits."""
+"""Overrides values of regatta.base.limits in a daemon and its reader processes."""
 
 import os
 

@@ -12,7 +12,7 @@ from testing.hostile_http2 import Endpoint
 
 
 def connected(daemon: Daemon, protocol: str) -> ssl.SSLSocket:
-    """Return a TLS connection that has agreed on *protocol*."""
+    """Return a TLS connection that has negotiated *protocol*."""
     return Endpoint.of(daemon).connect(protocol)
 
 

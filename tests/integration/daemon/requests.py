@@ -1,4 +1,4 @@
-"""Sends the operations of a history, and checks what is answered."""
+"""Sends the operations of a history, and checks the responses."""
 
 from regatta.pb.mvcc_pb2 import Compare, RequestOp
 from regatta.pb.regatta_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
@@ -16,7 +16,7 @@ def step_request(step: Put | DeleteRange) -> RequestOp:
 
 
 def guard_of(txn: Txn) -> list[Compare]:
-    """Return the comparison that holds while the client's picture of the data is right."""
+    """Return a comparison that holds as long as the client's view of the data is correct."""
     if txn.guard_value is None:
         return []
     equal, value = Compare.CompareResult.EQUAL, Compare.CompareTarget.VALUE
@@ -24,7 +24,7 @@ def guard_of(txn: Txn) -> list[Compare]:
 
 
 async def send(calls: KV, table: bytes, history: History, operation: Operation) -> int:
-    """Send one operation, check what is answered, return the revision of the write."""
+    """Send one operation, check the response, and return the revision of the write."""
     if isinstance(operation, Put):
         request = PutRequest(table=table, key=operation.key, value=operation.value)
         answer = await calls.put(request, timeout=TIMEOUT_S)
@@ -38,7 +38,7 @@ async def send(calls: KV, table: bytes, history: History, operation: Operation) 
         before = history.acknowledged
         assert answer.deleted == len(before) - len(operation.apply(before))
     else:
-        # Should the guard fail, a key appears that no history accounts for.
+        # If the guard fails, this writes a key that no history accounts for.
         poison = Put(history.prefix + b"guard failed", b"")
         answer = await calls.txn(
             TxnRequest(

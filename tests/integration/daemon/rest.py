@@ -14,7 +14,7 @@ RANGE, PUT, DELETE = "/v1/kv/range", "/v1/kv/put", "/v1/kv/deleterange"
 
 
 class Answer(NamedTuple):
-    """An HTTP answer; the names of its headers are in lower case."""
+    """An HTTP response, with header names in lower case."""
 
     status: int
     headers: dict[str, str]
@@ -48,7 +48,7 @@ def send_http1(
 
 
 class Client:
-    """A daemon's REST routes by one version of HTTP."""
+    """A client for a daemon's REST routes that uses one HTTP version."""
 
     def __init__(self, daemon: Daemon, send: Send) -> None:
         self.daemon = daemon
@@ -57,7 +57,7 @@ class Client:
     def send(
         self, method: str, path: str, body: bytes = b"", headers: Mapping[str, str] | None = None
     ) -> Answer:
-        """Send any request."""
+        """Send an arbitrary request."""
         return self._send(self.daemon, method, path, headers or {}, body)
 
     def post(self, path: str, **fields: Any) -> Answer:
@@ -70,5 +70,5 @@ class Client:
 
 
 def encoded(data: bytes) -> str:
-    """Return base64."""
+    """Return *data* encoded as base64."""
     return base64.b64encode(data).decode()

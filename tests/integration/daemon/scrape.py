@@ -1,4 +1,4 @@
-"""Reads the operators' port of a running daemon."""
+"""Reads from the admin port of a running daemon."""
 
 import contextlib
 import gzip
@@ -15,7 +15,7 @@ from testing.waiting import TIMEOUT_S
 
 @dataclass(frozen=True)
 class Answer:
-    """An HTTP answer."""
+    """An HTTP response."""
 
     status: int
     headers: dict[str, str]  # names in lower case
@@ -23,13 +23,13 @@ class Answer:
 
     @property
     def text(self) -> str:
-        """The body as text, unpacked where it is packed."""
+        """The body as text, decompressed if necessary."""
         zipped = self.headers.get("content-encoding") == "gzip"
         return (gzip.decompress(self.body) if zipped else self.body).decode()
 
 
 def fetch(daemon: Daemon, path: str, method: str = "GET", **headers: str) -> Answer:
-    """Make one request; an underscore in the name of a header stands for a hyphen."""
+    """Send one request; an underscore in a header name stands for a hyphen."""
     connection = http.client.HTTPConnection("127.0.0.1", daemon.rest_port, timeout=TIMEOUT_S)
     try:
         named = {name.replace("_", "-"): value for name, value in headers.items()}
@@ -52,7 +52,7 @@ class Metrics:
         }
 
     def __call__(self, name: str, **labels: str) -> float:
-        """Return the value of one sample; KeyError if there is none."""
+        """Return the value of one sample; raise KeyError if it does not exist."""
         return self._values[name, frozenset(labels.items())]
 
     def labels(self, name: str) -> list[dict[str, str]]:
@@ -60,9 +60,9 @@ class Metrics:
         return [dict(labels) for found, labels in self._values if found == name]
 
     def changes_since(self, before: "Metrics", prefix: str) -> dict[tuple[str, ...], float]:
-        """Return what has grown of the samples whose names begin with *prefix*.
+        """Return the increase of each changed sample whose name starts with *prefix*.
 
-        The keys are the name and the values of the labels in the order of the labels' names.
+        Each key is the sample's name followed by its label values, sorted by label name.
         """
         changes = {}
         for (name, labels), value in self._values.items():
@@ -73,7 +73,7 @@ class Metrics:
 
 
 def scrape(daemon: Daemon) -> Metrics:
-    """Return the metrics of a daemon now."""
+    """Return the current metrics of a daemon."""
     return Metrics(fetch(daemon, "/metrics").text)
 
 

@@ -1,6 +1,6 @@
-"""Calls on one table of a running daemon, and the messages that such calls are made of.
+"""Helpers that build requests and send them to one table of a running daemon.
 
-The tests of what KV and Maintenance mean share it.
+Shared by the tests of KV and Maintenance semantics.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,7 +23,7 @@ from regatta.pb.regatta_pb2 import (
 from testing.daemon import KV
 from testing.waiting import TIMEOUT_S
 
-ZERO = b"\0"  # as key with itself as range_end: every key
+ZERO = b"\0"  # as both key and range_end, selects every key
 
 EQUAL = Compare.CompareResult.EQUAL
 GREATER = Compare.CompareResult.GREATER
@@ -32,20 +32,20 @@ NOT_EQUAL = Compare.CompareResult.NOT_EQUAL
 
 
 class Table:
-    """The blocking calls of KV on one table."""
+    """Blocking KV requests on one table."""
 
     def __init__(self, calls: KV, name: bytes) -> None:
         self.calls = calls
         self.name = name
 
     def put(self, key: bytes, value: bytes = b"", **options: Any) -> PutResponse:
-        """Store a pair."""
+        """Store a key."""
         request = PutRequest(table=self.name, key=key, value=value, **options)
         answer: PutResponse = self.calls.put(request, timeout=TIMEOUT_S)
         return answer
 
     def put_all(self, *keys: bytes) -> None:
-        """Store a pair for each key, its value the key itself, in one transaction."""
+        """Store each key with itself as the value, in one transaction."""
         self.txn(success=[op_put(key, key) for key in keys])
 
     def range(self, key: bytes, range_end: bytes = b"", **options: Any) -> RangeResponse:
@@ -60,7 +60,7 @@ class Table:
         return list(self.calls.iterate_range(request, timeout=TIMEOUT_S))
 
     def delete(self, key: bytes, range_end: bytes = b"", **options: Any) -> DeleteRangeResponse:
-        """Delete one pair or a range of them."""
+        """Delete one key or a range of keys."""
         request = DeleteRangeRequest(table=self.name, key=key, range_end=range_end, **options)
         answer: DeleteRangeResponse = self.calls.delete_range(request, timeout=TIMEOUT_S)
         return answer
@@ -77,11 +77,11 @@ class Table:
         return answer
 
     def holds(self, *compare: Compare) -> bool:
-        """Tell whether all comparisons hold."""
+        """Return whether all comparisons hold."""
         return self.txn(compare).succeeded
 
     def pairs(self) -> dict[bytes, bytes]:
-        """Return all that the table holds."""
+        """Return all keys and values of the table."""
         return {pair.key: pair.value for page in self.pages(ZERO, ZERO) for pair in page.kvs}
 
 
@@ -102,7 +102,7 @@ def op_delete(key: bytes, range_end: bytes = b"", **options: Any) -> RequestOp:
 
 
 def exists(key: bytes, range_end: bytes = b"", result: int = EQUAL) -> Compare:
-    """Return the comparison that holds when there is any such pair; *result* must not matter."""
+    """Return a comparison that holds if any selected key exists; *result* must not matter."""
     return Compare(key=key, range_end=range_end, result=Compare.CompareResult.Name(result))
 
 
@@ -113,12 +113,12 @@ def compares(key: bytes, result: int, value: bytes, range_end: bytes = b"") -> C
 
 
 def keys_of(pairs: Sequence[KeyValue]) -> list[bytes]:
-    """Return the keys, in the order of the answer."""
+    """Return the keys, in response order."""
     return [pair.key for pair in pairs]
 
 
 def refusal(call: Callable[..., Any], *arguments: Any, **options: Any) -> tuple[str, str]:
-    """Return the code's name and the text of the error that a call ends with."""
+    """Return the status code name and the message of the error that *call* raises."""
     with pytest.raises(grpc.RpcError) as caught:
         call(*arguments, **options)
     return caught.value.code().name, caught.value.details() or ""

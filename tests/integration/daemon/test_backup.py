@@ -1,4 +1,4 @@
-"""Tables are backed up beside writers, and restored with all that they had."""
+"""Backup of tables during concurrent writes, and complete restore."""
 
 import hashlib
 import json
@@ -77,7 +77,7 @@ def manifest(directory: Path) -> dict[str, Any]:
 
 @contextmanager
 def writing(node: Daemon, table: bytes, count: int) -> Iterator[list[tuple[int, bytes, bytes]]]:
-    """Put and delete pairs one after the other; yield revision, key and value of each write."""
+    """Put and delete keys sequentially; yield the revision, key and value of each write."""
     done, writes = threading.Event(), []
 
     def write() -> None:
@@ -105,7 +105,7 @@ def writing(node: Daemon, table: bytes, count: int) -> Iterator[list[tuple[int, 
 
 
 def as_of(before: Pairs, writes: list[tuple[int, bytes, bytes]], index: int) -> Pairs:
-    """Return what a table has after the writes up to a revision."""
+    """Return the contents of a table after the writes up to revision *index*."""
     pairs = before.copy()
     for revision, key, value in writes:
         if revision <= index and value:
@@ -116,7 +116,7 @@ def as_of(before: Pairs, writes: list[tuple[int, bytes, bytes]], index: int) -> 
 
 
 @pytest.mark.parametrize("workers", [0, 2])
-def test_all_tables_come_back(stopped_daemon: Daemon, tmp_path: Path, workers: int) -> None:
+def test_restore_recovers_all_tables(stopped_daemon: Daemon, tmp_path: Path, workers: int) -> None:
     daemon = stopped_daemon
     daemon.flags = (f"--api.workers={workers}",)
     daemon.start()
@@ -144,7 +144,7 @@ def test_all_tables_come_back(stopped_daemon: Daemon, tmp_path: Path, workers: i
     assert hash_of(daemon) == before
 
 
-def test_a_backup_is_as_of_one_index_while_others_write(daemon: Daemon, tmp_path: Path) -> None:
+def test_backup_is_consistent_at_one_index_during_writes(daemon: Daemon, tmp_path: Path) -> None:
     count = 1000
     fill(daemon, b"table", count, 20_000)
     before = pairs_of(daemon, b"table")
@@ -174,7 +174,7 @@ def test_a_backup_is_as_of_one_index_while_others_write(daemon: Daemon, tmp_path
 
 
 def loaded_by_upstream(path: Path) -> Pairs:
-    """Load a file as the original does, which loses the record that crosses each 3 MiB."""
+    """Load a file as Go Regatta does, which loses the record that crosses each 3 MiB boundary."""
     stream, records, pairs, batch, size = Unpacker(), b"", {}, {}, 0
     stream.add(path.read_bytes())
     while (found := stream.take()) is not None:
@@ -193,7 +193,7 @@ def loaded_by_upstream(path: Path) -> Pairs:
     return pairs | batch
 
 
-def test_the_original_can_load_it(daemon: Daemon, tmp_path: Path) -> None:
+def test_go_regatta_can_load_backup(daemon: Daemon, tmp_path: Path) -> None:
     fill(daemon, b"table", 500, 16_000)
     fill(daemon, b"large", 5, 2 * MIB)
     with writing(daemon, b"table", 500) as writes:
@@ -210,7 +210,7 @@ def test_the_original_can_load_it(daemon: Daemon, tmp_path: Path) -> None:
 
 
 def position(node: Daemon, directory: Path) -> int:
-    """Return how far the restore of the only table of a backup has come."""
+    """Return the restore position of a backup that contains a single table."""
     (table,) = manifest(directory)["tables"]
     info = RestoreInfo(table=table["name"].encode(), asks=True)
     info.id = hashlib.md5(table["md5"].encode()).digest()
@@ -224,7 +224,7 @@ def position(node: Daemon, directory: Path) -> int:
         return found
 
 
-def test_a_cluster_gets_a_table_in_spite_of_interruptions(tmp_path: Path, daemon: Daemon) -> None:
+def test_restore_to_cluster_resumes_after_interruptions(tmp_path: Path, daemon: Daemon) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 2000, 20_000)
     assert run("backup", daemon, directory)[0] == 0
@@ -232,14 +232,14 @@ def test_a_cluster_gets_a_table_in_spite_of_interruptions(tmp_path: Path, daemon
         fill(nodes[0], b"table", 10, 10)
         old = pairs_of(nodes[0], b"table")
         sending = subprocess.Popen(command("restore", nodes[0], directory))
-        wait_until(lambda: position(nodes[0], directory) > 4 * MIB, "a part of the table")
+        wait_until(lambda: position(nodes[0], directory) > 4 * MIB, "a partial restore")
         sending.kill()
         sending.wait()
         assert all(pairs_of(node, b"table") == old for node in nodes)
         sending = subprocess.Popen(
             command("restore", nodes[1], directory), stderr=subprocess.PIPE, text=True
         )
-        wait_until(lambda: position(nodes[1], directory) > 16 * MIB, "more of it")
+        wait_until(lambda: position(nodes[1], directory) > 16 * MIB, "further progress")
         nodes[2].kill_9()
         nodes[1].kill_9()
         time.sleep(0.5)
@@ -278,14 +278,16 @@ sys.exit(main())
 
 
 class ImpatientDaemon(Daemon):
-    """A node that soon gives up a restore which stands still."""
+    """A node that quickly aborts a stalled restore."""
 
     def command(self) -> list[str]:
         """Return the command line."""
         return [sys.executable, "-c", IMPATIENT, *super().command()[3:]]
 
 
-def test_a_restore_that_stands_still_keeps_no_node_away(tmp_path: Path, daemon: Daemon) -> None:
+def test_stalled_restore_does_not_block_node_from_catching_up(
+    tmp_path: Path, daemon: Daemon
+) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 1000, 20_000)
     assert run("backup", daemon, directory)[0] == 0
@@ -297,12 +299,12 @@ def test_a_restore_that_stands_still_keeps_no_node_away(tmp_path: Path, daemon: 
         nodes[2].kill_9()
         fill(nodes[0], b"table", 1000, 1000)
         sending = subprocess.Popen(command("restore", nodes[0], directory))
-        wait_until(lambda: position(nodes[0], directory) > 4 * MIB, "a part of the table")
+        wait_until(lambda: position(nodes[0], directory) > 4 * MIB, "a partial restore")
         sending.kill()
         sending.wait()
         old = pairs_of(nodes[0], b"table")
         nodes[1].kill_9()
-        # Two are left, and one of them can't take part without a copy.
+        # The majority now depends on a node that needs a snapshot transfer first.
         nodes[2].launch()
         put_once_led(nodes[0], b"new")
         nodes[2].wait_until_serving()
@@ -312,14 +314,14 @@ def test_a_restore_that_stands_still_keeps_no_node_away(tmp_path: Path, daemon: 
         wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal hashes")
 
 
-def test_what_goes_wrong_leaves_no_half_table(daemon: Daemon, tmp_path: Path) -> None:
+def test_failed_backup_or_restore_leaves_no_partial_table(daemon: Daemon, tmp_path: Path) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 600, 20_000)
     assert run("backup", daemon, directory)[0] == 0
     files, before = sorted(os.listdir(directory)), hash_of(daemon)
 
     usual = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (5 * MIB, usual[1]))  # the command has it, too
+    resource.setrlimit(resource.RLIMIT_FSIZE, (5 * MIB, usual[1]))  # the command inherits it
     try:
         code, said = run("backup", daemon, directory)
     finally:
@@ -360,14 +362,14 @@ def test_what_goes_wrong_leaves_no_half_table(daemon: Daemon, tmp_path: Path) ->
         assert (code, "no backup is in" in said) == (1, True), said
 
 
-def test_a_backup_goes_on_with_a_node_that_comes_back(daemon: Daemon, tmp_path: Path) -> None:
+def test_backup_retries_after_node_restart(daemon: Daemon, tmp_path: Path) -> None:
     directory = tmp_path / "backup"
     fill(daemon, b"table", 2000, 20_000)
     before = hash_of(daemon)
     directory.mkdir()
     taking = subprocess.Popen(command("backup", daemon, directory), stderr=subprocess.PIPE)
     part = directory / "table.bak.part"
-    wait_until(lambda: part.exists() and part.stat().st_size > MIB, "a part of the backup")
+    wait_until(lambda: part.exists() and part.stat().st_size > MIB, "a partial backup")
     daemon.kill_9()
     daemon.start()
     _, said = taking.communicate(timeout=TIMEOUT_S)
@@ -379,7 +381,7 @@ def test_a_backup_goes_on_with_a_node_that_comes_back(daemon: Daemon, tmp_path: 
     assert hash_of(daemon) == before
 
 
-def test_a_table_that_is_deleted_meanwhile_is_no_damage(daemon: Daemon) -> None:
+def test_table_deleted_during_backup_is_not_reported_as_data_loss(daemon: Daemon) -> None:
     fill(daemon, b"table", 2000, 20_000)
     with daemon.channel() as channel:
         call = channel.unary_stream(
@@ -398,7 +400,7 @@ def test_a_table_that_is_deleted_meanwhile_is_no_damage(daemon: Daemon) -> None:
     assert "DATA_LOSS" not in daemon.stderr
 
 
-def test_what_the_service_refuses(daemon: Daemon) -> None:
+def test_maintenance_service_rejects_invalid_requests(daemon: Daemon) -> None:
     fill(daemon, b"table", 1, 1)
     with daemon.channel() as channel:
         reset = unary(channel, SERVICE, "Reset", ResetResponse)
@@ -435,17 +437,17 @@ def test_what_the_service_refuses(daemon: Daemon) -> None:
     assert len(pairs_of(daemon, b"table")) == 1
 
 
-def test_a_command_is_stopped_in_the_middle(daemon: Daemon, tmp_path: Path) -> None:
+def test_interrupted_backup_leaves_no_files(daemon: Daemon, tmp_path: Path) -> None:
     fill(daemon, b"table", 2000, 20_000)
     directory = tmp_path / "backup"
     directory.mkdir()
-    # Whoever started the tests may have had them ignore it.
+    # The test process may have been started with SIGINT ignored.
     heeding = ("env", "--default-signal=INT")
     taking = subprocess.Popen(
         [*heeding, *command("backup", daemon, directory)], stdout=subprocess.DEVNULL
     )
     part = directory / "table.bak.part"
-    wait_until(part.exists, "a part of the backup")
+    wait_until(part.exists, "a partial backup")
     taking.send_signal(signal.SIGINT)
     taking.wait(timeout=TIMEOUT_S)
     assert os.listdir(directory) == []

@@ -1,7 +1,7 @@
 """Malformed requests of every kind, over gRPC and REST, on the sockets of a running daemon.
 
-Each is answered with the code and text that say what is wrong, and the connection goes on
-wherever the protocol lets it.
+Each request gets a status code and message that describe the problem, and the connection stays
+open wherever the protocol allows.
 """
 
 import http.client
@@ -54,13 +54,13 @@ def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
 
 
 def sender(channel: grpc.Channel, method: str) -> Callable[[bytes], bytes]:
-    """Return what sends a request's bytes and returns the last answer's."""
+    """Return a function that sends a raw request and returns the last raw response."""
     call: Any = channel.unary_stream(f"/regatta.v1.KV/{method}")
     return lambda data: list(call(data, timeout=TIMEOUT_S))[-1]
 
 
 def code_and_text(send: Callable[[bytes], bytes], data: bytes) -> tuple[str, str]:
-    """Return the error that a request is answered with."""
+    """Return the status code and message of the error response to a request."""
     with pytest.raises(grpc.RpcError) as caught:
         send(data)
     return caught.value.code().name, caught.value.details() or ""
@@ -69,7 +69,7 @@ def code_and_text(send: Callable[[bytes], bytes], data: bytes) -> tuple[str, str
 @pytest.mark.parametrize(
     ("kind", "method", "data", "fault"), MALFORMED, ids=[case[-1] for case in MALFORMED]
 )
-def test_a_malformed_message_is_refused_by_field(
+def test_error_for_malformed_message_names_field(
     channel: grpc.Channel, kind: type, method: str, data: bytes, fault: str
 ) -> None:
     name = kind.DESCRIPTOR.full_name  # type: ignore[attr-defined]
@@ -77,8 +77,8 @@ def test_a_malformed_message_is_refused_by_field(
     assert code_and_text(sender(channel, method), data) == expected
 
 
-def test_a_field_of_another_wire_type_is_an_unknown_one(channel: grpc.Channel) -> None:
-    # As protobuf has it: key as a number, table as fixed 32 bits.
+def test_field_with_wrong_wire_type_is_treated_as_unknown(channel: grpc.Channel) -> None:
+    # Standard protobuf behaviour. Here, key is a varint and table is a fixed32.
     for data, text in (
         (b"\x0a\x01t\x10\x05", "key must be set"),
         (b"\x0dabcd\x12\x01k", "table must be set"),
@@ -88,7 +88,7 @@ def test_a_field_of_another_wire_type_is_an_unknown_one(channel: grpc.Channel) -
             assert code_and_text(sender(channel, method), data) == ("INVALID_ARGUMENT", text)
 
 
-def test_every_cut_of_a_message_is_refused_or_read_as_protobuf_reads_it(
+def test_truncated_message_is_rejected_or_parsed_like_protobuf(
     channel: grpc.Channel, table: Table
 ) -> None:
     table.put(b"key")
@@ -135,7 +135,9 @@ GOOD = RangeRequest(table=b"no table", key=b"k").SerializeToString()
     ],
     ids=["none", "prefix cut", "cut", "rest", "compressed", "flag 2", "flag 255", "4 GiB", "two"],
 )
-def test_a_malformed_frame_ends_its_call_alone(h2: H2, method: str, body: bytes, code: int) -> None:
+def test_malformed_frame_fails_only_its_own_rpc(
+    h2: H2, method: str, body: bytes, code: int
+) -> None:
     headers, _ = h2.ask(f"/regatta.v1.KV/{method}", body)
     assert headers[":status"] == "200"
     assert headers["grpc-status"] == str(code), headers
@@ -143,7 +145,7 @@ def test_a_malformed_frame_ends_its_call_alone(h2: H2, method: str, body: bytes,
     assert h2.ask("/regatta.v1.KV/Range", frame(GOOD))[0]["grpc-status"] == "5"
 
 
-def test_a_content_type_that_is_not_grpc_is_rest(h2: H2) -> None:
+def test_non_grpc_content_type_is_routed_to_rest(h2: H2) -> None:
     for content_type in ("application/json", "text/plain", "", None, "application/grp"):
         headers, body = h2.ask("/regatta.v1.KV/Range", frame(GOOD), content_type)
         assert (headers[":status"], json.loads(body)["message"]) == ("404", NO_SUCH_PATH)
@@ -151,7 +153,7 @@ def test_a_content_type_that_is_not_grpc_is_rest(h2: H2) -> None:
         assert (headers[":status"], json.loads(body)["message"]) == ("400", "table must be set")
 
 
-def test_a_grpc_message_to_a_rest_route_is_an_unknown_method(h2: H2) -> None:
+def test_grpc_request_to_rest_route_is_unimplemented(h2: H2) -> None:
     headers, _ = h2.ask("/v1/kv/range", frame(GOOD))
     assert (headers["grpc-status"], headers["grpc-message"]) == ("12", "unknown service v1/kv")
 
@@ -160,12 +162,12 @@ def test_a_grpc_message_to_a_rest_route_is_an_unknown_method(h2: H2) -> None:
 
 
 class Rest(NamedTuple):
-    """The REST routes over one connection that is never made anew."""
+    """The REST routes over a single connection that is never reopened."""
 
     send: Callable[[str, bytes], tuple[int, bytes]]
 
     def refusal(self, body: bytes, path: str = "/v1/kv/range") -> str:
-        """Return the text of a 400."""
+        """Return the error message of a 400 response."""
         status, answer = self.send(path, body)
         assert status == 400, answer
         fields = json.loads(answer)
@@ -181,7 +183,7 @@ def rest_http1(shared_daemon: Daemon) -> Iterator[Rest]:
         "localhost", shared_daemon.port, timeout=TIMEOUT_S, context=trust
     )
     connection.connect()
-    connection.auto_open = 0  # a connection that was closed is an error
+    connection.auto_open = 0  # fail instead of reconnecting
 
     def send(path: str, body: bytes) -> tuple[int, bytes]:
         connection.request("POST", path, body)
@@ -247,14 +249,14 @@ HOSTILE = [
 
 
 @pytest.mark.parametrize(("body", "text"), HOSTILE, ids=[repr(body[:30]) for body, _ in HOSTILE])
-def test_a_hostile_body_is_refused_and_the_connection_goes_on(
+def test_hostile_body_is_rejected_and_connection_stays_open(
     rest: Rest, body: bytes, text: str
 ) -> None:
     assert rest.refusal(body).startswith(text)
     assert rest.send("/v1/maintenance/hash", b"")[0] == 200
 
 
-# HTTP/1.1 that two parsers could read in two ways.
+# Ambiguous HTTP/1.1 requests, which two parsers could read differently.
 
 HEAD = b"POST /v1/maintenance/hash HTTP/1.1\r\nHost: localhost\r\n"
 SMUGGLED = b"GET /smuggled HTTP/1.1\r\nHost: localhost\r\n\r\n"
@@ -269,18 +271,18 @@ AMBIGUOUS = {
     "hexadecimal length": b"Content-Length: 0x0\r\n\r\n",
     "spaced length": b"Content-Length: 1 0\r\n\r\n0123456789",
     "empty length": b"Content-Length:\r\n\r\n",
-    "length before a blank": b"Content-Length : 0\r\n\r\n",
+    "space before colon": b"Content-Length : 0\r\n\r\n",
     "unknown coding": b"Transfer-Encoding: cow\r\n\r\n",
     "chunked in the middle": b"Transfer-Encoding: chunked, identity\r\n\r\n0\r\n\r\n",
     "chunked twice": b"Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
-    "chunked by another byte": b"Transfer-Encoding: \x0bchunked\r\n\r\n0\r\n\r\n",
+    "control byte before chunked": b"Transfer-Encoding: \x0bchunked\r\n\r\n0\r\n\r\n",
     "folded header": b"Transfer-Encoding:\r\n chunked\r\n\r\n0\r\n\r\n",
-    "size of no chunk": b"Transfer-Encoding: chunked\r\n\r\nxyz\r\n\r\n",
+    "invalid chunk size": b"Transfer-Encoding: chunked\r\n\r\nxyz\r\n\r\n",
     "signed chunk": b"Transfer-Encoding: chunked\r\n\r\n-1\r\n\r\n",
     "prefixed chunk": b"Transfer-Encoding: chunked\r\n\r\n0x2\r\n{}\r\n0\r\n\r\n",
     "underscored chunk": b"Transfer-Encoding: chunked\r\n\r\n0_2\r\n{}\r\n0\r\n\r\n",
-    "endless chunk size": b"Transfer-Encoding: chunked\r\n\r\n" + b"f" * 40 + b"\r\n",
-    "chunk longer than told": b"Transfer-Encoding: chunked\r\n\r\n1\r\n{}\r\n0\r\n\r\n",
+    "huge chunk size": b"Transfer-Encoding: chunked\r\n\r\n" + b"f" * 40 + b"\r\n",
+    "chunk longer than declared": b"Transfer-Encoding: chunked\r\n\r\n1\r\n{}\r\n0\r\n\r\n",
     "bare line feed in a chunk": b"Transfer-Encoding: chunked\r\n\r\n2\n{}\r\n0\r\n\r\n",
     "zero byte in a header": b"X: a\0b\r\n\r\n",
     "bare carriage return": b"X: a\rContent-Length: 5\r\n\r\n",
@@ -290,7 +292,7 @@ AMBIGUOUS = {
 
 
 def read_all(connection: ssl.SSLSocket) -> bytes:
-    """Return everything up to the end that the daemon makes."""
+    """Read until the daemon closes the connection."""
     received = b""
     try:
         while data := connection.recv(65536):
@@ -301,14 +303,14 @@ def read_all(connection: ssl.SSLSocket) -> bytes:
 
 
 @pytest.mark.parametrize("rest_of_request", AMBIGUOUS.values(), ids=AMBIGUOUS)
-def test_an_ambiguous_request_is_answered_400_and_its_connection_closed(
+def test_ambiguous_request_gets_400_and_closes_connection(
     shared_daemon: Daemon, rest_of_request: bytes
 ) -> None:
     with connected(shared_daemon, "http/1.1") as connection:
         connection.sendall(HEAD + rest_of_request + SMUGGLED)
         received = read_all(connection)
     assert received.startswith((b"HTTP/1.1 400 ", b"HTTP/1.0 400 ")), received[:200]
-    # What was hidden behind it is not answered.
+    # The smuggled request gets no response.
     assert received.count(b"HTTP/1.") == 1
 
 
@@ -327,9 +329,7 @@ def test_an_ambiguous_request_is_answered_400_and_its_connection_closed(
     ],
     ids=lambda line: repr(line[:28]),
 )
-def test_a_malformed_request_line_is_answered_400(
-    shared_daemon: Daemon, request_line: bytes
-) -> None:
+def test_malformed_request_line_gets_400(shared_daemon: Daemon, request_line: bytes) -> None:
     with connected(shared_daemon, "http/1.1") as connection:
         connection.sendall(request_line + b"\r\nHost: localhost\r\n\r\n")
         received = read_all(connection)
@@ -339,7 +339,7 @@ def test_a_malformed_request_line_is_answered_400(
     assert b"aiohttp" not in received
 
 
-def test_chunks_and_pipelined_requests_that_are_well_formed_are_answered(
+def test_well_formed_chunked_and_pipelined_requests_are_served(
     shared_daemon: Daemon,
 ) -> None:
     chunked = HEAD + b"Transfer-Encoding: chunked\r\n\r\n1\r\n{\r\n1;x=y\r\n}\r\n0\r\n\r\n"
@@ -354,7 +354,7 @@ def test_chunks_and_pipelined_requests_that_are_well_formed_are_answered(
     assert received.count(b"HTTP/1.1 400 Bad Request") == 1
 
 
-def test_no_bad_input_was_a_fault_of_the_daemon(shared_daemon: Daemon) -> None:
-    # The last test of the module: all of the above were answered on purpose.
+def test_bad_input_caused_no_internal_error(shared_daemon: Daemon) -> None:
+    # Must be last in the module: checks that all errors above were handled deliberately.
     assert "Traceback" not in shared_daemon.stderr
     assert "ERROR" not in shared_daemon.stderr

@@ -1,4 +1,4 @@
-"""Whole nodes whose clients, operators and other nodes show certificates."""
+"""Mutual TLS on the API, admin and Raft ports of complete nodes."""
 
 import argparse
 import asyncio
@@ -28,11 +28,11 @@ pytestmark = pytest.mark.long
 authority, node = handshakes.authority, handshakes.node
 
 
-def test_a_storm_of_handshakes_is_sorted_out(node: Daemon, authority: Authority) -> None:
+def test_concurrent_handshakes_each_get_correct_result(node: Daemon, authority: Authority) -> None:
     read_during_handshakes(node, authority)
 
 
-def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> None:
+def test_admin_port_requires_client_certificate(node: Daemon, authority: Authority) -> None:
     ca = authority.directory / "ca.crt"
     url = f"https://localhost:{node.rest_port}"
 
@@ -40,7 +40,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
         with urlopen(Request(f"{url}{path}"), timeout=TIMEOUT_S, context=context) as answer:
             return str(answer.read().decode())
 
-    # Those who say nothing take the place of no one who does.
+    # Idle connections must not lock out active clients.
     silent = [socket.create_connection(("localhost", node.rest_port)) for _ in range(300)]
     prometheus = client_context(ca, authority.directory / "prometheus")
     assert "regatta_certificate_expiry_timestamp_seconds" in ask("/metrics", prometheus)
@@ -53,7 +53,7 @@ def test_operators_show_certificates_too(node: Daemon, authority: Authority) -> 
         urlopen(f"http://localhost:{node.rest_port}/metrics", timeout=TIMEOUT_S)
 
 
-def test_commands_show_a_certificate(node: Daemon, authority: Authority) -> None:
+def test_commands_present_client_certificate(node: Daemon, authority: Authority) -> None:
     alice = authority.directory / "alice"
     flags = [f"--address=localhost:{node.port}", f"--ca={alice / 'ca.crt'}"]
     own = [f"--cert={alice / 'client.crt'}", f"--key={alice / 'client.key'}"]
@@ -72,7 +72,7 @@ def test_commands_show_a_certificate(node: Daemon, authority: Authority) -> None
     assert "--cert and --key name the files" in caught.value.remedy
 
 
-def test_a_new_ca_counts_in_all_processes_without_a_restart(
+def test_all_processes_reload_ca_without_restart(
     node: Daemon, authority: Authority, tmp_path: Path
 ) -> None:
     newer = Authority(tmp_path / "newer")
@@ -99,19 +99,19 @@ def test_a_new_ca_counts_in_all_processes_without_a_restart(
 
 
 def put(node: Daemon, value: bytes) -> None:
-    """Write through a node, once it can."""
+    """Write through a node as soon as it accepts writes."""
     with node.channel() as channel:
         KV(channel).put(PutRequest(table=b"t", key=b"k", value=value), timeout=TIMEOUT_S)
 
 
 def read(node: Daemon) -> bytes:
-    """Return what was written last, by whatever node."""
+    """Return the latest value, whichever node it was written through."""
     with node.channel() as channel:
         request = RangeRequest(table=b"t", key=b"k", linearizable=True)
         return bytes(KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value)
 
 
-def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path) -> None:
+def test_running_nodes_rotate_to_certificates_from_new_ca(tmp_path: Path) -> None:
     first, second = Authority(tmp_path / "first"), Authority(tmp_path / "second")
     nodes = make_nodes(tmp_path, 3)
     places = [first.node(f"node-{number}") for number in range(1, 4)]
@@ -129,7 +129,7 @@ def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path)
             fresh = second.node(place.name)
             for name in ("node.crt", "node.key", "nodes-ca.crt"):
                 shutil.copy(fresh / name, place / name)
-        # The others have not been started anew: it takes their new certificates, and they its own.
+        # The other nodes are not restarted, yet both sides accept each other's new certificates.
         nodes[2].restart()
         put(nodes[2], b"2")
         assert [read(node) for node in nodes] == [b"2"] * 3
@@ -137,14 +137,14 @@ def test_nodes_take_new_certificates_of_a_new_ca_while_they_work(tmp_path: Path)
 
         nodes[2].stop()
         stranger = first.node("stranger")
-        (stranger / "nodes-ca.crt").write_bytes(both)  # so that it has nothing against the others
+        (stranger / "nodes-ca.crt").write_bytes(both)  # so that it trusts the other nodes
         nodes[2].flags += tuple(node_flags(stranger))
         nodes[2].launch()
         nodes[2].wait_for_line("UNKNOWN_CA")
         nodes[0].wait_for_line("a connection of another node is refused")
 
 
-def test_no_secret_is_shown_anywhere(stopped_daemon: Daemon) -> None:
+def test_secrets_are_never_exposed(stopped_daemon: Daemon) -> None:
     secret, node = "hunter2", stopped_daemon
     node.flags = (
         *("--kafka.property", f"sasl.password={secret}"),

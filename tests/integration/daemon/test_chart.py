@@ -1,4 +1,4 @@
-"""The command line that Helm charts for Regatta have starts this daemon, alone and as a cluster."""
+"""The command line from Regatta's Helm charts starts this daemon, standalone and as a cluster."""
 
 import os
 import sys
@@ -25,17 +25,17 @@ pytestmark = pytest.mark.long
 
 
 class Pod(Daemon):
-    """A node as a pod runs it: bash makes its id of its name, and all settings are flags."""
+    """A node run as in a pod: bash derives its ID from the pod name; all settings are flags."""
 
     def __init__(self, directory: Path, certificate: Certificate, number: int) -> None:
-        """Be the pod of that number, from 0, of a stateful set."""
+        """Initialize the pod with the zero-based ordinal *number* in a StatefulSet."""
         directory.mkdir()
         super().__init__(directory, certificate)
         self.name = f"regatta-{number}"
         self.members = f"1=127.0.0.1:{self.raft_port}"
 
     def command(self) -> list[str]:
-        """Return what the container is started with."""
+        """Return the container's command."""
         programs = self.directory / "bin"
         programs.mkdir(exist_ok=True)
         (programs / "regatta").write_text(f'#!/bin/sh\nexec {sys.executable} -m regatta "$@"\n')
@@ -45,7 +45,7 @@ class Pod(Daemon):
         return ["env", f"POD_NAME={self.name}", f"PATH={path}", "bash", "-c", line]
 
     def line(self) -> str:
-        """Return the line for bash, with this machine's addresses in the place of the pods'."""
+        """Return the bash command line, with local addresses instead of pod addresses."""
         return f"""
             export NODE_ID=$(expr $(echo "${{POD_NAME: -1}}") + 1);
             regatta leader
@@ -102,14 +102,14 @@ class Pod(Daemon):
             --maintenance.token="""
 
     def is_healthy(self) -> bool:
-        """Answer a probe."""
+        """Return the result of a health probe."""
         try:
             return fetch(self, "/healthz").status == 200
         except OSError:
             return False
 
     def ask(self, method: str, request: Any, answer: Any) -> Any:
-        """Return the answer of a unary method."""
+        """Call a unary method and return its response."""
         service, name = method.split("/")
         with self.channel() as channel:
             return unary(channel, service, name, answer)(request, timeout=TIMEOUT_S)
@@ -120,7 +120,7 @@ class Pod(Daemon):
         return [table.name for table in listed.tables]
 
     def start_as_probed(self) -> None:
-        """Start, and return once a probe finds it healthy."""
+        """Start the pod and wait until its health probe succeeds."""
         self.launch()
         wait_until(self.is_healthy, f"/healthz of {self.name}")
 
@@ -141,7 +141,7 @@ def make_pods(tmp_path: Path, certificate: Certificate) -> Any:
         pod.kill_9()
 
 
-def test_a_pod_serves_as_its_flags_say(make_pods: Callable[[int], list[Pod]]) -> None:
+def test_pod_honors_chart_flags(make_pods: Callable[[int], list[Pod]]) -> None:
     (pod,) = make_pods(1)
     pod.start_as_probed()
     assert pod.tables() == ["table-1", "table-2"]
@@ -160,11 +160,11 @@ def test_a_pod_serves_as_its_flags_say(make_pods: Callable[[int], list[Pod]]) ->
     assert '"level":"debug"' not in pod.stderr
 
 
-def test_pods_that_start_one_after_the_other_make_a_cluster(
+def test_pods_started_sequentially_form_cluster(
     make_pods: Callable[[int], list[Pod]],
 ) -> None:
     pods = make_pods(3)
-    for pod in pods:  # the next one is only started when this one is healthy
+    for pod in pods:  # each pod starts only after the previous one is healthy
         pod.start_as_probed()
     for pod in pods:
         wait_until(lambda pod=pod: len(pod.tables()) == 2, f"tables of {pod.name}")
@@ -177,7 +177,7 @@ def test_pods_that_start_one_after_the_other_make_a_cluster(
         assert KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value == b"v"
 
 
-def test_tables_are_deleted_at_the_start(stopped_daemon: Daemon) -> None:
+def test_flags_create_and_delete_tables_at_startup(stopped_daemon: Daemon) -> None:
     for flags, names in (("--tables.names=a,b",), ["a", "b"]), (("--tables.delete=b,c",), ["a"]):
         stopped_daemon.flags = flags
         stopped_daemon.start()

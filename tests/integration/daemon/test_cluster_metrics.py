@@ -1,4 +1,4 @@
-"""What nodes tell of each other, under the names that alerts look for."""
+"""Metrics about other nodes, under the names that alerting rules use."""
 
 import asyncio
 from pathlib import Path
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.long
 TRANSPORT = "dragonboat_transport_"
 
 
-def test_nodes_count_members_copies_and_who_is_gone(tmp_path: Path) -> None:
+def test_metrics_count_members_snapshots_and_failed_connections(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         with nodes[0].channel() as channel:
             KV(channel).put(
@@ -40,11 +40,11 @@ def test_nodes_count_members_copies_and_who_is_gone(tmp_path: Path) -> None:
         assert [before("regatta_member_unfinished_tables", member=id_) for id_ in "123"] == [0] * 3
         nodes[2].kill_9()
         failed = f"{TRANSPORT}failed_message_connection_attempt_total"
-        wait_until(lambda: scrape(nodes[0])(failed) > before(failed), "a call that fails")
+        wait_until(lambda: scrape(nodes[0])(failed) > before(failed), "a failed connection")
         assert scrape(nodes[0])(f"{TRANSPORT}message_connections") == 1
 
 
-def test_a_piece_that_can_not_be_given_is_counted() -> None:
+def test_failed_snapshot_chunk_request_is_counted() -> None:
     nothing: Any = SimpleNamespace(handler=SimpleNamespace(by_group={}))
     sender = Sender(nothing, nothing, nothing)
     asyncio.run(sender.answer(PieceRequest(group=10001).SerializeToString()))

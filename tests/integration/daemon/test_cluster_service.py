@@ -1,4 +1,4 @@
-"""Who belongs to the cluster and how tables are, as one node tells it and as three do."""
+"""Cluster membership and table status, as reported by a single node and by three nodes."""
 
 import signal
 from collections.abc import Callable, Iterator
@@ -17,7 +17,7 @@ from testing.waiting import TIMEOUT_S, wait_until
 
 
 class Calls:
-    """Unary calls of one node, by method: calls("KV/Put", request)."""
+    """Unary RPCs to one node, by method name: calls("KV/Put", request)."""
 
     def __init__(self, node: Daemon) -> None:
         self.node = node
@@ -31,7 +31,7 @@ class Calls:
 
 
 def refusal(calls: Calls, method: str, request: Message) -> tuple[str, str]:
-    """Return the code and the text that a call ends with."""
+    """Return the status code and message of a failing RPC."""
     with pytest.raises(grpc.RpcError) as caught:
         calls(method, request)
     return caught.value.code().name, caught.value.details() or ""
@@ -39,21 +39,21 @@ def refusal(calls: Calls, method: str, request: Message) -> tuple[str, str]:
 
 @pytest.fixture(scope="module")
 def alone(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Calls]:
-    """A node by itself."""
+    """A standalone node."""
     with Daemon(tmp_path_factory.mktemp("alone"), certificate) as node:
         yield Calls(node)
 
 
 @pytest.fixture(scope="module")
 def three(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Calls]]:
-    """Three nodes, where only Create makes tables."""
+    """Three nodes with automatic table creation disabled."""
     directory = tmp_path_factory.mktemp("three")
     with cluster(directory, 3, "--tables.auto-create=false") as nodes:
         yield [Calls(node) for node in nodes]
 
 
 @pytest.mark.long
-def test_a_node_alone_is_its_own_cluster(alone: Calls) -> None:
+def test_standalone_node_is_only_member_of_its_cluster(alone: Calls) -> None:
     answer = alone("Cluster/MemberList", pb.MemberListRequest())
     (member,) = answer.members
     assert (answer.cluster, member.id) == ("default", "1")
@@ -65,7 +65,7 @@ def test_a_node_alone_is_its_own_cluster(alone: Calls) -> None:
 
 
 @pytest.mark.long
-def test_the_status_has_every_table_and_settings_if_asked(alone: Calls) -> None:
+def test_status_lists_tables_and_includes_config_on_request(alone: Calls) -> None:
     alone("KV/Put", pb.PutRequest(table=b"table", key=b"key", value=b"value"))
     status = alone("Cluster/Status", pb.StatusRequest())
     assert (status.id, status.version) == ("1", __version__)
@@ -79,13 +79,13 @@ def test_the_status_has_every_table_and_settings_if_asked(alone: Calls) -> None:
     assert config["tables.auto-create"] == "true"
 
 
-def test_clients_take_the_version_for_a_new_one() -> None:
+def test_version_is_recent_enough_for_clients() -> None:
     major, minor = __version__.split(".")[:2]
     assert (int(major), int(minor)) >= (0, 5)
 
 
 @pytest.mark.long
-def test_every_node_tells_the_same_members(three: list[Calls]) -> None:
+def test_every_node_reports_same_members(three: list[Calls]) -> None:
     urls = [[f"https://127.0.0.1:{calls.node.port}"] for calls in three]
     ports = [[f"127.0.0.1:{calls.node.raft_port}"] for calls in three]
 
@@ -95,14 +95,14 @@ def test_every_node_tells_the_same_members(three: list[Calls]) -> None:
 
     expected = list(zip("123", ports, urls, strict=True))
     for calls in three:
-        # What clients call a node by, it says itself when it has come.
+        # Each node publishes its own client URL after it starts.
         wait_until(lambda calls=calls: seen(calls) == expected, "all members")
         listed = calls("Members/List", pb.ListMembersRequest()).members
         assert [(one.id, one.role) for one in listed] == [(1, "voter"), (2, "voter"), (3, "voter")]
 
 
 @pytest.mark.long
-def test_every_node_has_the_table_at_the_same_index(three: list[Calls]) -> None:
+def test_every_node_reports_same_leader_and_applied_index(three: list[Calls]) -> None:
     three[0]("Tables/Create", pb.CreateTableRequest(name="indexes"))
     written = three[1]("KV/Put", pb.PutRequest(table=b"indexes", key=b"key"))
 
@@ -116,7 +116,7 @@ def test_every_node_has_the_table_at_the_same_index(three: list[Calls]) -> None:
 
 
 @pytest.mark.long
-def test_a_node_leads_a_table_that_it_was_given(three: list[Calls]) -> None:
+def test_transfer_moves_table_leadership(three: list[Calls]) -> None:
     three[0]("Tables/Create", pb.CreateTableRequest(name="given"))
     put = pb.PutRequest(table=b"given", key=b"key")
     leader = three[0]("KV/Put", put).header.raft_leader_id
@@ -138,7 +138,7 @@ FIRST_USES: dict[str, Callable[[str], Message]] = {
 
 @pytest.mark.long
 @pytest.mark.parametrize("method", FIRST_USES)
-def test_a_new_table_is_known_to_a_node_that_was_behind(three: list[Calls], method: str) -> None:
+def test_lagging_node_finds_new_table(three: list[Calls], method: str) -> None:
     name, maker, behind = method.replace("/", " "), three[0], three[1]
     behind.node.process.send_signal(signal.SIGSTOP)
     try:
@@ -149,7 +149,7 @@ def test_a_new_table_is_known_to_a_node_that_was_behind(three: list[Calls], meth
 
 
 @pytest.mark.long
-def test_reads_that_may_be_old_find_a_new_table_as_well(three: list[Calls]) -> None:
+def test_stale_reads_find_new_table(three: list[Calls]) -> None:
     for number in range(6):
         three[number % 3]("Tables/Create", pb.CreateTableRequest(name=f"read {number}"))
         request = pb.RangeRequest(table=b"read %d" % number, key=b"\0", range_end=b"\0")
@@ -157,7 +157,7 @@ def test_reads_that_may_be_old_find_a_new_table_as_well(three: list[Calls]) -> N
 
 
 @pytest.mark.long
-def test_what_was_made_and_deleted_is_listed_so_on_every_node(three: list[Calls]) -> None:
+def test_every_node_lists_created_and_deleted_tables_consistently(three: list[Calls]) -> None:
     def names(calls: Calls) -> set[str]:
         return {table.name for table in calls("Tables/List", pb.ListTablesRequest()).tables}
 
@@ -172,7 +172,7 @@ def test_what_was_made_and_deleted_is_listed_so_on_every_node(three: list[Calls]
 
 
 @pytest.mark.long
-def test_a_node_that_is_left_alone_still_tells_what_it_knows(tmp_path: Path) -> None:
+def test_node_without_majority_still_serves_local_state(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         calls = Calls(nodes[0])
         calls("Tables/Create", pb.CreateTableRequest(name="known"))

@@ -1,4 +1,4 @@
-"""Clients that compress: every kind of call, large pages, and what is refused."""
+"""gRPC compression: all kinds of RPC, large pages, and rejected messages."""
 
 import gzip
 from collections.abc import Callable, Iterator
@@ -39,7 +39,7 @@ def table(calls: object) -> Table:
 
 @pytest.fixture(scope="module")
 def h2(shared_daemon: Daemon, table: Table) -> H2:
-    """One connection for all; it would be closed if it were silent while *table* is filled."""
+    """A shared connection, opened after *table* is filled so that it is not closed as idle."""
     assert table
     return H2(shared_daemon)
 
@@ -52,9 +52,7 @@ def messages_of(body: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 @pytest.mark.parametrize("coding", CODINGS)
-def test_all_calls_are_answered_in_the_encoding_that_they_came_in(
-    h2: H2, table: Table, coding: str
-) -> None:
+def test_responses_use_encoding_of_request(h2: H2, table: Table, coding: str) -> None:
     pack, unpack = CODINGS[coding]
 
     def ask(method: str, request: bytes) -> tuple[dict[str, str], list[tuple[int, RangeResponse]]]:
@@ -72,7 +70,7 @@ def test_all_calls_are_answered_in_the_encoding_that_they_came_in(
     single = RangeRequest(table=table.name, key=coding.encode()).SerializeToString()
     ((flag, answer),) = ask("Range", single)[1]
     assert (flag, answer.kvs[0].value) == (0, SMALL)
-    # Of a slice, packed at once; of a page, in a thread; of several pages.
+    # A small response (compressed inline), a page (compressed in a thread), and several pages.
     for limit, method in ((10, "Range"), (100, "Range"), (600, "Range"), (0, "IterateRange")):
         request = RangeRequest(table=table.name, key=b"large-", range_end=b"large.", limit=limit)
         headers, answers = ask(method, request.SerializeToString())
@@ -83,7 +81,7 @@ def test_all_calls_are_answered_in_the_encoding_that_they_came_in(
         assert {pair.value for pair in pairs} == {LARGE}
 
 
-def test_the_gzip_of_the_grpc_library(shared_daemon: Daemon, table: Table) -> None:
+def test_gzip_works_with_grpc_library(shared_daemon: Daemon, table: Table) -> None:
     with shared_daemon.channel(compression=grpc.Compression.Gzip) as channel:
         read = channel.unary_unary(
             "/regatta.v1.KV/Range",
@@ -106,7 +104,9 @@ def test_the_gzip_of_the_grpc_library(shared_daemon: Daemon, table: Table) -> No
 
 @pytest.mark.parametrize("method", ["Range", "Put", "IterateRange"])
 @pytest.mark.parametrize("coding", CODINGS)
-def test_bombs_and_damage_end_their_call_alone(h2: H2, method: str, coding: str) -> None:
+def test_decompression_bomb_or_corrupt_message_fails_only_its_own_rpc(
+    h2: H2, method: str, coding: str
+) -> None:
     pack, _ = CODINGS[coding]
     path = f"/regatta.v1.KV/{method}"
     headers, _ = h2.ask(path, frame(pack(bytes(64 << 20)), flag=1), coding=coding)
@@ -119,7 +119,7 @@ def test_bombs_and_damage_end_their_call_alone(h2: H2, method: str, coding: str)
     assert (headers["grpc-status"], headers["grpc-message"]) == ("3", "table must be set")
 
 
-def test_an_unknown_encoding_names_the_known(h2: H2) -> None:
+def test_error_for_unknown_encoding_lists_supported_encodings(h2: H2) -> None:
     headers, _ = h2.ask("/regatta.v1.KV/Range", frame(b"x", flag=1), coding="deflate")
     assert headers["grpc-status"] == "12"
     assert headers["grpc-accept-encoding"] == "identity,gzip,snappy,zstd"

@@ -1,4 +1,4 @@
-"""What a whole-table delete leaves behind is discarded, turn by turn, and all of it."""
+"""After all keys of a table are deleted, their records are removed from disk in batches."""
 
 import subprocess
 import sys
@@ -12,10 +12,10 @@ from tests.integration.daemon.tables import ZERO, Table, op_put
 pytestmark = pytest.mark.long
 
 TABLE_COUNT = 3
-PAIR_COUNT = 45_000  # in each table: several turns' work
+PAIR_COUNT = 45_000  # per table; needs several batches
 TXN_PAIRS = 5_000
 
-# Other processes read the environment, as one may be open only once in each.
+# Runs in a subprocess, because a process may open an LMDB environment only once.
 COUNT_PAIRS = """
 import sys, lmdb
 with lmdb.open(sys.argv[1], readonly=True, max_dbs=2) as environment:
@@ -25,13 +25,13 @@ with lmdb.open(sys.argv[1], readonly=True, max_dbs=2) as environment:
 
 
 def stored_pair_count(daemon: Daemon) -> int:
-    """Return the number of pairs that a daemon has on disk, of tables present and past."""
+    """Return the number of records that a daemon has on disk, including deleted tables."""
     (data,) = (path for path in daemon.environments() if "state-machine" in str(path))
     command = [sys.executable, "-c", COUNT_PAIRS, str(data)]
     return int(subprocess.run(command, check=True, capture_output=True, timeout=TIMEOUT_S).stdout)
 
 
-def test_a_deleted_table_leaves_no_pair_on_disk(daemon: Daemon) -> None:
+def test_deleting_all_keys_leaves_no_records_on_disk(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         tables = [Table(KV(channel), b"table_%d" % number) for number in range(TABLE_COUNT)]
         for table in tables:
@@ -42,5 +42,5 @@ def test_a_deleted_table_leaves_no_pair_on_disk(daemon: Daemon) -> None:
             assert table.delete(ZERO, ZERO, count=True).deleted == PAIR_COUNT
             table.put(b"new", b"value")
             assert table.pairs() == {b"new": b"value"}
-    wait_until(lambda: stored_pair_count(daemon) <= TABLE_COUNT, "the discard")
+    wait_until(lambda: stored_pair_count(daemon) <= TABLE_COUNT, "the records to be removed")
     assert stored_pair_count(daemon) == TABLE_COUNT

@@ -1,4 +1,4 @@
-"""The checker of the crash test must itself be able to fail."""
+"""The history checker used by the crash test detects violations."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def make_history() -> History:
     return history
 
 
-def test_operation_under_way_may_be_lost_or_done() -> None:
+def test_in_flight_operation_may_be_lost_or_applied() -> None:
     lost, done = make_history(), make_history()
     assert lost.settle(dict(BEFORE)) is False
     assert lost.acknowledged == BEFORE
@@ -33,39 +33,39 @@ def test_operation_under_way_may_be_lost_or_done() -> None:
     ],
     ids=["first put only", "half deleted", "one put missing", "all gone"],
 )
-def test_half_applied_transaction_is_found(found: dict[bytes, bytes]) -> None:
+def test_half_applied_transaction_is_detected(found: dict[bytes, bytes]) -> None:
     with pytest.raises(HistoryError):
         make_history().settle(found)
 
 
-def test_lost_acknowledged_write_is_found() -> None:
+def test_lost_acknowledged_write_is_detected() -> None:
     history = make_history()
     history.acknowledge(7)
     with pytest.raises(HistoryError, match=r"missing \[b'c/2'\]"):
         history.settle(dict(BEFORE))
 
 
-def test_returned_deleted_key_is_found() -> None:
+def test_resurrected_key_is_detected() -> None:
     history = make_history()
     history.acknowledge(7)
-    with pytest.raises(HistoryError, match=r"surplus \[b'c/4'\]"):
+    with pytest.raises(HistoryError, match=r"unexpected \[b'c/4'\]"):
         history.settle({**AFTER, b"c/4": b"old"})
 
 
-def test_write_that_nobody_sent_is_found() -> None:
-    with pytest.raises(HistoryError, match=r"other value \[b'c/1'\]"):
+def test_write_that_was_never_sent_is_detected() -> None:
+    with pytest.raises(HistoryError, match=r"wrong value \[b'c/1'\]"):
         History(b"c/", {b"c/1": b"old"}).settle({b"c/1": b"older"})
 
 
-def test_revision_that_does_not_grow_is_found() -> None:
+def test_non_increasing_revision_is_detected() -> None:
     history = make_history()
     history.acknowledge(7)
     history.begin(TXN)
-    with pytest.raises(HistoryError, match="revision 7 was given after 7"):
+    with pytest.raises(HistoryError, match="revision 7 was returned after 7"):
         history.acknowledge(7)
 
 
-def test_any_tampering_with_a_long_history_is_found() -> None:
+def test_any_tampering_with_long_history_is_detected() -> None:
     history = History(b"c/")
     workload = Workload(history, "seed")
     for revision in range(1, 301):
@@ -82,7 +82,7 @@ def test_any_tampering_with_a_long_history_is_found() -> None:
     assert history.settle(truth) is False
 
 
-def test_workload_changes_ten_keys_at_once_and_never_uses_a_value_twice() -> None:
+def test_workload_writes_ten_keys_per_transaction_and_never_reuses_values() -> None:
     history = History(b"c/")
     workload = Workload(history, "seed")
     values: list[bytes] = []

@@ -1,6 +1,6 @@
-"""Acknowledged writes outlive kill -9, and no transaction is ever half there.
+"""Acknowledged writes survive kill -9, and no transaction is ever partly applied.
 
-REGATTA_KILL_ROUNDS is the number of kills (3 if unset), REGATTA_KILL_SEED varies their moments.
+REGATTA_KILL_ROUNDS is the number of kills (default 3); REGATTA_KILL_SEED varies their timing.
 """
 
 import asyncio
@@ -31,12 +31,12 @@ CLIENT_COUNT = 16
 TABLE = b"crash"
 KINDS = [kind.__name__ for kind in (Put, Txn, DeleteRange)]
 LOAD_S_MAX = 1.0
-START_KILL_SHARE = 0.25  # of the rounds, in which the daemon is killed while it starts, too
+START_KILL_SHARE = 0.25  # fraction of rounds that also kill the daemon during startup
 START_KILL_S_MAX = 0.5
 
 
 class Crash:
-    """Tells the clients of one round whether the kill was set off."""
+    """Signals to the clients of one round that the daemon is being killed."""
 
     def __init__(self) -> None:
         self.happened = False
@@ -45,7 +45,7 @@ class Crash:
 async def write_until_killed(
     calls: KV, history: History, workload: Workload, crash: Crash, totals: Counter[str]
 ) -> None:
-    """Send operations one after the other until the daemon is gone."""
+    """Send operations sequentially until the daemon is killed."""
     while not crash.happened:
         operation = workload.next_operation()
         history.begin(operation)
@@ -68,11 +68,11 @@ async def load_and_kill(
 ) -> Counter[str]:
     """Write with all clients, kill the daemon after *load_s*; return the acknowledged counts.
 
-    The time begins when an operation of each of *kinds* has been acknowledged.
+    The timer starts once an operation of each of *kinds* has been acknowledged.
     """
     crash = Crash()
     totals: Counter[str] = Counter()
-    # A connection for every four clients: some share one, some do not.
+    # Four clients per connection, to cover both shared and separate connections.
     channels = [daemon.aio_channel() for _ in range(CLIENT_COUNT // 4)]
     calls = [KV(channel) for channel in channels]
     clients = [
@@ -96,21 +96,21 @@ async def load_and_kill(
 
 
 def read_all(daemon: Daemon) -> dict[bytes, bytes]:
-    """Return every pair of the table."""
+    """Return all keys and values of the table."""
     everything = RangeRequest(table=TABLE, key=b"\0", range_end=b"\0")
     with daemon.channel() as channel:
         try:
             pages = KV(channel).iterate_range(everything, timeout=TIMEOUT_S)
             return {pair.key: pair.value for page in pages for pair in page.kvs}
         except grpc.RpcError as error:
-            # The first write makes the table; a kill may come before it.
+            # The first write creates the table, and the kill may precede it.
             if error.code() is grpc.StatusCode.NOT_FOUND:
                 return {}
             raise
 
 
 def settle_all(daemon: Daemon, histories: list[History], totals: Counter[str]) -> None:
-    """Hold what the daemon has against every client's history."""
+    """Check the daemon's data against every client's history."""
     found = read_all(daemon)
     for history in histories:
         mine = {key: value for key, value in found.items() if key.startswith(history.prefix)}
@@ -121,7 +121,7 @@ def settle_all(daemon: Daemon, histories: list[History], totals: Counter[str]) -
 
 
 def verify_environments(daemon: Daemon) -> None:
-    """Let the lmdb package's own verifier read what the next start of the daemon goes on from."""
+    """Run the lmdb package's verifier on the state that the daemon would restart from."""
     folders = daemon.environments()
     assert len(folders) == 2, folders
     for folder in folders:
@@ -130,7 +130,7 @@ def verify_environments(daemon: Daemon) -> None:
 
 
 def verify_environment(folder: Path) -> None:
-    """Fail unless the environment in *folder* is sound."""
+    """Fail unless the LMDB environment in *folder* is intact."""
     command = [sys.executable, "-m", "lmdb", "verify", "-e", str(folder)]
     verifier = subprocess.run(
         command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
@@ -139,7 +139,7 @@ def verify_environment(folder: Path) -> None:
     assert "verify: OK" in verifier.stdout
 
 
-def test_verifier_finds_a_damaged_page(tmp_path: Path) -> None:
+def test_verifier_detects_corrupt_page(tmp_path: Path) -> None:
     with lmdb.open(str(tmp_path)) as environment, environment.begin(write=True) as transaction:
         for number in range(1000):
             transaction.put(b"key-%d" % number, b"value")
@@ -153,7 +153,7 @@ def test_verifier_finds_a_damaged_page(tmp_path: Path) -> None:
 
 @pytest.mark.timeout(300 + 20 * ROUND_COUNT)
 @pytest.mark.smoke
-def test_acknowledged_writes_outlive_kill_9(stopped_daemon: Daemon) -> None:
+def test_acknowledged_writes_survive_kill_9(stopped_daemon: Daemon) -> None:
     daemon = stopped_daemon
     chance = random.Random(SEED)
     histories = [History(b"client-%02d/" % number) for number in range(CLIENT_COUNT)]
@@ -175,8 +175,8 @@ def test_acknowledged_writes_outlive_kill_9(stopped_daemon: Daemon) -> None:
             verify_environments(daemon)
         daemon.start()
         settle_all(daemon, histories, totals)
-        print(f"round {round_number}: {written.total()} writes in {load_s:.2f} s, all there")
+        print(f"round {round_number}: {written.total()} writes in {load_s:.2f} s, none lost")
     print(", ".join(f"{name}: {count}" for name, count in sorted(totals.items())))
-    # A round may end before its first answer, all of them may not.
+    # A single round may end before its first response, but not every round.
     assert min(totals[kind] for kind in KINDS) > 0
     assert daemon.stop() == 0

@@ -1,4 +1,4 @@
-"""Every error of KV: its code, its text, and which of two comes first."""
+"""Every KV error: its status code, its message, and its precedence over other errors."""
 
 import itertools
 from collections.abc import Callable, Iterator
@@ -39,21 +39,21 @@ TOO_LONG = bytes(1025)
 
 @pytest.fixture
 def present(table: Table) -> Table:
-    """A table that is there, with one pair."""
+    """An existing table with one key."""
     table.put(b"key", b"value")
     return table
 
 
 @pytest.fixture(params=["range", "pages"])
 def read(request: pytest.FixtureRequest) -> Callable[..., Any]:
-    """Range, then IterateRange, as a function of the table."""
+    """Table.range (Range) or Table.pages (IterateRange), as an unbound method."""
     method: Callable[..., Any] = getattr(Table, request.param)
     return method
 
 
 # Reads.
 
-# What is wrong with a read: the options to be wrong with, and the error. In the order of checks.
+# Invalid read options and their errors, in the order in which they are checked.
 READ_FAULTS: list[tuple[dict[str, Any], tuple[str, str]]] = [
     ({"limit": -1}, LIMIT_NEGATIVE),
     ({"keys_only": True, "count_only": True}, KEYS_AND_COUNT),
@@ -71,14 +71,14 @@ FAULT_PAIRS = [
 
 
 def call_read(read: Callable[..., Any], calls: KV, name: bytes, options: dict[str, Any]) -> Any:
-    """Call a read of one key with what is wrong about it."""
+    """Read one key with the given invalid options."""
     chosen = {"key": b"key", "name": name, **options}
     return read(Table(calls, chosen.pop("name")), **chosen)
 
 
 @pytest.mark.parametrize("range_end", [b"", b"z"])
 @pytest.mark.parametrize(("options", "error"), READ_FAULTS, ids=str)
-def test_a_faulty_read_is_refused(
+def test_invalid_read_is_rejected(
     read: Callable[..., Any],
     calls: KV,
     present: Table,
@@ -91,7 +91,7 @@ def test_a_faulty_read_is_refused(
 
 
 @pytest.mark.parametrize(("first", "second"), FAULT_PAIRS, ids=str)
-def test_of_two_faults_of_a_read_the_first_answers(
+def test_read_with_two_errors_reports_first(
     read: Callable[..., Any],
     calls: KV,
     present: Table,
@@ -102,14 +102,14 @@ def test_of_two_faults_of_a_read_the_first_answers(
     assert refusal(call_read, read, calls, present.name, both) == first[1]
 
 
-def test_a_range_end_that_is_too_long_is_refused(read: Callable[..., Any], present: Table) -> None:
+def test_too_long_range_end_is_rejected(read: Callable[..., Any], present: Table) -> None:
     assert refusal(read, present, b"key", TOO_LONG) == END_TOO_LONG
     assert refusal(read, present, b"key", b"z" * 1025) == END_TOO_LONG
     assert refusal(read, present, b"", TOO_LONG) == NO_KEY
     read(present, b"key", b"z" * 1024)
 
 
-def test_an_unknown_table_comes_before_a_range_end_that_is_too_long(
+def test_unknown_table_takes_precedence_over_too_long_range_end(
     read: Callable[..., Any], table: Table
 ) -> None:
     assert refusal(read, table, b"key", TOO_LONG) == NO_TABLE
@@ -118,7 +118,7 @@ def test_an_unknown_table_comes_before_a_range_end_that_is_too_long(
 # Writes.
 
 
-def test_a_put_without_table_or_key_is_refused(calls: KV, table: Table) -> None:
+def test_put_without_table_or_key_is_rejected(calls: KV, table: Table) -> None:
     nameless = Table(calls, b"")
     assert refusal(nameless.put, b"key", b"value") == NO_TABLE_NAME
     assert refusal(nameless.put, b"", b"value") == NO_TABLE_NAME
@@ -126,7 +126,7 @@ def test_a_put_without_table_or_key_is_refused(calls: KV, table: Table) -> None:
     assert refusal(table.put, b"", bytes(2 * MIB + 1)) == NO_KEY
 
 
-def test_a_put_of_too_much_is_refused(present: Table) -> None:
+def test_put_with_oversized_key_or_value_is_rejected(present: Table) -> None:
     too_large = bytes(2 * MIB + 1)
     assert refusal(present.put, TOO_LONG, b"value") == KEY_TOO_LONG
     assert refusal(present.put, b"key", too_large) == VALUE_TOO_LONG
@@ -134,7 +134,7 @@ def test_a_put_of_too_much_is_refused(present: Table) -> None:
     assert present.pairs() == {b"key": b"value"}
 
 
-def test_a_delete_without_table_or_key_is_refused(calls: KV, present: Table) -> None:
+def test_delete_without_table_or_key_is_rejected(calls: KV, present: Table) -> None:
     nameless = Table(calls, b"")
     assert refusal(nameless.delete, b"key") == NO_TABLE_NAME
     assert refusal(nameless.delete, b"") == NO_TABLE_NAME
@@ -143,17 +143,17 @@ def test_a_delete_without_table_or_key_is_refused(calls: KV, present: Table) -> 
     assert present.pairs() == {b"key": b"value"}
 
 
-def test_a_delete_of_a_key_that_is_too_long_is_refused(present: Table) -> None:
+def test_delete_with_too_long_key_is_rejected(present: Table) -> None:
     assert refusal(present.delete, TOO_LONG) == KEY_TOO_LONG
     assert refusal(present.delete, TOO_LONG, ZERO) == KEY_TOO_LONG
     assert present.pairs() == {b"key": b"value"}
 
 
-def test_a_delete_may_end_at_a_range_end_of_any_length(present: Table) -> None:
+def test_delete_accepts_range_end_of_any_length(present: Table) -> None:
     assert present.delete(b"a", b"z" * 2000, count=True).deleted == 1
 
 
-def test_a_transaction_without_table_is_refused(calls: KV) -> None:
+def test_transaction_without_table_is_rejected(calls: KV) -> None:
     nameless = Table(calls, b"")
     assert refusal(nameless.txn) == NO_TABLE_NAME
     assert refusal(nameless.txn, [exists(b"")], [op_put(b"")]) == NO_TABLE_NAME
@@ -162,7 +162,7 @@ def test_a_transaction_without_table_is_refused(calls: KV) -> None:
 # Unknown tables.
 
 
-def test_reads_do_not_make_a_table(table: Table) -> None:
+def test_reads_do_not_create_table(table: Table) -> None:
     for _ in range(2):
         assert refusal(table.range, b"key") == NO_TABLE
         assert refusal(table.range, ZERO, ZERO) == NO_TABLE
@@ -171,8 +171,8 @@ def test_reads_do_not_make_a_table(table: Table) -> None:
         assert refusal(table.txn, [exists(b"key")], [op_range(b"key")]) == NO_TABLE
 
 
-def test_deletes_find_nothing_in_a_table_that_is_yet_to_be_made(table: Table) -> None:
-    """Programs empty a table before they fill it for the first time."""
+def test_delete_in_missing_table_succeeds_and_deletes_nothing(table: Table) -> None:
+    """Applications clear a table before they fill it for the first time."""
     for _ in range(2):
         for arguments in ((b"key",), (b"key", b"z"), (ZERO, ZERO)):
             answer = table.delete(*arguments, count=True, prev_kv=True)
@@ -185,7 +185,7 @@ def test_deletes_find_nothing_in_a_table_that_is_yet_to_be_made(table: Table) ->
         assert refusal(table.range, b"key") == NO_TABLE
 
 
-def test_refused_writes_do_not_make_a_table(table: Table) -> None:
+def test_rejected_writes_do_not_create_table(table: Table) -> None:
     refusal(table.put, b"", b"value")
     refusal(table.put, TOO_LONG, b"value")
     refusal(table.put, b"key", bytes(2 * MIB + 1))
@@ -194,14 +194,14 @@ def test_refused_writes_do_not_make_a_table(table: Table) -> None:
     assert refusal(table.range, b"key") == NO_TABLE
 
 
-def test_the_first_put_makes_a_table(calls: KV, table: Table) -> None:
+def test_first_put_creates_table(calls: KV, table: Table) -> None:
     by_txn = Table(calls, table.name + b" txn")
     assert table.put(b"key").header.shard_id >= 10001
     assert not by_txn.txn([exists(b"key")], [], [op_put(b"key")]).succeeded
     assert table.pairs() == by_txn.pairs() == {b"key": b""}
 
 
-def test_a_table_that_many_make_at_once_is_one(calls: KV, table: Table) -> None:
+def test_concurrent_first_puts_create_one_table(calls: KV, table: Table) -> None:
     requests = [PutRequest(table=table.name, key=b"%d" % number) for number in range(32)]
     futures = [calls.put.future(request, timeout=TIMEOUT_S) for request in requests]
     headers = [future.result().header for future in futures]
@@ -210,20 +210,22 @@ def test_a_table_that_many_make_at_once_is_one(calls: KV, table: Table) -> None:
     assert table.range(ZERO, ZERO, count_only=True).count == 32
 
 
-# Names of tables.
+# Table names.
 
 
 @pytest.mark.parametrize(
     "suffix", [b"", b" ", b".", b"\\", b"%2F", b"\xff\xfe", "größe".encode()], ids=repr
 )
-def test_a_name_may_have_any_other_byte(calls: KV, table: Table, suffix: bytes) -> None:
+def test_table_name_may_contain_spaces_punctuation_and_non_ascii_bytes(
+    calls: KV, table: Table, suffix: bytes
+) -> None:
     named = Table(calls, table.name + suffix)
     named.put(b"key", suffix)
     assert named.pairs() == {b"key": suffix}
 
 
 @pytest.mark.parametrize("size", [1, 255])
-def test_a_name_may_have_1_to_255_bytes(calls: KV, size: int) -> None:
+def test_table_name_may_have_1_to_255_bytes(calls: KV, size: int) -> None:
     named = Table(calls, b"n" * size)
     named.put(b"key", b"value")
     assert named.pairs() == {b"key": b"value"}
@@ -231,7 +233,7 @@ def test_a_name_may_have_1_to_255_bytes(calls: KV, size: int) -> None:
 
 @pytest.mark.parametrize("byte", [b"/", b"\0", b"\n", b"\x1f", b"\x7f"], ids=repr)
 @pytest.mark.parametrize("place", [b"%b", b"%bname", b"na%bme", b"name%b"], ids=repr)
-def test_a_name_with_a_slash_or_a_control_character_is_refused(
+def test_table_name_with_slash_or_control_character_is_rejected(
     calls: KV, byte: bytes, place: bytes
 ) -> None:
     named = Table(calls, place % byte)
@@ -244,7 +246,7 @@ def test_a_name_with_a_slash_or_a_control_character_is_refused(
 
 
 @pytest.mark.parametrize("size", [256, 300, 5000])
-def test_a_name_over_255_bytes_is_refused(calls: KV, size: int) -> None:
+def test_table_name_over_255_bytes_is_rejected(calls: KV, size: int) -> None:
     named = Table(calls, b"n" * size)
     expected = ("INVALID_ARGUMENT", f"table must be at most 255 bytes, got {size}")
     assert refusal(named.put, b"key") == expected
@@ -254,12 +256,12 @@ def test_a_name_over_255_bytes_is_refused(calls: KV, size: int) -> None:
     assert refusal(named.range, b"key", ZERO) == NO_TABLE
 
 
-# Sizes and shapes of whole requests.
+# Request size and encoding.
 
 
 @pytest.fixture(scope="module")
 def raw_put(shared_daemon: Daemon) -> Iterator[Callable[[bytes], PutResponse]]:
-    """Put, called with the bytes of a request."""
+    """A function that calls Put with an already encoded request."""
     with shared_daemon.channel() as channel:
         method: Any = channel.unary_unary(
             "/regatta.v1.KV/Put", response_deserializer=PutResponse.FromString
@@ -268,7 +270,7 @@ def raw_put(shared_daemon: Daemon) -> Iterator[Callable[[bytes], PutResponse]]:
 
 
 def request_of(size: int) -> bytes:
-    """Return an encoded Put of *size* bytes in all, some 4 MiB."""
+    """Return an encoded Put of exactly *size* bytes, which must be about 4 MiB."""
     overhead = len(PutRequest(table=b"t", key=b"k", value=bytes(3 * MIB)).SerializeToString())
     value = bytes(size - (overhead - 3 * MIB))
     request: bytes = PutRequest(table=b"t", key=b"k", value=value).SerializeToString()
@@ -277,14 +279,12 @@ def request_of(size: int) -> bytes:
 
 
 @pytest.mark.parametrize("size", [4 * MIB + 1, 5 * MIB])
-def test_a_request_over_four_mebibytes_is_refused(
-    raw_put: Callable[[bytes], PutResponse], size: int
-) -> None:
+def test_request_over_4_mib_is_rejected(raw_put: Callable[[bytes], PutResponse], size: int) -> None:
     text = f"grpc: received message larger than max ({size} vs. 4194304)"
     assert refusal(raw_put, request_of(size)) == ("RESOURCE_EXHAUSTED", text)
 
 
-def test_a_request_of_four_mebibytes_is_read(raw_put: Callable[[bytes], PutResponse]) -> None:
+def test_request_of_exactly_4_mib_is_decoded(raw_put: Callable[[bytes], PutResponse]) -> None:
     request = request_of(4 * MIB)
     size = len(PutRequest.FromString(request).value)
     assert refusal(raw_put, request) == too_long("value", size)
@@ -296,6 +296,6 @@ def test_unknown_fields_are_skipped(raw_put: Callable[[bytes], PutResponse], tab
     assert table.pairs() == {b"key": b"value"}
 
 
-def test_no_error_was_a_fault_of_the_daemon(shared_daemon: Daemon) -> None:
-    # The last test of the module: all of the above were answered on purpose.
+def test_invalid_requests_caused_no_internal_error(shared_daemon: Daemon) -> None:
+    # Must be last in the module: checks that all errors above were handled deliberately.
     assert "Traceback" not in shared_daemon.stderr

@@ -1,6 +1,6 @@
-"""Random operations on a daemon answer what a model in memory answers, restarts in between.
+"""Random operations and restarts: a daemon must respond exactly like an in-memory model.
 
-`make model` runs many more of them than `make test-long` does.
+`make model` runs many more examples than `make test-long` does.
 """
 
 import http.client
@@ -43,12 +43,12 @@ HTTP_CODES |= {"RESOURCE_EXHAUSTED": (429, 8)}
 REST_HEADER_NAMES = {"shard_id": "cluster_id", "replica_id": "member_id"}
 
 
-# What is asked.
+# Generating requests.
 
 
 @dataclass(frozen=True)
 class Step:
-    """One call on one of the example's tables."""
+    """One request to one of the example's tables."""
 
     table: int
     way: str  # grpc, stream (IterateRange in place of Range) or rest
@@ -57,11 +57,11 @@ class Step:
 
 @dataclass(frozen=True)
 class Interruption:
-    """How a daemon comes to its end. Writes to each table may be under way at that moment."""
+    """How the daemon is terminated, possibly with a write to each table in flight."""
 
     kind: str  # none, stop, kill
     in_flight: list[Request]
-    delay_s: float  # from sending them to the end
+    delay_s: float  # between sending the writes and terminating the daemon
 
 
 FILLING = TxnRequest(
@@ -73,12 +73,12 @@ FILLING = TxnRequest(
 
 
 def evenly(*several: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
-    """Draw from each as often; one_of() would count the parts of those that are one_of() again."""
+    """Draw from each strategy equally often; one_of() would flatten nested one_of() strategies."""
     return st.integers(0, len(several) - 1).flatmap(several.__getitem__)
 
 
 class Draws:
-    """Strategies. Many keys meet, or share long prefixes; ranges treat some bytes specially."""
+    """Strategies. Keys often collide, share long prefixes, or have bytes special to ranges."""
 
     prefixes = st.sampled_from(
         [b"", b"", b"", b"a", b"\0", b"\xff", b"p" * 500, b"\0" * 1000, b"\xff" * 1022]
@@ -86,7 +86,7 @@ class Draws:
     endings = st.lists(st.sampled_from([b"\0", b"a", b"b", b"\xff"]), min_size=1, max_size=2)
     keys = st.builds(lambda prefix, parts: prefix + b"".join(parts), prefixes, endings)
     ends = st.one_of(st.just(b""), st.just(ZERO), keys, keys.map(lambda key: key[:-1] + b"\xff"))
-    # Values of one or two pages' size less a little meet the bound of a page on either side.
+    # Two values of just under 2 MiB land on either side of the page size limit.
     sizes = st.one_of(
         st.sampled_from([5000, 66_000, MIB, 2 * MIB]),
         st.integers(0, 48).map(lambda less: 2 * MIB - 1024 - less),
@@ -144,8 +144,8 @@ class Draws:
         st.lists(operations, max_size=5),
         st.lists(operations, max_size=3),
     )
-    # Two pairs that only just fit into a page, or only just don't. The latter can't be answered as
-    # what a delete has removed, and all is undone.
+    # Two values that barely fit into a page, or barely exceed it. In the latter case a delete
+    # cannot return them as previous values, and the transaction is rolled back.
     full_pages = st.builds(
         lambda less, last: TxnRequest(
             success=[
@@ -199,7 +199,7 @@ class Draws:
         st.sampled_from(["grpc", "grpc", "stream", "rest"]),
         requests,
     )
-    # Writes of which a look at the table afterwards tells for certain whether they happened.
+    # Writes for which the table's contents show unambiguously whether they were applied.
     certain_writes = st.one_of(
         put_requests,
         st.builds(
@@ -225,7 +225,7 @@ SPELLED = re.compile(rb"([0-9]+) bytes of seed ([0-9])")
 
 
 def complete(template: Request, table: bytes) -> Request:
-    """Return a request on *table*, large values written out: strategies only spell them."""
+    """Return the request for *table*, with the placeholders for large values expanded."""
     request: Any = type(template)()
     request.CopyFrom(template)
     request.table = table
@@ -241,23 +241,23 @@ def complete(template: Request, table: bytes) -> Request:
     return completed
 
 
-# How it is asked.
+# Sending requests.
 
 
 class Subject:
-    """A daemon, and the model that tells what it must answer."""
+    """A daemon, and the model that predicts its responses."""
 
     def __init__(self, daemon: Daemon) -> None:
         self.daemon = daemon
         self.model = Model()
         self.names = (b"table_%d" % number for number in itertools.count())
         self.shards: dict[bytes, int] = {}
-        self.unknown: list[bytes] = []  # tables whose last revision and term nobody was told
+        self.unknown: list[bytes] = []  # tables whose last revision and term are unknown
         self.totals: Counter[str] = Counter()
         self.channel: grpc.Channel | None = None
 
     def start(self) -> None:
-        """Start the daemon, if it does not run, and connect."""
+        """Start the daemon unless it is running, and connect."""
         if self.channel is not None:
             return
         self.daemon.start()
@@ -269,7 +269,7 @@ class Subject:
         )
 
     def end(self, kind: str) -> None:
-        """End the daemon."""
+        """Stop or kill the daemon."""
         if kind == "stop":
             assert self.daemon.stop() == 0
         else:
@@ -277,14 +277,14 @@ class Subject:
         self.totals[kind] += 1
 
     def disconnect(self) -> None:
-        """Give the connections up."""
+        """Close the connections."""
         if self.channel is not None:
             self.channel.close()
             self.rest.close()
         self.channel = None
 
     def run(self, step: Step, name: bytes) -> None:
-        """Make one call on table *name*, and hold its answer to the model's."""
+        """Send one request to table *name*, and compare the response with the model's."""
         request = complete(step.request, name)
         method = METHODS[type(request)]
         way = step.way
@@ -299,7 +299,7 @@ class Subject:
         self.totals[f"{method} by {'REST' if way == 'rest' else 'gRPC'}"] += 1
 
     def run_grpc(self, method: str, request: Request) -> None:
-        """Make a call over gRPC."""
+        """Send a request over gRPC."""
         answer: Any
         try:
             answer = getattr(self.calls, method)(request, timeout=TIMEOUT_S)
@@ -310,7 +310,7 @@ class Subject:
         self.check(request, answer, self.expected(method, request))
 
     def expected(self, method: str, request: Request) -> Any:
-        """Return the model's answer or answers, or the code and text of its refusal."""
+        """Return the model's response or responses, or the code and message of its error."""
         try:
             check_size(request)
             return getattr(self.model, method)(request)
@@ -318,7 +318,7 @@ class Subject:
             return refusal.args
 
     def check(self, request: Request, answer: Any, expected: Any) -> None:
-        """Compare an answer with what was expected, headers included."""
+        """Compare a response with the expected one, including headers."""
         if isinstance(expected, tuple) or isinstance(answer, tuple):
             self.totals["refusals"] += 1
             assert answer == expected
@@ -331,8 +331,8 @@ class Subject:
             assert message == wanted
 
     def complete_header(self, table: bytes, shard: int, wanted: Any) -> None:
-        """Put into a header what the model does not foretell; *shard* is what was answered."""
-        if shard == 0:  # nothing was deleted in a table that is yet to be made
+        """Fill in header fields that the model does not predict; *shard* is from the response."""
+        if shard == 0:  # a delete in a table that does not exist yet
             assert table not in self.model.tables
             wanted.header.replica_id = 1
             return
@@ -345,7 +345,7 @@ class Subject:
         header.raft_term, header.raft_leader_id = self.model.tables[table].term, 1
 
     def run_rest(self, method: str, request: Any) -> None:
-        """Make a call over HTTP/1.1."""
+        """Send a request over HTTP/1.1."""
         fields = json_format.MessageToDict(request, preserving_proto_field_name=True)
         self.rest.request("POST", f"/v1/kv/{PATHS[method]}", json.dumps(fields))
         response = self.rest.getresponse()
@@ -354,7 +354,7 @@ class Subject:
             request.count = True
         expected = self.expected(method, request)
         if method == "range" and not request.range_end and not isinstance(expected, tuple):
-            # A read of one key answers with the key or not at all.
+            # Over REST, reading a single missing key is an error.
             expected = expected if expected.count else ("NOT_FOUND", "key not found")
         if isinstance(expected, tuple):
             self.totals["refusals"] += 1
@@ -372,7 +372,7 @@ class Subject:
         assert body == json.dumps(wanted, separators=(",", ":")).encode()
 
     def interrupt(self, interruption: Interruption, names: list[bytes]) -> None:
-        """End the daemon while writes are under way, start it, and see what became of them."""
+        """Terminate the daemon with writes in flight, restart it, and check their outcomes."""
         futures = []
         for name, template in zip(names, interruption.in_flight, strict=False):
             request = complete(template, name)
@@ -380,7 +380,7 @@ class Subject:
             futures.append((request, send.future(request, timeout=TIMEOUT_S)))
         time.sleep(interruption.delay_s)
         self.end(interruption.kind)
-        # Before the channel closes, which would hide answers that have come.
+        # Collect these before closing the channel, which would discard received responses.
         outcomes = [(request, outcome_of(future)) for request, future in futures]
         self.disconnect()
         self.start()
@@ -394,8 +394,8 @@ class Subject:
             self.check_whole(name)
 
     def settle(self, request: Request, answer: Any) -> None:
-        """Let the model take part in a write that was under way, if it happened."""
-        self.totals["writes under way"] += 1
+        """Apply an in-flight write to the model if the daemon applied it."""
+        self.totals["writes in flight"] += 1
         name = request.table
         before = self.model.tables.get(name, Table()).copy()
         expected = self.expected(METHODS[type(request)], request)
@@ -404,11 +404,11 @@ class Subject:
             self.check(request, answer, expected)
             return
         if name not in self.model.tables:
-            return  # a delete makes none
-        # It happened whole or not at all; perhaps the table was made, and that was all.
+            return  # a delete does not create a table
+        # The write was applied fully or not at all, but it may have only created the table.
         pairs = self.pairs(name)
         if pairs == self.model.tables[name].in_order():
-            self.totals["of them done without an answer"] += 1
+            self.totals["of them applied without a response"] += 1
         elif pairs is None:
             del self.model.tables[name]
         else:
@@ -417,7 +417,7 @@ class Subject:
                 self.unknown.append(name)
 
     def learn(self, name: bytes) -> None:
-        """Ask a table, made when the daemon was ended, how far its log came before that."""
+        """Find the revision and term of a table that was created just before the interruption."""
         put = self.calls.put(PutRequest(table=name, key=b"asked"), timeout=TIMEOUT_S)
         delete = DeleteRangeRequest(table=name, key=b"asked")
         header = self.calls.delete_range(delete, timeout=TIMEOUT_S).header
@@ -427,7 +427,7 @@ class Subject:
         table.revision, table.term = header.revision, header.raft_term
 
     def pairs(self, name: bytes) -> list[KeyValue] | None:
-        """Return all that a table of the daemon holds; None if there is no such table."""
+        """Return the contents of a table in the daemon, or None if it does not exist."""
         request = RangeRequest(table=name, key=ZERO, range_end=ZERO)
         try:
             pages = list(self.calls.iterate_range(request, timeout=TIMEOUT_S))
@@ -438,13 +438,13 @@ class Subject:
         return [pair for page in pages for pair in page.kvs]
 
     def check_whole(self, name: bytes) -> None:
-        """Compare all that a table holds, revisions included."""
+        """Compare the whole table with the model, including revisions."""
         table = self.model.tables.get(name)
         assert self.pairs(name) == (None if table is None else table.in_order())
 
 
 def outcome_of(future: Any) -> Any:
-    """Return the answer or error of a call whose server may be gone, or None if there is none."""
+    """Return the response or error of an RPC, or None if the server died before responding."""
     try:
         return future.result()
     except grpc.RpcError as error:
@@ -457,13 +457,13 @@ def outcome_of(future: Any) -> Any:
 def subject(
     tmp_path_factory: pytest.TempPathFactory, certificate: Certificate
 ) -> Iterator[Subject]:
-    """A daemon of this module's own, for it is killed often."""
+    """A daemon private to this module, because it is killed often."""
     tested = Subject(Daemon(tmp_path_factory.mktemp("model"), certificate))
     yield tested
     tested.disconnect()
     tested.daemon.kill_9()
     by_kind = ", ".join(f"{count} {kind}" for kind, count in sorted(tested.totals.items()))
-    print(f"\nThe model was asked: {by_kind}")
+    print(f"\nChecked against the model: {by_kind}")
     assert "Traceback" not in tested.daemon.stderr
 
 
@@ -480,12 +480,12 @@ def subject(
     Draws.interruptions,
     st.lists(Draws.steps, min_size=5, max_size=20),
 )
-def test_a_daemon_behaves_as_its_model(
+def test_daemon_matches_model(
     subject: Subject, before: list[Step], interruption: Interruption, after: list[Step]
 ) -> None:
     subject.start()
     names = [next(subject.names) for _ in range(TABLE_COUNT)]
-    # All but the last table are there from the start, with something to find in them.
+    # Create and fill all tables but the last in advance.
     for name in names[:-1]:
         subject.run(Step(0, "grpc", FILLING), name)
     for step in before:
@@ -495,6 +495,6 @@ def test_a_daemon_behaves_as_its_model(
         subject.run(step, names[step.table])
     for name in names:
         subject.check_whole(name)
-        # The disk is not for ever.
+        # Free the disk space.
         everything = DeleteRangeRequest(key=ZERO, range_end=ZERO, count=True)
         subject.run(Step(0, "grpc", everything), name)

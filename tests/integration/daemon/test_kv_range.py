@@ -1,4 +1,4 @@
-"""Which pairs a key and a range_end select, and what Range tells of them."""
+"""Which keys a key and a range_end select, and what Range returns for them."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
@@ -40,7 +40,7 @@ KEYS = (
 )
 assert list(KEYS) == sorted(KEYS)
 
-# Name: key, range_end, and what they select of KEYS.
+# Test ID: key, range_end, and the selected subset of KEYS.
 SELECTIONS: dict[str, tuple[bytes, bytes, Sequence[bytes]]] = {
     "one key": (b"a", b"", [b"a"]),
     "a missing key": (b"aa", b"", []),
@@ -80,7 +80,7 @@ def filled(calls: KV) -> Table:
 
 
 @selections
-def test_range_selects(
+def test_range_returns_selected_keys(
     filled: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     answer = filled.range(key, range_end)
@@ -91,7 +91,7 @@ def test_range_selects(
 
 
 @selections
-def test_iterate_range_selects(
+def test_iterate_range_returns_selected_keys(
     filled: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     (page,) = filled.pages(key, range_end)
@@ -101,7 +101,7 @@ def test_iterate_range_selects(
 
 
 @selections
-def test_range_in_a_transaction_selects(
+def test_range_in_transaction_returns_selected_keys(
     filled: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     (response,) = filled.txn(success=[op_range(key, range_end)]).responses
@@ -110,14 +110,14 @@ def test_range_in_a_transaction_selects(
 
 
 @selections
-def test_comparison_looks_at(
+def test_comparison_checks_selected_keys(
     filled: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     assert filled.holds(exists(key, range_end)) is bool(selected)
 
 
 @selections
-def test_delete_range_selects(
+def test_delete_range_deletes_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     table.put_all(*KEYS)
@@ -126,7 +126,7 @@ def test_delete_range_selects(
 
 
 @selections
-def test_delete_range_with_previous_pairs_selects(
+def test_delete_range_with_prev_kv_returns_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     table.put_all(*KEYS)
@@ -136,7 +136,7 @@ def test_delete_range_with_previous_pairs_selects(
 
 
 @selections
-def test_delete_in_a_transaction_selects(
+def test_delete_in_transaction_deletes_selected_keys(
     table: Table, key: bytes, range_end: bytes, selected: Sequence[bytes]
 ) -> None:
     table.put_all(*KEYS)
@@ -144,13 +144,13 @@ def test_delete_in_a_transaction_selects(
     assert list(table.pairs()) == [left for left in KEYS if left not in selected]
 
 
-# Encoders leave an empty field out, so that these bytes are written by hand.
+# Encoders omit empty fields, so this one is encoded manually.
 EMPTY_RANGE_END = b"\x1a\x00"
 
 
 @pytest.fixture(scope="module")
 def raw_range(shared_daemon: Daemon) -> Iterator[Callable[[bytes], RangeResponse]]:
-    """Range, called with the bytes of a request."""
+    """A function that calls Range with an already encoded request."""
     with shared_daemon.channel() as channel:
         method: Any = channel.unary_unary(
             "/regatta.v1.KV/Range", response_deserializer=RangeResponse.FromString
@@ -158,14 +158,14 @@ def raw_range(shared_daemon: Daemon) -> Iterator[Callable[[bytes], RangeResponse
         yield lambda request: method(request, timeout=TIMEOUT_S)
 
 
-def test_an_empty_range_end_on_the_wire_is_the_same_as_none(
+def test_explicit_empty_range_end_equals_omitted_range_end(
     filled: Table, raw_range: Callable[[bytes], RangeResponse]
 ) -> None:
     request = RangeRequest(table=filled.name, key=b"a").SerializeToString()
     assert keys_of(raw_range(request + EMPTY_RANGE_END).kvs) == [b"a"]
 
 
-def test_an_empty_range_end_on_the_wire_hides_nothing_before_it(
+def test_explicit_empty_range_end_does_not_hide_earlier_fields(
     filled: Table, raw_range: Callable[[bytes], RangeResponse]
 ) -> None:
     negative = RangeRequest(table=filled.name, key=b"a", limit=-1).SerializeToString()
@@ -188,7 +188,7 @@ def test_tables_are_separate_key_spaces(calls: KV) -> None:
 
 
 @pytest.mark.parametrize("limit", [1, 2, len(KEYS) - 2, len(KEYS) - 1])
-def test_more_is_set_whenever_a_limit_leaves_any_pair(filled: Table, limit: int) -> None:
+def test_more_is_set_when_limit_truncates_result(filled: Table, limit: int) -> None:
     answer = filled.range(ZERO, ZERO, limit=limit)
     assert keys_of(answer.kvs) == list(KEYS[:limit])
     assert answer.count == limit
@@ -196,24 +196,24 @@ def test_more_is_set_whenever_a_limit_leaves_any_pair(filled: Table, limit: int)
 
 
 @pytest.mark.parametrize("limit", [0, len(KEYS), len(KEYS) + 1, 2**63 - 1])
-def test_more_is_not_set_when_a_limit_leaves_nothing(filled: Table, limit: int) -> None:
+def test_more_is_not_set_when_limit_covers_all_keys(filled: Table, limit: int) -> None:
     answer = filled.range(ZERO, ZERO, limit=limit)
     assert keys_of(answer.kvs) == list(KEYS)
     assert not answer.more
 
 
-def test_a_limit_ends_within_the_range_and_not_within_the_table(filled: Table) -> None:
+def test_more_ignores_keys_outside_range(filled: Table) -> None:
     assert not filled.range(b"a", b"b", limit=3).more
     assert filled.range(b"a", b"b", limit=2).more
 
 
-def test_a_single_key_never_has_more(filled: Table) -> None:
+def test_single_key_read_never_sets_more(filled: Table) -> None:
     answer = filled.range(b"a", limit=1)
     assert keys_of(answer.kvs) == [b"a"]
     assert not answer.more
 
 
-def test_keys_only_leaves_the_values_out(filled: Table) -> None:
+def test_keys_only_omits_values(filled: Table) -> None:
     answer = filled.range(b"a", b"b", keys_only=True)
     assert keys_of(answer.kvs) == [b"a", b"a\0", b"ab"]
     assert [pair.value for pair in answer.kvs] == [b""] * 3
@@ -221,7 +221,7 @@ def test_keys_only_leaves_the_values_out(filled: Table) -> None:
 
 
 @pytest.mark.parametrize(("key", "range_end", "count"), [(b"a", b"", 1), (ZERO, ZERO, len(KEYS))])
-def test_count_only_answers_the_number_alone(
+def test_count_only_returns_only_count(
     filled: Table, key: bytes, range_end: bytes, count: int
 ) -> None:
     answer = filled.range(key, range_end, count_only=True)
@@ -236,13 +236,13 @@ def test_count_only_is_capped_by_the_limit(filled: Table) -> None:
     assert answer.more
 
 
-def test_nothing_found_answers_a_header_alone(filled: Table) -> None:
+def test_empty_result_has_only_header(filled: Table) -> None:
     for answer in (filled.range(b"missing"), filled.range(b"d", b"e"), filled.range(b"x", b"a")):
         assert [field.name for field, _ in answer.ListFields()] == ["header"]
 
 
 @pytest.mark.parametrize("linearizable", [False, True])
-def test_a_read_sees_the_write_acknowledged_before_it(table: Table, linearizable: bool) -> None:
+def test_read_sees_previously_acknowledged_write(table: Table, linearizable: bool) -> None:
     for number in range(20):
         value = b"%d" % number
         table.put(b"key", value)
@@ -255,7 +255,7 @@ def test_a_read_sees_the_write_acknowledged_before_it(table: Table, linearizable
 
 
 @pytest.mark.parametrize("size", [1, 1023, 1024])
-def test_keys_up_to_the_longest_are_stored_and_found(table: Table, size: int) -> None:
+def test_keys_up_to_maximum_length_round_trip(table: Table, size: int) -> None:
     key = b"k" * size
     neighbour = key[:-1] + b"l"
     table.put_all(key, neighbour)
@@ -267,7 +267,7 @@ def test_keys_up_to_the_longest_are_stored_and_found(table: Table, size: int) ->
 
 
 @pytest.mark.parametrize("size", [0, 1, 2 * limits.MIB - 1, 2 * limits.MIB])
-def test_values_up_to_the_longest_are_stored_and_found(table: Table, size: int) -> None:
+def test_values_up_to_maximum_length_round_trip(table: Table, size: int) -> None:
     value = bytes(index % 251 for index in range(251)) * (size // 251 + 1)
     value = value[:size]
     table.put(b"key", value)
@@ -277,27 +277,27 @@ def test_values_up_to_the_longest_are_stored_and_found(table: Table, size: int) 
     assert ranged.value == value
 
 
-PAGE_BYTES_MAX = 4_193_280  # written out: the contract has this number
+PAGE_BYTES_MAX = 4_193_280  # a literal, because the API contract fixes this number
 
 
 def encoded_bytes(pairs: Sequence[KeyValue]) -> int:
-    """Return the size that pairs take in an answer."""
+    """Return the encoded size of key-value pairs in a response."""
     size: int = RangeResponse(kvs=pairs).ByteSize()
     return size
 
 
 def fill_page(table: Table, bytes_left: int) -> None:
-    """Store two pairs that leave *bytes_left* of a page."""
+    """Store two keys that fill a page except for *bytes_left*."""
     table.put(b"a", bytes(2 * limits.MIB))
     taken_bytes = encoded_bytes(table.range(b"a").kvs)
-    # What an encoded pair has beside its value is found by trial.
+    # Measure the encoding overhead of a key-value pair.
     table.put(b"b", bytes(limits.MIB))
     taken_bytes += encoded_bytes(table.range(b"b").kvs) - limits.MIB
     table.put(b"b", bytes(PAGE_BYTES_MAX - taken_bytes - bytes_left))
     assert encoded_bytes(table.range(b"a", b"c").kvs) == PAGE_BYTES_MAX - bytes_left
 
 
-def test_a_page_takes_a_pair_that_stays_one_byte_below_the_cap(table: Table) -> None:
+def test_page_includes_key_that_stays_one_byte_below_size_limit(table: Table) -> None:
     fill_page(table, bytes_left=100)
     table.put(b"key", bytes(100 - len(b"key") - 1))
     answer = table.range(ZERO, ZERO)
@@ -305,7 +305,7 @@ def test_a_page_takes_a_pair_that_stays_one_byte_below_the_cap(table: Table) -> 
     assert not answer.more
 
 
-def test_a_page_is_closed_before_a_pair_that_reaches_the_cap(table: Table) -> None:
+def test_page_ends_before_key_that_reaches_size_limit(table: Table) -> None:
     fill_page(table, bytes_left=100)
     table.put(b"key", bytes(100 - len(b"key")))
     answer = table.range(ZERO, ZERO)
@@ -314,7 +314,7 @@ def test_a_page_is_closed_before_a_pair_that_reaches_the_cap(table: Table) -> No
     assert answer.more
 
 
-def test_of_two_largest_values_a_page_holds_one(table: Table) -> None:
+def test_page_holds_only_one_maximum_size_value(table: Table) -> None:
     for key in (b"a", b"b"):
         table.put(key, bytes(2 * limits.MIB))
     answer = table.range(ZERO, ZERO)
@@ -325,7 +325,7 @@ def test_of_two_largest_values_a_page_holds_one(table: Table) -> None:
 
 
 @pytest.mark.parametrize("read", ["range", "range in a transaction"])
-def test_keys_alone_fill_a_page_by_their_lengths(table: Table, read: str) -> None:
+def test_keys_only_page_is_limited_by_key_sizes(table: Table, read: str) -> None:
     keys = [b"%05d" % number + bytes(1019) for number in range(4_200)]
     for start in range(0, len(keys), 1_000):
         table.txn(success=[op_put(key) for key in keys[start : start + 1_000]])

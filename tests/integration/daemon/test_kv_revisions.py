@@ -1,4 +1,4 @@
-"""create_revision and mod_revision of pairs, and the four filters on them."""
+"""create_revision and mod_revision of keys, and the four filters on them."""
 
 from typing import Any, NamedTuple
 
@@ -22,13 +22,13 @@ def revisions(pair: KeyValue) -> tuple[int, int]:
     return pair.create_revision, pair.mod_revision
 
 
-def test_a_new_pair_has_the_revision_of_its_write(table: Table) -> None:
+def test_new_key_has_revision_of_its_write(table: Table) -> None:
     written = table.put(b"key", b"value").header.revision
     (pair,) = table.range(b"key").kvs
     assert revisions(pair) == (written, written)
 
 
-def test_an_overwritten_pair_keeps_its_create_revision(table: Table) -> None:
+def test_overwritten_key_keeps_create_revision(table: Table) -> None:
     first = table.put(b"key", b"1").header.revision
     last = [table.put(b"key", value).header.revision for value in (b"2", b"3")][-1]
     (pair,) = table.range(b"key").kvs
@@ -36,7 +36,7 @@ def test_an_overwritten_pair_keeps_its_create_revision(table: Table) -> None:
     assert first < last
 
 
-def test_a_write_of_the_same_value_is_a_write(table: Table) -> None:
+def test_writing_same_value_updates_mod_revision(table: Table) -> None:
     first = table.put(b"key", b"same").header.revision
     second = table.put(b"key", b"same").header.revision
     (pair,) = table.range(b"key").kvs
@@ -44,9 +44,7 @@ def test_a_write_of_the_same_value_is_a_write(table: Table) -> None:
 
 
 @pytest.mark.parametrize(("key", "range_end"), [(b"key", b""), (b"k", b"l"), (ZERO, ZERO)])
-def test_a_pair_deleted_and_made_again_begins_anew(
-    table: Table, key: bytes, range_end: bytes
-) -> None:
+def test_recreated_key_gets_new_create_revision(table: Table, key: bytes, range_end: bytes) -> None:
     table.put(b"key", b"1")
     table.put(b"key", b"2")
     table.delete(key, range_end)
@@ -55,7 +53,7 @@ def test_a_pair_deleted_and_made_again_begins_anew(
     assert revisions(pair) == (written, written)
 
 
-def test_a_pair_deleted_and_made_again_in_one_transaction_begins_anew(table: Table) -> None:
+def test_key_recreated_within_transaction_gets_new_create_revision(table: Table) -> None:
     table.put(b"key", b"1")
     written = table.txn(success=[op_delete(b"key"), op_put(b"key", b"2")]).header.revision
     (pair,) = table.range(b"key").kvs
@@ -72,14 +70,14 @@ def test_all_writes_of_a_transaction_have_its_revision(table: Table) -> None:
     ]
 
 
-def test_revisions_of_a_table_rise_by_one_a_write(table: Table) -> None:
+def test_each_write_increments_table_revision_by_one(table: Table) -> None:
     first = table.put(b"a").header.revision
     assert table.delete(b"a").header.revision == first + 1
     assert table.delete(b"not there").header.revision == first + 2
     assert table.txn(success=[op_put(b"a")]).header.revision == first + 3
 
 
-def test_revisions_of_one_table_do_not_move_another(calls: KV, table: Table) -> None:
+def test_tables_have_independent_revisions(calls: KV, table: Table) -> None:
     other = Table(calls, table.name + b" beside")
     first = table.put(b"key").header.revision
     for _ in range(5):
@@ -87,7 +85,7 @@ def test_revisions_of_one_table_do_not_move_another(calls: KV, table: Table) -> 
     assert table.put(b"key").header.revision == first + 1
 
 
-def test_revisions_are_in_every_answer_that_has_pairs(table: Table) -> None:
+def test_every_read_returns_revisions(table: Table) -> None:
     first = table.put(b"key", b"1").header.revision
     second = table.put(b"key", b"2").header.revision
     expected = (first, second)
@@ -109,7 +107,7 @@ def test_revisions_are_in_every_answer_that_has_pairs(table: Table) -> None:
         assert pair.value == (b"" if "keys" in name else b"2"), name
 
 
-def test_previous_pairs_have_the_revisions_that_they_had(table: Table) -> None:
+def test_prev_kv_has_previous_revisions(table: Table) -> None:
     first = table.put(b"key", b"1").header.revision
     second = table.put(b"key", b"2").header.revision
     put = table.put(b"key", b"3", prev_kv=True)
@@ -133,7 +131,7 @@ FILTER_NAMES = (
 
 
 class Written(NamedTuple):
-    """A table with keys a to f, and what was written when."""
+    """A table with keys a to f, and the revision of its first write."""
 
     table: Table
     first: int  # the create_revision of a; b has first + 1, and so on
@@ -141,7 +139,7 @@ class Written(NamedTuple):
 
 @pytest.fixture(scope="module")
 def written(calls: KV) -> Written:
-    """A table whose keys a, c and e were written again, in the order e, c, a; none changes it."""
+    """A table whose keys e, c and a were overwritten in that order; no test changes it."""
     table = Table(calls, b"written")
     first = table.put(b"a").header.revision
     for key in (b"b", b"c", b"d", b"e", b"f"):
@@ -152,7 +150,7 @@ def written(calls: KV) -> Written:
 
 
 # Created: a 0, b 1, c 2, d 3, e 4, f 5. Modified: a 8, b 1, c 7, d 3, e 6, f 5.
-# Filters, as distances from the first revision, and the keys that pass.
+# Filters, as offsets from the first revision, and the keys that pass them.
 FILTERS: list[tuple[dict[str, int], bytes]] = [
     ({"min_create_revision": 2}, b"cdef"),
     ({"max_create_revision": 2}, b"abc"),
@@ -182,7 +180,7 @@ filters = pytest.mark.parametrize(
 
 
 def options_of(written: Written, distances: dict[str, int]) -> dict[str, Any]:
-    """Return the filters' fields of a request."""
+    """Return the filter fields for a request."""
     return {name: written.first + distance for name, distance in distances.items()}
 
 
@@ -192,7 +190,7 @@ def singles(keys: bytes) -> list[bytes]:
 
 
 @filters
-def test_filters_choose_pairs(written: Written, distances: dict[str, int], passing: bytes) -> None:
+def test_filters_select_keys(written: Written, distances: dict[str, int], passing: bytes) -> None:
     options = options_of(written, distances)
     answer = written.table.range(ZERO, ZERO, **options)
     assert keys_of(answer.kvs) == singles(passing)
@@ -240,13 +238,13 @@ def test_filters_apply_before_limit_and_more(
             assert answer.more is (limit < len(passing))
 
 
-def test_a_filter_of_zero_is_none(written: Written) -> None:
+def test_zero_disables_filter(written: Written) -> None:
     for name in FILTER_NAMES:
         assert written.table.range(ZERO, ZERO, **{name: 0}).count == 6
 
 
 @pytest.mark.parametrize("position", range(len(FILTER_NAMES)))
-def test_the_first_negative_filter_is_refused_by_name(written: Written, position: int) -> None:
+def test_error_names_first_negative_filter(written: Written, position: int) -> None:
     negative: dict[str, Any] = {name: -1 for name in FILTER_NAMES[position:]}
     expected = ("INVALID_ARGUMENT", f"{FILTER_NAMES[position]} must not be negative")
     assert refusal(written.table.range, b"a", **negative) == expected

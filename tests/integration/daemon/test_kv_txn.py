@@ -1,4 +1,4 @@
-"""Transactions: comparisons, branches, operations, answers, and what is refused."""
+"""Transactions: comparisons, branches, operations, responses and errors."""
 
 import pytest
 
@@ -30,7 +30,7 @@ IDS = [Compare.CompareResult.Name(result) for result in RESULTS]
 
 @pytest.fixture(scope="module")
 def compared(calls: KV) -> Table:
-    """A table to compare with: key holds m, k1 to k3 hold 1 to 3, empty holds nothing."""
+    """A table for comparisons: key is m, k1 to k3 are 1 to 3, and empty has an empty value."""
     table = Table(calls, b"compared")
     table.put(b"key", b"m")
     table.put(b"empty", b"")
@@ -54,60 +54,58 @@ ORDER = {
 
 @pytest.mark.parametrize("result", RESULTS, ids=IDS)
 @pytest.mark.parametrize("value", ORDER)
-def test_a_comparison_has_the_stored_value_on_its_left(
+def test_stored_value_is_left_operand_of_comparison(
     compared: Table, value: bytes, result: int
 ) -> None:
     assert compared.holds(compares(b"key", result, value)) is (result in ORDER[value])
 
 
 @pytest.mark.parametrize("result", RESULTS, ids=IDS)
-def test_an_empty_value_is_compared_as_a_value(compared: Table, result: int) -> None:
+def test_empty_value_is_compared_like_any_other(compared: Table, result: int) -> None:
     assert compared.holds(compares(b"empty", result, b"")) is (result == EQUAL)
     assert compared.holds(compares(b"empty", result, b"a")) is (result in (LESS, NOT_EQUAL))
 
 
 @pytest.mark.parametrize("result", RESULTS, ids=IDS)
-def test_a_missing_key_makes_every_comparison_false(compared: Table, result: int) -> None:
+def test_missing_key_makes_every_comparison_false(compared: Table, result: int) -> None:
     assert not compared.holds(compares(b"missing", result, b"m"))
     assert not compared.holds(compares(b"missing", result, b""))
     assert not compared.holds(exists(b"missing", result=result))
 
 
 @pytest.mark.parametrize("result", RESULTS, ids=IDS)
-def test_without_a_value_a_comparison_asks_for_existence_alone(
-    compared: Table, result: int
-) -> None:
+def test_comparison_without_value_checks_only_existence(compared: Table, result: int) -> None:
     assert compared.holds(exists(b"key", result=result))
     assert compared.holds(exists(b"empty", result=result))
 
 
 @pytest.mark.parametrize("result", RESULTS, ids=IDS)
-def test_an_empty_range_makes_every_comparison_false(compared: Table, result: int) -> None:
+def test_empty_range_makes_every_comparison_false(compared: Table, result: int) -> None:
     for key, range_end in [(b"x", b"y"), (b"k2", b"k2"), (b"k3", b"k1"), (b"x", ZERO)]:
         assert not compared.holds(compares(key, result, b"2", range_end))
         assert not compared.holds(exists(key, range_end, result))
 
 
-def test_every_pair_of_a_range_must_satisfy_a_comparison(compared: Table) -> None:
+def test_every_key_in_range_must_satisfy_comparison(compared: Table) -> None:
     assert compared.holds(compares(b"k1", GREATER, b"0", b"k4"))
     assert compared.holds(compares(b"k1", LESS, b"4", b"k4"))
     assert compared.holds(compares(b"k1", NOT_EQUAL, b"4", b"k4"))
     assert compared.holds(compares(b"k1", EQUAL, b"1", b"k2"))
-    # The first, one in the middle and the last pair of the range are the ones that fail.
+    # These fail on the first, the middle and the last key of the range, respectively.
     assert not compared.holds(compares(b"k1", GREATER, b"1", b"k4"))
     assert not compared.holds(compares(b"k1", NOT_EQUAL, b"2", b"k4"))
     assert not compared.holds(compares(b"k1", LESS, b"3", b"k4"))
     assert not compared.holds(compares(b"k1", EQUAL, b"1", b"k4"))
 
 
-def test_a_range_exists_when_it_has_any_pair(compared: Table) -> None:
+def test_range_exists_if_it_has_any_key(compared: Table) -> None:
     assert compared.holds(exists(b"k", b"k2"))
     assert compared.holds(exists(b"k3", ZERO))
     assert compared.holds(exists(ZERO, ZERO))
     assert not compared.holds(exists(b"k0", b"k1"))
 
 
-def test_comparisons_are_a_conjunction(compared: Table) -> None:
+def test_all_comparisons_must_hold(compared: Table) -> None:
     true, false = compares(b"k1", EQUAL, b"1"), compares(b"k2", EQUAL, b"1")
     assert compared.holds()
     assert compared.holds(true, true)
@@ -124,11 +122,11 @@ def test_comparisons_see_the_state_before_the_transaction(table: Table) -> None:
     assert table.pairs() == {b"key": b"after"}
 
 
-# Branches and answers.
+# Branches and responses.
 
 
 @pytest.mark.parametrize("holds", [True, False])
-def test_one_branch_runs_and_the_answer_tells_which(table: Table, holds: bool) -> None:
+def test_one_branch_runs_and_response_reports_which(table: Table, holds: bool) -> None:
     table.put(b"key", b"value")
     compare = exists(b"key" if holds else b"missing")
     answer = table.txn(
@@ -140,18 +138,18 @@ def test_one_branch_runs_and_the_answer_tells_which(table: Table, holds: bool) -
 
 
 @pytest.mark.parametrize("holds", [True, False])
-def test_the_branch_that_runs_may_be_empty(table: Table, holds: bool) -> None:
+def test_selected_branch_may_be_empty(table: Table, holds: bool) -> None:
     first = table.put(b"key", b"value").header.revision
     compare, operations = exists(b"key" if holds else b"missing"), [op_put(b"other")]
     success, failure = ([], operations) if holds else (operations, [])
     answer = table.txn([compare], success, failure)
     assert answer.succeeded is holds
     assert not answer.responses
-    assert answer.header.revision == first + 1  # it could have written, so it is in the log
+    assert answer.header.revision == first + 1  # logged, because the other branch writes
     assert list(table.pairs()) == [b"key"]
 
 
-def test_responses_have_the_positions_and_kinds_of_the_operations(table: Table) -> None:
+def test_responses_match_operations_in_order_and_type(table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     operations = [
         op_delete(b"a", count=True),
@@ -178,7 +176,7 @@ def test_responses_have_the_positions_and_kinds_of_the_operations(table: Table) 
     assert responses[7].response_range.count == 0
 
 
-def test_operations_see_the_effects_of_those_before_them(table: Table) -> None:
+def test_operations_see_effects_of_earlier_operations(table: Table) -> None:
     table.put(b"a", b"old")
     responses = table.txn(
         success=[
@@ -207,12 +205,12 @@ def test_operations_see_the_effects_of_those_before_them(table: Table) -> None:
     assert table.pairs() == {b"c": b"3"}
 
 
-def test_the_last_of_several_puts_of_a_key_wins(table: Table) -> None:
+def test_last_put_of_key_wins(table: Table) -> None:
     table.txn(success=[op_put(b"key", b"%d" % number) for number in range(10)])
     assert table.pairs() == {b"key": b"9"}
 
 
-def test_ranges_in_a_transaction_have_limit_keys_and_count(table: Table) -> None:
+def test_range_in_transaction_supports_limit_keys_only_and_count_only(table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     for success in (
         [op_range(b"a", b"d", limit=2)],
@@ -232,7 +230,7 @@ def test_ranges_in_a_transaction_have_limit_keys_and_count(table: Table) -> None
         assert list(read_only.kvs) == list(writing.kvs)
 
 
-def test_deleted_is_filled_only_when_asked_for(table: Table) -> None:
+def test_deleted_count_is_set_only_on_request(table: Table) -> None:
     for options, deleted in [({}, 0), ({"count": True}, 2), ({"prev_kv": True}, 2)]:
         table.put_all(b"a", b"b")
         (response,) = table.txn(success=[op_delete(b"a", b"c", **options)]).responses
@@ -240,10 +238,10 @@ def test_deleted_is_filled_only_when_asked_for(table: Table) -> None:
         assert len(response.response_delete_range.prev_kvs) == (2 if "prev_kv" in options else 0)
 
 
-# What is written to the log.
+# Which transactions are logged.
 
 
-def test_a_writing_transaction_has_one_revision(table: Table) -> None:
+def test_write_transaction_uses_one_revision(table: Table) -> None:
     first = table.put(b"key").header.revision
     answer = table.txn(success=[op_put(b"a"), op_put(b"b"), op_delete(b"key")])
     assert answer.header.revision == first + 1
@@ -252,9 +250,7 @@ def test_a_writing_transaction_has_one_revision(table: Table) -> None:
 
 
 @pytest.mark.parametrize("operations", [[], [op_range(b"key")], [op_range(b"key")] * 2])
-def test_a_read_only_transaction_is_not_in_the_log(
-    table: Table, operations: list[RequestOp]
-) -> None:
+def test_read_only_transaction_is_not_logged(table: Table, operations: list[RequestOp]) -> None:
     written = table.put(b"key").header
     for compare in ([], [exists(b"key")], [exists(b"missing")]):
         answer = table.txn(compare, operations, operations)
@@ -265,14 +261,14 @@ def test_a_read_only_transaction_is_not_in_the_log(
     assert table.put(b"key").header.revision == written.revision + 1
 
 
-def test_a_write_in_the_other_branch_makes_a_transaction_a_writing_one(table: Table) -> None:
+def test_write_in_unselected_branch_makes_transaction_a_write(table: Table) -> None:
     first = table.put(b"key").header.revision
     answer = table.txn([exists(b"key")], success=[op_range(b"key")], failure=[op_put(b"key")])
     assert answer.header.revision == first + 1
     assert keys_of(answer.responses[0].response_range.kvs) == [b"key"]
 
 
-def test_an_operation_without_a_request_is_skipped_and_counts_as_a_write(table: Table) -> None:
+def test_empty_operation_is_skipped_and_counts_as_write(table: Table) -> None:
     first = table.put(b"key").header.revision
     answer = table.txn(success=[RequestOp()])
     assert answer.header.revision == first + 1
@@ -284,14 +280,14 @@ def test_an_operation_without_a_request_is_skipped_and_counts_as_a_write(table: 
     ]
 
 
-# Refused.
+# Rejected transactions.
 
 PUT_A = op_put(b"a", b"never stored")
 KEY_TOO_LONG = too_long("key", 1025)
 
 
 def unknown(field: str) -> Compare:
-    """Return a comparison with a number that *field*, an enumeration, does not have yet."""
+    """Return a comparison whose enum *field* has an undefined value."""
     compare = exists(b"key")
     setattr(compare, field, 9)
     return compare
@@ -319,7 +315,7 @@ def unknown(field: str) -> Compare:
     ],
 )
 @pytest.mark.parametrize("branch", ["success", "failure"])
-def test_a_bad_operation_in_either_branch_refuses_the_whole_transaction(
+def test_invalid_operation_in_either_branch_rejects_whole_transaction(
     table: Table, operation: RequestOp, code: str, text: str, branch: str
 ) -> None:
     first = table.put(b"key").header.revision
@@ -341,7 +337,7 @@ def test_a_bad_operation_in_either_branch_refuses_the_whole_transaction(
         (unknown("target"), "INVALID_ARGUMENT", "compare.target 9 is not known"),
     ],
 )
-def test_a_bad_comparison_refuses_the_transaction(
+def test_invalid_comparison_rejects_transaction(
     table: Table, compare: Compare, code: str, text: str
 ) -> None:
     table.put(b"key")
@@ -351,14 +347,14 @@ def test_a_bad_comparison_refuses_the_transaction(
 
 
 @pytest.mark.parametrize("size", [1, 1024])
-def test_keys_up_to_the_longest_are_taken(table: Table, size: int) -> None:
+def test_keys_up_to_maximum_length_are_accepted(table: Table, size: int) -> None:
     key = b"k" * size
     answer = table.txn(success=[op_put(key, b"value"), op_range(key)])
     assert keys_of(answer.responses[1].response_range.kvs) == [key]
     assert table.holds(compares(key, EQUAL, b"value"))
 
 
-def test_a_delete_with_too_large_previous_pairs_changes_nothing(table: Table) -> None:
+def test_delete_with_oversized_prev_kvs_rolls_back_transaction(table: Table) -> None:
     for key in (b"a", b"b", b"c"):
         table.put(key, bytes(2 * MIB))
     before = table.range(ZERO, ZERO, keys_only=True)
@@ -369,11 +365,11 @@ def test_a_delete_with_too_large_previous_pairs_changes_nothing(table: Table) ->
         "the previous pairs exceed 4 MiB; nothing was changed",
     )
     assert table.range(ZERO, ZERO, keys_only=True) == before
-    # The count that is kept beside the pairs went back as well.
+    # The stored key count was rolled back as well.
     assert table.delete(ZERO, ZERO, count=True).deleted == 3
 
 
-def test_an_answer_that_clients_do_not_take_changes_nothing(table: Table) -> None:
+def test_response_over_4_mib_rolls_back_write_transaction(table: Table) -> None:
     table.put(b"large", bytes(2 * MIB - 4096))
     before = table.range(ZERO, ZERO, keys_only=True)
     reads = [op_range(b"large")] * 3
@@ -386,7 +382,7 @@ def test_an_answer_that_clients_do_not_take_changes_nothing(table: Table) -> Non
     assert len(table.txn(success=[op_put(b"new"), *reads[:2]]).responses) == 3
 
 
-def test_an_answer_of_reads_alone_is_sixteen_mebibytes_at_most(table: Table) -> None:
+def test_read_only_transaction_response_is_limited_to_16_mib(table: Table) -> None:
     table.put(b"large", bytes(2 * MIB))
     reads = [op_range(b"large")] * 8
     assert refusal(table.txn, success=reads) == (
@@ -396,8 +392,8 @@ def test_an_answer_of_reads_alone_is_sixteen_mebibytes_at_most(table: Table) -> 
     assert len(table.txn(success=reads[:7]).responses) == 7
 
 
-def test_the_next_write_after_a_refused_one_has_the_next_revision(table: Table) -> None:
-    # What is refused while it is applied is in the log, and so takes a revision.
+def test_rolled_back_transaction_consumes_revision(table: Table) -> None:
+    # A transaction that fails while it is applied is already in the log.
     first = table.put(b"large", bytes(2 * MIB)).header.revision
     refusal(table.txn, success=[op_put(b"new"), *[op_range(b"large")] * 8])
     assert table.put(b"key").header.revision == first + 2

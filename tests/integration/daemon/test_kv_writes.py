@@ -12,7 +12,7 @@ TOO_LARGE = "the previous pairs exceed 4 MiB; nothing was changed"
 # Put.
 
 
-def test_a_put_answers_a_header_with_its_revision(table: Table) -> None:
+def test_put_returns_header_with_its_revision(table: Table) -> None:
     first = table.put(b"key", b"1")
     assert [field.name for field, _ in first.ListFields()] == ["header"]
     header = first.header
@@ -25,7 +25,7 @@ def test_a_put_answers_a_header_with_its_revision(table: Table) -> None:
     assert (second.shard_id, second.replica_id) == (header.shard_id, header.replica_id)
 
 
-def test_a_read_has_the_header_of_the_table_without_a_revision(table: Table) -> None:
+def test_read_returns_table_header_without_revision(table: Table) -> None:
     written = table.put(b"key").header
     reads = [
         table.range(b"key"),
@@ -38,18 +38,18 @@ def test_a_read_has_the_header_of_the_table_without_a_revision(table: Table) -> 
     assert [answer.header for answer in reads] == [written] * len(reads)
 
 
-def test_tables_have_shards_of_their_own(calls: KV, table: Table) -> None:
+def test_each_table_has_its_own_shard_id(calls: KV, table: Table) -> None:
     other = Table(calls, table.name + b" beside")
     assert other.put(b"key").header.shard_id != table.put(b"key").header.shard_id
 
 
-def test_a_put_replaces_the_value(table: Table) -> None:
+def test_put_replaces_value(table: Table) -> None:
     for value in (b"long " * 1000, b"", b"short"):
         table.put(b"key", value)
         assert table.pairs() == {b"key": value}
 
 
-def test_an_empty_value_is_a_value(table: Table) -> None:
+def test_key_with_empty_value_exists(table: Table) -> None:
     table.put(b"key", b"")
     answer = table.range(b"key")
     assert keys_of(answer.kvs) == [b"key"]
@@ -57,7 +57,7 @@ def test_an_empty_value_is_a_value(table: Table) -> None:
     assert table.put(b"key", b"1", prev_kv=True).HasField("prev_kv")
 
 
-def test_prev_kv_is_the_pair_before(table: Table) -> None:
+def test_put_returns_previous_value_in_prev_kv(table: Table) -> None:
     assert not table.put(b"key", b"1", prev_kv=True).HasField("prev_kv")
     (stored,) = table.range(b"key").kvs
     assert table.put(b"key", b"2", prev_kv=True).prev_kv == stored
@@ -65,7 +65,7 @@ def test_prev_kv_is_the_pair_before(table: Table) -> None:
     assert not table.put(b"key", b"3", prev_kv=True).HasField("prev_kv")
 
 
-def test_prev_kv_may_be_the_largest_value(table: Table) -> None:
+def test_prev_kv_can_hold_maximum_size_value(table: Table) -> None:
     value = b"v" * (2 * limits.MIB)
     table.put(b"key", value)
     assert table.put(b"key", value, prev_kv=True).prev_kv.value == value
@@ -75,7 +75,7 @@ def test_prev_kv_may_be_the_largest_value(table: Table) -> None:
 
 
 @pytest.mark.parametrize(("key", "range_end"), [(b"a", b""), (b"a", b"c"), (ZERO, ZERO)])
-def test_deleted_is_filled_only_when_asked_for(table: Table, key: bytes, range_end: bytes) -> None:
+def test_deleted_count_is_set_only_on_request(table: Table, key: bytes, range_end: bytes) -> None:
     selected = {b"": 1, b"c": 2, ZERO: 3}[range_end]
     for options, deleted in [
         ({}, 0),
@@ -90,7 +90,7 @@ def test_deleted_is_filled_only_when_asked_for(table: Table, key: bytes, range_e
         assert answer.header.revision > 0
 
 
-def test_prev_kvs_are_the_pairs_before(table: Table) -> None:
+def test_delete_returns_previous_values_in_prev_kvs(table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     table.put(b"b", b"again")
     before: list[KeyValue] = list(table.range(b"a", b"c").kvs)
@@ -98,7 +98,7 @@ def test_prev_kvs_are_the_pairs_before(table: Table) -> None:
     assert list(table.pairs()) == [b"c"]
 
 
-def test_a_delete_that_finds_nothing_is_a_write(table: Table) -> None:
+def test_delete_of_missing_key_consumes_revision(table: Table) -> None:
     first = table.put(b"key").header.revision
     answer = table.delete(b"missing", count=True, prev_kv=True)
     assert answer.header.revision == first + 1
@@ -106,7 +106,7 @@ def test_a_delete_that_finds_nothing_is_a_write(table: Table) -> None:
     assert not answer.prev_kvs
 
 
-def test_previous_pairs_up_to_a_page_are_answered(table: Table) -> None:
+def test_prev_kvs_up_to_page_size_are_returned(table: Table) -> None:
     for key in (b"a", b"b"):
         table.put(key, key * (2 * limits.MIB - limits.KIB))
     answer = table.delete(ZERO, ZERO, prev_kv=True)
@@ -116,7 +116,7 @@ def test_previous_pairs_up_to_a_page_are_answered(table: Table) -> None:
 
 
 @pytest.mark.parametrize(("key", "range_end"), [(b"a", b"d"), (b"a", ZERO), (ZERO, ZERO)])
-def test_previous_pairs_over_a_page_are_refused_and_nothing_is_deleted(
+def test_prev_kvs_over_page_size_are_rejected_and_nothing_is_deleted(
     table: Table, key: bytes, range_end: bytes
 ) -> None:
     for stored in (b"a", b"b", b"c"):
@@ -129,23 +129,23 @@ def test_previous_pairs_over_a_page_are_refused_and_nothing_is_deleted(
     assert table.delete(key, range_end, count=True).deleted == 3
 
 
-def test_a_large_range_is_deleted_and_counted_whole(table: Table) -> None:
+def test_large_range_is_fully_deleted_and_counted(table: Table) -> None:
     keys = [b"%05d" % number for number in range(5_000)]
     table.txn(success=[op_put(key) for key in keys])
     assert table.delete(keys[1], keys[-1], count=True).deleted == len(keys) - 2
     assert list(table.pairs()) == [keys[0], keys[-1]]
 
 
-# Everything deleted.
+# Deleting all keys.
 
 
-def test_a_table_emptied_whole_takes_new_writes(table: Table) -> None:
+def test_emptied_table_accepts_new_writes(table: Table) -> None:
     for number in range(3):
         table.put_all(b"a", b"b", b"%d" % number)
         shard = table.range(b"a").header.shard_id
         assert table.delete(ZERO, ZERO, count=True).deleted == 3
         assert table.pairs() == {}
-        assert not table.range(b"a").kvs  # one key is read in another way than a range
+        assert not table.range(b"a").kvs  # single-key reads use a separate code path
         assert table.range(ZERO, ZERO, count_only=True).count == 0
         written = table.put(b"new", b"value")
         assert written.header.shard_id == shard
@@ -156,13 +156,13 @@ def test_a_table_emptied_whole_takes_new_writes(table: Table) -> None:
         table.delete(b"new")
 
 
-def test_a_table_emptied_whole_twice_counts_nothing_the_second_time(table: Table) -> None:
+def test_emptying_table_again_deletes_zero_keys(table: Table) -> None:
     table.put_all(b"a", b"b")
     assert table.delete(ZERO, ZERO, count=True).deleted == 2
     assert table.delete(ZERO, ZERO, count=True).deleted == 0
 
 
-def test_emptying_one_table_leaves_the_others(calls: KV, table: Table) -> None:
+def test_emptying_one_table_does_not_affect_others(calls: KV, table: Table) -> None:
     others = [Table(calls, table.name + suffix) for suffix in (b"\xff", b" beside")]
     for other in others:
         other.put(b"key", b"value")
@@ -171,8 +171,8 @@ def test_emptying_one_table_leaves_the_others(calls: KV, table: Table) -> None:
     assert [other.pairs() for other in others] == [{b"key": b"value"}] * 2
 
 
-def test_counts_stay_right_over_every_kind_of_write(table: Table) -> None:
-    # The count of a whole table's delete is kept beside the pairs, not found by counting them.
+def test_key_count_stays_correct_after_every_kind_of_write(table: Table) -> None:
+    # Deleting all keys reports the stored key count instead of counting them.
     table.put_all(b"a", b"b", b"c", b"d")
     table.put(b"a", b"again")
     table.delete(b"missing")
@@ -182,11 +182,11 @@ def test_counts_stay_right_over_every_kind_of_write(table: Table) -> None:
     assert table.delete(ZERO, ZERO, count=True).deleted == 3
 
 
-# A restart.
+# Restarts.
 
 
 @pytest.mark.smoke
-def test_a_restart_changes_nothing_that_a_client_sees_but_the_term(stopped_daemon: Daemon) -> None:
+def test_restart_changes_only_term_for_clients(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     with stopped_daemon.channel() as channel:
         table, emptied = Table(KV(channel), b"kept"), Table(KV(channel), b"emptied")
@@ -204,7 +204,7 @@ def test_a_restart_changes_nothing_that_a_client_sees_but_the_term(stopped_daemo
         for answer in before:
             answer.header.raft_term += 1
         assert after == before
-        # Between the two there are the delete and the first entry of the new term.
+        # The delete and the new term's no-op entry lie between the two puts.
         again = table.put(b"b").header
         assert (again.shard_id, again.revision) == (last.shard_id, last.revision + 3)
         shards = {last.shard_id, emptied.put(b"a").header.shard_id}

@@ -1,4 +1,4 @@
-"""Many long reads at once: they share few snapshots, and hurt nobody else."""
+"""Many concurrent long reads use few read snapshots and do not block other requests."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ from tests.integration.daemon.tables import op_put
 pytestmark = pytest.mark.long
 PAIR_COUNT = 5000
 CALL_COUNT = 300  # of each kind
-OWN_READERS = 8  # of the node: checkpoints, views, scrapes
+OWN_READERS = 8  # the node's internal readers: checkpoints, views, scrapes
 ALL = {"key": b"\0", "range_end": b"\0", "count_only": True}
 
 
@@ -30,11 +30,11 @@ def filled(daemon: Daemon) -> Daemon:
 
 
 def outcome(call: Any) -> grpc.StatusCode:
-    code: grpc.StatusCode = call.code()  # waits for the end
+    code: grpc.StatusCode = call.code()  # blocks until the RPC completes
     return code
 
 
-def test_any_number_of_long_reads_takes_few_snapshots(filled: Daemon) -> None:
+def test_many_long_reads_use_few_read_snapshots(filled: Daemon) -> None:
     with filled.channel() as channel:
         kv = KV(channel)
         hash_of_all = unary(channel, "regatta.v1.Maintenance", "Hash", HashResponse)
@@ -46,7 +46,7 @@ def test_any_number_of_long_reads_takes_few_snapshots(filled: Daemon) -> None:
                 kv.txn.future(count, timeout=TIMEOUT_S),
                 hash_of_all.future(HashRequest(), timeout=TIMEOUT_S),
             ]
-        # Writes and checkpoints go on meanwhile.
+        # Writes and checkpoints continue meanwhile.
         for number in range(20):
             kv.put(PutRequest(table=b"t", key=b"%05d" % number), timeout=TIMEOUT_S)
         answers = {outcome(call) for call in calls}

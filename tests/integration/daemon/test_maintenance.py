@@ -19,14 +19,14 @@ FILLED: Tables = {
 
 
 def fnv1(data: bytes, value: int = 0xCBF29CE484222325) -> int:
-    """Return the 64-bit FNV-1 hash of *data*, going on from *value*."""
+    """Return the 64-bit FNV-1 hash of *data*, continuing from *value*."""
     for byte in data:
         value = (value * 0x100000001B3 & 0xFFFFFFFFFFFFFFFF) ^ byte
     return value
 
 
 def hash_of(tables: Tables) -> int:
-    """Return what Hash must answer for these tables."""
+    """Return the expected result of Hash for these tables."""
     value = fnv1(b"")
     for name, pairs in sorted(tables.items()):
         for key in sorted(pairs):
@@ -42,7 +42,7 @@ def fill(calls: KV) -> None:
 
 @pytest.fixture
 def maintenance(shared_daemon: Daemon, calls: KV) -> Iterator[Maintenance]:
-    """The maintenance calls of a daemon that holds FILLED and nothing else."""
+    """A Maintenance client for a daemon that contains exactly FILLED."""
     with shared_daemon.channel() as channel:
         service = Maintenance(channel)
         service.reset()
@@ -50,7 +50,7 @@ def maintenance(shared_daemon: Daemon, calls: KV) -> Iterator[Maintenance]:
         yield service
 
 
-def test_fnv1_is_the_published_one() -> None:
+def test_fnv1_matches_published_test_vectors() -> None:
     # From the published test vectors: the 64-bit FNV-1 hashes of "", "a" and "foobar".
     assert fnv1(b"") == 0xCBF29CE484222325
     assert fnv1(b"a") == 0xAF63BD4C8601B7BE
@@ -63,7 +63,7 @@ def test_hash_is_fnv1_over_name_key_and_value_in_order(maintenance: Maintenance)
 
 
 @pytest.mark.long
-def test_hash_has_a_header_without_a_revision(maintenance: Maintenance) -> None:
+def test_hash_has_header_without_revision(maintenance: Maintenance) -> None:
     header = maintenance.header()
     assert header.replica_id == header.raft_leader_id == 1
     assert header.shard_id > 0
@@ -72,7 +72,7 @@ def test_hash_has_a_header_without_a_revision(maintenance: Maintenance) -> None:
 
 
 @pytest.mark.long
-def test_hash_changes_with_a_value_and_back(maintenance: Maintenance, calls: KV) -> None:
+def test_hash_changes_with_value_and_reverts_with_it(maintenance: Maintenance, calls: KV) -> None:
     table, before = Table(calls, b"a"), maintenance.hash()
     table.put(b"k1", b"other")
     changed = {**FILLED, b"a": {**FILLED[b"a"], b"k1": b"other"}}
@@ -82,23 +82,21 @@ def test_hash_changes_with_a_value_and_back(maintenance: Maintenance, calls: KV)
 
 
 @pytest.mark.long
-def test_hash_does_not_depend_on_how_the_data_came_about(
-    maintenance: Maintenance, calls: KV
-) -> None:
+def test_hash_is_independent_of_write_history(maintenance: Maintenance, calls: KV) -> None:
     before = maintenance.hash()
     table = Table(calls, b"a")
     table.delete(ZERO, ZERO)
     assert maintenance.hash() == hash_of({**FILLED, b"a": {}}) != before
     for key, value in sorted(FILLED[b"a"].items(), reverse=True):
         table.put(key, value)
-    empty = Table(calls, b"0 empty")  # a table without a pair adds nothing
+    empty = Table(calls, b"0 empty")  # an empty table does not affect the hash
     empty.put(b"key", b"value")
     empty.delete(b"key")
     assert maintenance.hash() == before
 
 
 @pytest.mark.long
-def test_hash_is_the_same_after_a_restart(stopped_daemon: Daemon) -> None:
+def test_hash_is_unchanged_after_restart(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     for end in (stopped_daemon.stop, stopped_daemon.kill_9):
         with stopped_daemon.channel() as channel:
@@ -112,7 +110,7 @@ def test_hash_is_the_same_after_a_restart(stopped_daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_hash_of_a_new_node_is_that_of_nothing(daemon: Daemon) -> None:
+def test_new_node_has_hash_of_empty_input(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         assert Maintenance(channel).hash() == fnv1(b"")
         assert Maintenance(channel).reset().HasField("header")
@@ -141,7 +139,7 @@ def test_reset_with_a_table_empties_only_that_table(maintenance: Maintenance, ca
 
 
 @pytest.mark.long
-def test_tables_take_writes_after_a_reset(maintenance: Maintenance, calls: KV) -> None:
+def test_tables_accept_writes_after_reset(maintenance: Maintenance, calls: KV) -> None:
     table = Table(calls, b"a")
     last = table.put(b"k1", b"v1").header
     maintenance.reset()
@@ -154,7 +152,7 @@ def test_tables_take_writes_after_a_reset(maintenance: Maintenance, calls: KV) -
 
 
 @pytest.mark.long
-def test_a_reset_outlives_a_kill(daemon: Daemon) -> None:
+def test_reset_survives_kill_9(daemon: Daemon) -> None:
     with daemon.channel() as channel:
         fill(KV(channel))
         Maintenance(channel).reset()
@@ -165,7 +163,7 @@ def test_a_reset_outlives_a_kill(daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_a_reset_of_another_member_is_refused_and_empties_nothing(
+def test_reset_of_unknown_member_is_rejected_and_deletes_nothing(
     maintenance: Maintenance,
 ) -> None:
     before = maintenance.hash()
@@ -176,7 +174,7 @@ def test_a_reset_of_another_member_is_refused_and_empties_nothing(
 
 
 @pytest.mark.long
-def test_an_unknown_operation_is_refused_and_empties_nothing(maintenance: Maintenance) -> None:
+def test_unknown_reset_operation_is_rejected_and_deletes_nothing(maintenance: Maintenance) -> None:
     before = maintenance.hash()
     assert refusal(maintenance.reset, operation=2) == (
         "INVALID_ARGUMENT",

@@ -1,4 +1,4 @@
-"""Nodes come into a cluster, leave it and move, while it serves."""
+"""Nodes join, leave and change address while the cluster keeps serving."""
 
 import re
 import time
@@ -30,7 +30,7 @@ EXTRA = 1 << 20  # a feature that no version has
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
-    """Three nodes that serve, and any that a test adds to the list."""
+    """Three running nodes; a test may append more to the list."""
     with cluster(tmp_path) as nodes:
         yield nodes
 
@@ -43,18 +43,20 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
         (9, 8, "3/4 (100% of 1 MiB)"),
     ],
 )
-def test_people_see_how_far_a_copy_is(copied_bytes: int, copying_bytes: int, shown: str) -> None:
+def test_members_list_shows_snapshot_progress(
+    copied_bytes: int, copying_bytes: int, shown: str
+) -> None:
     status = MemberStatus(table_count=3, unfinished_count=1)
     status.copied_bytes, status.copying_bytes = copied_bytes, copying_bytes
     assert followed(to_member_status(status)) == shown
 
 
 @pytest.mark.long
-def test_a_new_node_takes_the_place_of_one_that_is_lost(nodes: list[Daemon]) -> None:
+def test_new_node_replaces_lost_node(nodes: list[Daemon]) -> None:
     for number in range(30):
         put(nodes[number % 3], b"%02d" % number)
     written = keys(nodes[0], linearizable=True)
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     lost = nodes[1]
     lost.kill_9()
     nodes.append(make_joining_node(nodes, 4))
@@ -65,39 +67,39 @@ def test_a_new_node_takes_the_place_of_one_that_is_lost(nodes: list[Daemon]) -> 
     assert "--raft.node-id=4" in said
     new.wait_until_serving()
     assert keys(new) == written
-    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost one to be forgotten")
-    # It has missed all of that, and is told so.
+    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost node to be removed")
+    # The lost node missed all this, and learns of its removal when it restarts.
     lost.launch()
     assert lost.wait_for_end() == 0
     assert "this one was removed from the cluster" in lost.stderr
     refused = command(nodes[0], "add", 2, f"127.0.0.1:{lost.raft_port}")
     assert refused.returncode == 1
     assert "node 2 was removed, and its id never comes back" in refused.stderr
-    # Two of the three go on without the third.
+    # Two of the three members continue without the third.
     nodes[2].kill_9()
     put(new, b"after")
     assert keys(nodes[0], linearizable=True) == [*written, b"after"]
 
 
 @pytest.mark.long
-def test_a_node_that_is_removed_answers_its_calls_before_it_ends(nodes: list[Daemon]) -> None:
+def test_removed_node_finishes_requests_before_exiting(nodes: list[Daemon]) -> None:
     put(nodes[2], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     removed = nodes[2]
     with removed.channel() as channel, ThreadPoolExecutor(20) as pool:
         calls = [pool.submit(put_until_gone, channel, number) for number in range(20)]
         change(nodes[0], "remove", 3)
         assert removed.wait_for_end() == 0
         ends = {call.result() for call in calls}
-    assert all("failed to connect" in end for end in ends), ends  # and none is cut off
+    assert all("failed to connect" in end for end in ends), ends  # no request was cut off
     assert removed.stderr.count("the node stops for good") == 1
-    # Whoever starts it once more, such as a service manager, finds that it is no failure either.
+    # If it is restarted, for example by a service manager, it again exits with success.
     removed.launch()
     assert removed.wait_for_end() == 0
 
 
 def put_until_gone(channel: grpc.Channel, number: int) -> str:
-    """Put a pair again and again until nobody answers; return what is said then."""
+    """Put a key repeatedly until a request fails; return the error message."""
     pair = PutRequest(table=b"table", key=b"%d" % number, value=b"value")
     while True:
         try:
@@ -107,9 +109,9 @@ def put_until_gone(channel: grpc.Channel, number: int) -> str:
 
 
 @pytest.mark.long
-def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) -> None:
+def test_unreachable_node_cannot_become_leader(tmp_path: Path) -> None:
     nodes = make_nodes(tmp_path, 3)
-    elsewhere = f"--raft.listen-address=127.0.0.1:{free_port()}"  # than it says
+    elsewhere = f"--raft.listen-address=127.0.0.1:{free_port()}"  # not its advertised address
     nodes[2].flags = (*nodes[2].flags, elsewhere)
     try:
         for node in nodes:
@@ -117,12 +119,12 @@ def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) ->
         for node in nodes[:2]:
             node.wait_until_serving()
         put(nodes[0], b"key")
-        for number in (1, 2):  # a new connection counts as a sign of life for a moment
+        for number in (1, 2):  # a new connection briefly counts as a heartbeat
             nodes[2].wait_for_line(f"connected to node {number}")
         reason = re.compile("node 3 can't lead now: nodes 1, 2 can't call it")
         wait_until(
             lambda: reason.search(command(nodes[0], "transfer", 3).stderr),
-            "node 3 to say whom it hears",
+            "node 3 to report which nodes reach it",
         )
         assert metrics(nodes[0])['regatta_member_can_lead{member="3"}'] == 0
     finally:
@@ -131,9 +133,9 @@ def test_a_node_that_others_can_not_call_gets_nothing_to_lead(tmp_path: Path) ->
 
 
 @pytest.mark.long
-def test_a_node_that_was_added_by_mistake_leaves_again(nodes: list[Daemon]) -> None:
+def test_node_added_by_mistake_can_be_removed(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     done = command(nodes[1], "add", 4, f"127.0.0.1:{free_port()}")
     assert done.returncode == 0, done.stderr
 
@@ -143,17 +145,17 @@ def test_a_node_that_was_added_by_mistake_leaves_again(nodes: list[Daemon]) -> N
         return known == (False, 2, "node 4")
 
     wait_until(waits, "both groups to wait for the node")
-    put(nodes[0], b"more")  # nobody waits for it
+    put(nodes[0], b"more")  # writes do not wait for node 4
     change(nodes[2], "remove", 4)
     assert members(nodes[2]).keys() == {1, 2, 3}
 
 
 @pytest.mark.long
-def test_what_would_end_the_quorum_is_refused(nodes: list[Daemon]) -> None:
+def test_removal_that_would_lose_quorum_is_rejected(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     nodes[2].kill_9()
-    wait_until(lambda: not members(nodes[0])[3].is_there, "node 3 to be missed")
+    wait_until(lambda: not members(nodes[0])[3].is_there, "node 3 to be reported down")
     refused = command(nodes[0], "remove", 2)
     assert refused.returncode == 1
     assert re.search("would vote then, 1, 3, these can't be reached: 3. Start", refused.stderr)
@@ -164,9 +166,9 @@ def test_what_would_end_the_quorum_is_refused(nodes: list[Daemon]) -> None:
 
 
 @pytest.mark.long
-def test_a_node_moves_to_another_port(nodes: list[Daemon]) -> None:
+def test_node_can_move_to_another_port(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     moved = nodes[2]
     moved.stop()
     moved.raft_port = free_port()
@@ -175,17 +177,17 @@ def test_a_node_moves_to_another_port(nodes: list[Daemon]) -> None:
     moved.flags = tuple(flag for flag in moved.flags if not flag.startswith(own))
     moved.start()
     wait_until(lambda: members(nodes[0])[3].address == address, "the new address")
-    nodes[0].kill_9()  # so the other two have to reach each other
+    nodes[0].kill_9()  # now the other two must reach each other
     put(nodes[1], b"more")
     assert keys(moved, linearizable=True) == [b"key", b"more"]
 
 
 @pytest.mark.long
-def test_the_first_list_is_enough_for_a_new_node(nodes: list[Daemon]) -> None:
-    """Of that one node is left, which does not lead."""
+def test_new_node_joins_with_outdated_initial_members(nodes: list[Daemon]) -> None:
+    """Only one of the initial members is left, and it is not the leader."""
     first, second, third = nodes
     put(first, b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     put_in_place(nodes, first, 2, 4)
     put_in_place(nodes, first, 3, 5)
     first.restart()
@@ -198,20 +200,20 @@ def test_the_first_list_is_enough_for_a_new_node(nodes: list[Daemon]) -> None:
 
 
 @pytest.mark.long
-def test_a_node_that_was_away_finds_those_that_came_meanwhile(nodes: list[Daemon]) -> None:
+def test_returning_node_finds_members_added_in_its_absence(nodes: list[Daemon]) -> None:
     first, second, away = nodes
     put(first, b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     away.stop()
     fourth = put_in_place(nodes, second, 1, 4)
     command(second, "transfer", 4)
     away.start()
     put(fourth, b"more")
-    wait_until(lambda: keys(away, linearizable=True) == [b"key", b"more"], "what it has missed")
+    wait_until(lambda: keys(away, linearizable=True) == [b"key", b"more"], "it to catch up")
     away.stop()
     fifth = put_in_place(nodes, fourth, 2, 5)
     sixth = put_in_place(nodes, fifth, 4, 6)
-    # It has known nodes 2 and 4.
+    # It knows only nodes 2 and 4, which have both been replaced.
     others = [flag for flag in away.flags if not flag.startswith("--raft.initial-members")]
     away.flags = (*others, f"--raft.initial-members=6=127.0.0.1:{sixth.raft_port}")
     away.start()
@@ -220,9 +222,9 @@ def test_a_node_that_was_away_finds_those_that_came_meanwhile(nodes: list[Daemon
 
 
 @pytest.mark.long
-def test_a_new_node_takes_the_address_of_the_one_that_is_lost(nodes: list[Daemon]) -> None:
+def test_new_node_can_reuse_address_of_lost_node(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     lost = nodes[1]
     lost.kill_9()
     new = make_joining_node(nodes, 4)
@@ -231,16 +233,16 @@ def test_a_new_node_takes_the_address_of_the_one_that_is_lost(nodes: list[Daemon
     place = f"127.0.0.1:{new.raft_port}"
     done = command(nodes[0], "replace", 2, 4, place)
     assert done.returncode == 0, done.stderr
-    assert f"=127.0.0.1:{nodes[0].raft_port},3=" in done.stdout  # and not where node 2 was
+    assert f"=127.0.0.1:{nodes[0].raft_port},3=" in done.stdout  # node 2 is not listed
     new.start()
-    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost one to be forgotten")
+    wait_until(lambda: members(new).keys() == {1, 3, 4}, "the lost node to be removed")
     nodes[2].kill_9()
     put(new, b"more")
     assert keys(nodes[0], linearizable=True) == [b"key", b"more"]
 
 
 @pytest.mark.smoke
-def test_one_node_becomes_three(tmp_path: Path) -> None:
+def test_single_node_grows_to_three(tmp_path: Path) -> None:
     first = Daemon(tmp_path / "node-1", Certificate.make(tmp_path))
     first.directory.mkdir()
     nodes = [first]
@@ -252,7 +254,7 @@ def test_one_node_becomes_three(tmp_path: Path) -> None:
         first.flags = (f"--raft.initial-members=1=127.0.0.1:{first.raft_port}",)
         first.start()
         put(first, b"more")
-        wait_until(lambda: is_known(nodes), "a record of the members")
+        wait_until(lambda: is_known(nodes), "all members to be registered")
         for number in (2, 3):
             nodes.append(make_joining_node(nodes, number))
             nodes[-1].launch()
@@ -264,10 +266,10 @@ def test_one_node_becomes_three(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_what_an_older_version_does_not_know_waits_until_all_are_newer(tmp_path: Path) -> None:
+def test_feature_is_enabled_only_when_all_nodes_support_it(tmp_path: Path) -> None:
     nodes = make_nodes(tmp_path, 3)
     for node in nodes:
-        node.__class__ = Patched  # the same node, of another version
+        node.__class__ = Patched  # the same node, posing as another version
         node.features = 1 | EXTRA  # type: ignore[attr-defined]
     older = nodes[2]
     older.features = 0  # type: ignore[attr-defined]
@@ -277,27 +279,27 @@ def test_what_an_older_version_does_not_know_waits_until_all_are_newer(tmp_path:
         assert "node 3 has a version that can't change members: start a newer" in refused.stderr
         older.features = 1  # type: ignore[attr-defined]
         older.restart()
-        wait_until(lambda: is_known(nodes), "a record of the members")
-        put(older, b"more")  # it need not know the extra one, as long as that is not in use
+        wait_until(lambda: is_known(nodes), "all members to be registered")
+        put(older, b"more")  # it may lack the extra feature while that is not enabled
         older.features = 1 | EXTRA  # type: ignore[attr-defined]
         older.restart()
-        time.sleep(2.5)  # by now it is
+        time.sleep(2.5)  # long enough for the extra feature to be enabled
         older.stop()
         older.features = 1  # type: ignore[attr-defined]
         older.launch()
         nodes[0].wait_for_line("which lacks what the cluster uses by now: start a newer one there")
         lonely = "no leader is known of the catalogue"
-        wait_until(lambda: lonely in readiness(older), "the node to find nobody")
+        wait_until(lambda: lonely in readiness(older), "the node to find no leader")
         assert keys(nodes[1], linearizable=True) == [b"key", b"more"]
 
 
 @pytest.mark.long
-def test_a_drained_node_leads_nothing_until_it_is_taken_back(nodes: list[Daemon]) -> None:
+def test_drained_node_leads_nothing_until_undrained(nodes: list[Daemon]) -> None:
     for number in range(8):
         with nodes[0].channel() as channel:
             pair = PutRequest(table=b"table %d" % number, key=b"key", value=b"1")
             KV(channel).put(pair, timeout=TIMEOUT_S)
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
 
     def led(node: int) -> int:
         return members(nodes[0])[node].led_count
@@ -310,9 +312,9 @@ def test_a_drained_node_leads_nothing_until_it_is_taken_back(nodes: list[Daemon]
     refused = command(nodes[0], "transfer", 2)
     assert "node 2 can't lead now: it is drained" in refused.stderr
     nodes[1].restart()
-    nodes[0].restart()  # which leaves its tables to others
+    nodes[0].restart()  # hands its tables over to the other nodes
     wait_until(lambda: sum(map(led, (1, 3))) == 8, "others to lead again")
     assert led(2) == 0
     command(nodes[0], "undrain", 2)
-    wait_until(lambda: not command(nodes[0], "transfer", 2).returncode, "it to be taken back")
+    wait_until(lambda: not command(nodes[0], "transfer", 2).returncode, "it to be undrained")
     wait_until(lambda: led(2) == 8, "node 2 to lead all tables")

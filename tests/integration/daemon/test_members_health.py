@@ -1,4 +1,4 @@
-"""`regatta status --all` tells of each node whether it is well."""
+"""`regatta status --all` reports the health of each node."""
 
 import json
 import subprocess
@@ -18,7 +18,7 @@ from tests.integration.daemon.node_calls import put
 
 
 def answer(node: int, applied: int, committed: int, *there: int, problem: str = "") -> Answer:
-    """Return what a node of three says that hears *there*, and has one table."""
+    """Return the status of a node in a cluster of three, with one table and *there* reachable."""
     table = TableStatus(0, 0, "1", 1, committed, applied)
     members = {
         other: to_member_status(
@@ -29,7 +29,7 @@ def answer(node: int, applied: int, committed: int, *there: int, problem: str = 
     return Answer(Status(str(node), "0.7.0", {"table": table}, []), members)
 
 
-def test_a_node_is_well_if_it_is_ready_and_all_others_reach_it() -> None:
+def test_node_is_healthy_if_ready_and_reachable_by_all_others() -> None:
     late = answer(2, 7, 8, 1, 2, 3, problem="behind other nodes: table table")
     answers = {1: answer(1, 10, 10, 1, 2), 2: late, 3: answer(3, 9, 9, 1, 2, 3)}
     one, two, three = (health_of(node, answers, answers[1].members[node]) for node in answers)
@@ -38,7 +38,7 @@ def test_a_node_is_well_if_it_is_ready_and_all_others_reach_it() -> None:
     assert (three.problems, three.reached_by) == (["it can't be reached by node 1"], [2])
 
 
-def test_a_node_that_does_not_answer_is_not_well() -> None:
+def test_unresponsive_node_is_unhealthy() -> None:
     answers = {1: answer(1, 10, 10, 1, 2, 3), 2: Answer(None, {}, "nobody listens there")}
     silent = health_of(2, answers, answers[1].members[2])
     assert silent.problems == ["it does not answer: nobody listens there"]
@@ -47,13 +47,13 @@ def test_a_node_that_does_not_answer_is_not_well() -> None:
 
 
 def status(node: Daemon, *flags: str) -> subprocess.CompletedProcess[str]:
-    """Ask for the health of all nodes."""
+    """Run `regatta status --all` against a node."""
     command = node.asking("status", "--all", *flags)
     return subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 
 
 @pytest.mark.long
-def test_a_node_that_is_alone_is_well(shared_daemon: Daemon) -> None:
+def test_standalone_node_is_healthy(shared_daemon: Daemon) -> None:
     done = status(shared_daemon, "-o", "json")
     assert done.returncode == 0, done.stderr
     (alone,) = json.loads(done.stdout)
@@ -62,11 +62,11 @@ def test_a_node_that_is_alone_is_well(shared_daemon: Daemon) -> None:
 
 
 @pytest.mark.long
-def test_any_node_tells_of_all(tmp_path: Path) -> None:
+def test_any_node_reports_health_of_all_nodes(tmp_path: Path) -> None:
     with cluster(tmp_path) as nodes:
         put(nodes[0], b"key")
-        wait_until(lambda: is_known(nodes), "a record of the members")
-        wait_until(lambda: status(nodes[1]).returncode == 0, "all to be well")
+        wait_until(lambda: is_known(nodes), "all members to be registered")
+        wait_until(lambda: status(nodes[1]).returncode == 0, "all nodes to be healthy")
         nodes[2].kill_9()
 
         def ill() -> list[int]:

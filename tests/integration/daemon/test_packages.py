@@ -1,6 +1,6 @@
-"""Each way to install Regatta ends in a node that serves, outside of the sources.
+"""Every installation method yields a working node, independent of the source tree.
 
-`make installs` runs those that compile, too.
+`make installs` also runs the methods that compile from source.
 """
 
 import os
@@ -46,33 +46,33 @@ compiles = [
 
 
 class Installed(Daemon):
-    """A node that runs from a package, where no module of the checkout is found."""
+    """A node that runs from an installed package and cannot import from the checkout."""
 
     program: Path
 
     def command(self) -> list[str]:
-        """Return the command line, with the package's command in the place of the module."""
+        """Return the command line, using the installed executable instead of the module."""
         return self.installed(super().command())
 
     def ask(self, *words: str) -> str:
-        """Run a command that asks this node, and return what it prints."""
+        """Run a command against this node, and return its output."""
         return subprocess.check_output(self.installed(self.asking(*words)), text=True)
 
     def installed(self, command: list[str]) -> list[str]:
-        """Return a command line of the checkout as one of the package."""
+        """Convert a command line for the checkout into one for the installed package."""
         _python, _m, _regatta, *arguments = command
         return [*ELSEWHERE, f"HOME={self.directory}", str(self.program), *arguments]
 
 
 def pip(environment: Path, *arguments: str | Path, **variables: str) -> None:
-    """Run the checkout's pip for another environment: that of Python 3.11 takes far longer."""
+    """Run the checkout's pip on another environment; Python 3.11's own pip is far slower."""
     command = [sys.executable, "-m", "pip", "--python", environment, *arguments]
     variables = {**os.environ, **variables, "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
     subprocess.run(command, check=True, cwd=environment, env=variables)
 
 
 def pip_install(directory: Path, *what: str | Path, **variables: str) -> Path:
-    """Install into a new environment, after all that is needed as pinned; return its programs."""
+    """Install pinned dependencies, then *what*, into a new venv; return its bin directory."""
     environment = directory / "venv"
     venv.create(environment)
     pinned = [
@@ -92,25 +92,25 @@ def wheel(directory: Path) -> Path:
 
 
 def one_file(directory: Path) -> Path:
-    """Return the file that is the whole program."""
+    """Return the single-file executable."""
     return ONE_FILE
 
 
 def archive(directory: Path) -> Path:
-    """Compile the source archive with the newest Cython that it allows, and return the command."""
+    """Build the sdist with the newest Cython that it allows, and return the command."""
     return compiled(directory, *ARCHIVES)
 
 
 def clone(directory: Path) -> Path:
-    """Compile what is committed, with C sources that pip fetches, and return the command."""
-    # With the checkout's version of Cython, its cache spares the translation to C.
+    """Build the committed sources, with C sources that pip fetches, and return the command."""
+    # Pinning the checkout's Cython version lets its cache skip the translation to C.
     pinned = f"--build-constraint={ROOT}/tools/requirements/build.in"
     return compiled(directory, pinned, f"git+file://{ROOT}")
 
 
 def compiled(directory: Path, *what: str | Path) -> Path:
-    """Install what has to be compiled, and return its command."""
-    # pip would keep the slow build, and install it when asked for the same once more.
+    """Build and install from source, and return the command."""
+    # Otherwise pip would cache this unoptimized build and reuse it for later installations.
     return pip_install(directory, "--no-cache-dir", *what, CC=str(QUICK_COMPILER)) / "regatta"
 
 
@@ -118,7 +118,7 @@ def compiled(directory: Path, *what: str | Path) -> Path:
     "install",
     [wheel, one_file, *(pytest.param(way, marks=compiles) for way in (archive, clone))],
 )
-def test_what_is_installed_serves_with_a_reader_process(
+def test_installed_package_serves_with_reader_process(
     tmp_path: Path,
     certificate: Certificate,
     install: Callable[[Path], Path],
@@ -137,11 +137,11 @@ def test_what_is_installed_serves_with_a_reader_process(
         assert daemon.stop() == 0
 
 
-def test_the_client_alone_calls_a_node_and_leaves_nothing_beside_its_sources(
+def test_standalone_client_works_and_leaves_its_source_tree_clean(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     before = set(CLIENT.iterdir())
-    # tests/integration/python_client/test_installation.py compiles it.
+    # tests/integration/python_client/test_installation.py covers the compiled client.
     python = pip_install(tmp_path, CLIENT, REGATTA_CLIENT_BUILD="pure") / "python"
     assert set(CLIENT.iterdir()) == before
     with Daemon(tmp_path, certificate) as node:
@@ -155,7 +155,7 @@ def test_the_client_alone_calls_a_node_and_leaves_nothing_beside_its_sources(
         assert any(name.endswith("/nghttp2/COPYING") for name in zipfile.ZipFile(wheel).namelist())
 
 
-def test_packages_that_share_files_are_told_of(tmp_path: Path, certificate: Certificate) -> None:
+def test_conflicting_packages_are_reported(tmp_path: Path, certificate: Certificate) -> None:
     programs = pip_install(
         tmp_path, "--no-index", *WHEELS, *(ROOT / "dist").glob("regatta_client-*-any.whl")
     )
@@ -170,7 +170,7 @@ def test_packages_that_share_files_are_told_of(tmp_path: Path, certificate: Cert
     assert "`pip install --force-reinstall --no-deps regatta_kv-*.whl` brings it" in done.stderr
 
 
-def test_the_wheel_names_its_systems_and_brings_licences_and_the_unit() -> None:
+def test_wheel_has_platform_tag_licences_and_systemd_unit() -> None:
     (wheel,) = WHEELS
     assert "-manylinux_2_" in wheel.name
     names = zipfile.ZipFile(wheel).namelist()

@@ -1,4 +1,4 @@
-"""Reads that say how old their answer may be, also on a node that doesn't hear of the leader."""
+"""Reads with a maximum age (bounded staleness), including on a partitioned node."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -20,7 +20,7 @@ LONG_S = 3600.0
 
 
 class Cluster:
-    """Three nodes with a pair; *far* doesn't lead the table, and its lines to others can be cut."""
+    """Three nodes with one key; *far* is a follower whose links to the others can be cut."""
 
     def __init__(self, nodes: list[Daemon], network: Network) -> None:
         self.nodes, self.network = nodes, network
@@ -33,7 +33,7 @@ class Cluster:
 
 @pytest.fixture(params=[()])
 def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
-    """The parameter are further flags of all nodes."""
+    """A running cluster; the parameter holds extra flags for all nodes."""
     # A round trip to a far node may take longer than the short election timeout.
     nodes = make_nodes(tmp_path, 3, *request.param, short_elections=False)
     network = Network({number: node.raft_port for number, node in enumerate(nodes, 1)})
@@ -46,25 +46,25 @@ def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]
 
 
 def refusal(read: Callable[[], object]) -> str:
-    """Return with what a read is refused that no node can answer just now."""
+    """Return the message of the UNAVAILABLE error that *read* raises."""
     with pytest.raises(grpc.RpcError) as caught:
         read()
     assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
     return str(caught.value.details())
 
 
-def test_a_node_that_is_cut_off_answers_only_what_may_be_old(cluster: Cluster) -> None:
+def test_partitioned_node_serves_only_reads_that_tolerate_stale_data(cluster: Cluster) -> None:
     far = cluster.far
-    assert keys(far, max_age="10") == [b"old"]  # now it knows that it had all
+    assert keys(far, max_age="10") == [b"old"]  # this confirms that the node is up to date
     cluster.network.do(Line.block, *cluster.lines)
     put(cluster.leader, b"new")
     assert keys(far) == [b"old"]
-    assert keys(far, max_age=str(LONG_S)) == [b"old"]  # it still knows
-    time.sleep(0.1)  # until then it had all that was written so long ago
+    assert keys(far, max_age=str(LONG_S)) == [b"old"]  # that confirmation is recent enough
+    time.sleep(0.1)  # let the confirmation become older than 0.1 s
     assert refusal(lambda: keys(far, max_age="0.1")).startswith(
         "this node may lack what was written to the table over 0.1 s ago: "
     )
-    wait_until(lambda: metrics(far)[AGE] > 3, "the node to tell that its data grows old")
+    wait_until(lambda: metrics(far)[AGE] > 3, "the data age metric to grow")
     told = refusal(lambda: keys(far, max_age="0.1"))
     others = ", ".join(map(str, cluster.others))
     assert f"no node leads the table: nodes {others} don't answer; ask another node" in told
@@ -83,7 +83,7 @@ def test_a_node_that_is_cut_off_answers_only_what_may_be_old(cluster: Cluster) -
     ],
     indirect=True,
 )
-def test_a_bound_of_the_node_holds_for_all_its_reads(cluster: Cluster) -> None:
+def test_max_read_age_flag_applies_to_all_reads(cluster: Cluster) -> None:
     far = cluster.far
     for node in cluster.nodes:
         assert keys(node) == [b"old"]
@@ -96,19 +96,19 @@ def test_a_bound_of_the_node_holds_for_all_its_reads(cluster: Cluster) -> None:
             error = KV(channel).range.future(request, timeout=TIMEOUT_S).exception()
         return "over 2 s ago" in str(error) and "--api.max-read-age" in str(error)
 
-    def are_refused() -> bool:  # whichever process has the connection
+    def are_refused() -> bool:  # by whichever process accepts the connection
         return all(is_refused() for _ in range(10))
 
-    wait_until(are_refused, "the node to know too little")
+    wait_until(are_refused, "the node's data to become too old")
     assert "over 2 s ago" in refusal(lambda: keys(far, max_age=str(LONG_S)))
     cluster.network.heal()
-    wait_until(lambda: not is_refused(), "the node to answer again")
+    wait_until(lambda: not is_refused(), "the node to serve reads again")
     assert not any(is_refused() for _ in range(10))
     assert keys(far) == [b"new", b"old"]
 
 
-def test_data_is_as_old_as_the_question_that_was_answered(cluster: Cluster) -> None:
-    """An answer that was under way for long tells of the time before that."""
+def test_data_age_counts_from_when_leader_was_asked(cluster: Cluster) -> None:
+    """A delayed response from the leader only proves freshness as of the request."""
     delay_s = 0.3
 
     def delay(line: Line) -> None:
@@ -118,10 +118,10 @@ def test_data_is_as_old_as_the_question_that_was_answered(cluster: Cluster) -> N
     for _ in range(3):
         begin_s = time.monotonic()
         assert keys(cluster.far, max_age=str(delay_s)) == [b"old"]
-        assert time.monotonic() - begin_s > 2 * delay_s  # it was asked anew: there and back
+        assert time.monotonic() - begin_s > 2 * delay_s  # a new round trip to the leader
 
 
-def test_a_table_that_sleeps_is_not_old(cluster: Cluster) -> None:
+def test_sleeping_table_is_not_stale(cluster: Cluster) -> None:
     name = "dragonboat_transport_message_send_success_total"
 
     def sleeps() -> bool:

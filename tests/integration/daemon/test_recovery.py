@@ -1,4 +1,4 @@
-"""Most nodes are lost for good: one that is left begins a new cluster with all that it has."""
+"""After permanent loss of the majority, a surviving node starts a new cluster from its data."""
 
 import itertools
 import shutil
@@ -33,7 +33,7 @@ from tests.integration.daemon.filling import fill
 from tests.integration.daemon.members import is_known
 
 pytestmark = pytest.mark.long
-# Runs the command, and dies after a step of it.
+# Runs the command, and kills itself after the given step.
 DYING = """
 import importlib, os, signal, sys
 from regatta.cli import main
@@ -45,7 +45,7 @@ def last_step(*arguments, **named):
 setattr(module, sys.argv[2], last_step)
 cli.main(sys.argv[3:])
 """
-# A node that gives others one piece of a table, and the next one after days.
+# A node that sends one chunk of a snapshot, and the next one only days later.
 STINGY = """
 import sys
 from regatta.base import limits
@@ -53,9 +53,9 @@ limits.copy_bytes_per_second = 1.0
 from regatta.cli.main import main
 sys.exit(main())
 """
-# A node that makes no checkpoint before it stops.
+# A node that takes no checkpoint until it stops.
 HASTY = STINGY.replace("copy_bytes_per_second = 1.0", "checkpoint_interval_s = 1000.0")
-# Logs keep all of the catalogue, and next to nothing of a table.
+# Retain the catalogue's whole log, but almost none of a table's log.
 FEW_OF_TABLES = (
     "--raft.log-kept-bytes=100000",
     "--raft.snapshot-entries=100",
@@ -67,7 +67,7 @@ Written = dict[tuple[bytes, bytes], bytes]
 
 
 class StingyDaemon(Daemon):
-    """A node from which nobody gets all that it has."""
+    """A node whose outgoing snapshot transfers never finish."""
 
     def command(self) -> list[str]:
         """Return the command line."""
@@ -75,7 +75,7 @@ class StingyDaemon(Daemon):
 
 
 class HastyDaemon(Daemon):
-    """A node whose newest tables are in its logs alone."""
+    """A node whose newest tables exist only in its logs."""
 
     def command(self) -> list[str]:
         """Return the command line."""
@@ -84,7 +84,7 @@ class HastyDaemon(Daemon):
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
-    """Three nodes that serve."""
+    """Three running nodes."""
     nodes = make_nodes(tmp_path, 3)
     try:
         for node in nodes:
@@ -98,7 +98,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
 
 
 def write_until_killed(node: Daemon, written: Written, some: threading.Event) -> None:
-    """Put pairs, and note those that are acknowledged."""
+    """Put keys, and record the acknowledged writes."""
     with node.channel() as channel:
         stub = KV(channel)
         for number in range(1_000_000):
@@ -115,7 +115,7 @@ def write_until_killed(node: Daemon, written: Written, some: threading.Event) ->
 
 
 def lose_most(nodes: list[Daemon]) -> Written:
-    """Kill all nodes while the first one takes writes; return what it has acknowledged."""
+    """Kill all nodes during writes to the first one; return the acknowledged writes."""
     written: Written = {}
     some = threading.Event()
     writer = threading.Thread(target=write_until_killed, args=(nodes[0], written, some))
@@ -132,7 +132,7 @@ def lose_most(nodes: list[Daemon]) -> Written:
 def recover(
     node: Daemon, *flags: str, program: tuple[str, ...] = ("-m", "regatta")
 ) -> subprocess.CompletedProcess[str]:
-    """Run the command with the flags of a node."""
+    """Run `regatta recover` with the flags of a node."""
     command = node.command()
     given = command[command.index("--dev-mode") + 1 :]
     return subprocess.run(
@@ -169,7 +169,7 @@ def check_all_there(node: Daemon, written: Written) -> None:
 
 
 def new_node(place: Path, number: int, known: Daemon) -> Daemon:
-    """Return a node that joins one that is there."""
+    """Return a new node that joins the running node *known*."""
     place.mkdir()
     node = Daemon(place, known.certificate)
     node.flags = (
@@ -179,7 +179,7 @@ def new_node(place: Path, number: int, known: Daemon) -> Daemon:
     return node
 
 
-def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_path: Path) -> None:
+def test_survivor_forms_new_cluster_and_new_nodes_join(nodes: list[Daemon], tmp_path: Path) -> None:
     written = lose_most(nodes)
     survivor, former, lost = nodes
     shutil.rmtree(lost.directory)
@@ -203,11 +203,11 @@ def test_one_node_goes_on_alone_and_takes_in_new_ones(nodes: list[Daemon], tmp_p
                 request = PutRequest(table=table, key=b"later", value=b"later")
                 assert 10**15 < KV(channel).put(request, timeout=TIMEOUT_S).header.revision < 2**53
         wait_until(lambda: len({hash_of(node) for node in (survivor, *added)}) == 1, "equal hashes")
-        # Two of the three go on without it, as in any cluster.
+        # As in any cluster, two of the three nodes continue without the survivor.
         survivor.kill_9()
         check_all_there(added[0], written | {(TABLES[0], b"later"): b"later"})
         survivor.start()
-        # One of the former cluster comes back.
+        # A node of the former cluster returns.
         former.launch()
         former.wait_for_line("node 1 refuses: expected cluster 2, and 1 came")
         survivor.wait_for_line("is refused: expected cluster 2, and 1 came")
@@ -227,7 +227,7 @@ STEPS = (
 )
 
 
-def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
+def test_rerun_completes_recovery_after_crash_at_any_step(
     nodes: list[Daemon], tmp_path: Path
 ) -> None:
     node, saved = nodes[0], tmp_path / "saved"
@@ -242,7 +242,7 @@ def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
         node.flags = old_flags
         dying = recover(node, "--force-new-cluster", NEW, program=("-c", DYING, *step))
         assert dying.returncode == -signal.SIGKILL, dying.stderr
-        # Neither the old cluster nor the new one gets it before it is done.
+        # Until recovery completes, the node starts in neither the old cluster nor the new one.
         for flags in (old_flags, new_flags):
             node.flags = flags
             node.launch()
@@ -256,7 +256,7 @@ def test_a_crash_at_any_step_leaves_what_the_next_run_finishes(
         node.kill_9()
 
 
-def test_it_is_refused_where_there_is_a_better_way(nodes: list[Daemon]) -> None:
+def test_recovery_is_rejected_with_live_majority_or_invalid_flags(nodes: list[Daemon]) -> None:
     node, nowhere = nodes[0], nodes[0].directory / "nowhere"
     node.kill_9()
     done = recover(node, "--force-new-cluster", NEW)
@@ -273,15 +273,15 @@ def test_it_is_refused_where_there_is_a_better_way(nodes: list[Daemon]) -> None:
         assert (done.returncode, expected in done.stderr) == (2, True), done.stderr
     assert not nowhere.exists()
     assert "(the catalogue)" in recover(node, "--dry-run").stdout
-    # Nothing has changed: it is one of the three again.
+    # Nothing was changed, so the node rejoins the cluster.
     node.start()
     wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal hashes")
 
 
-def test_changes_of_the_old_members_have_no_effect(
+def test_pending_membership_change_of_old_cluster_is_ignored(
     tmp_path: Path, certificate: Certificate
 ) -> None:
-    """One is in the log, and nobody here knows whether it was committed."""
+    """The change is in the log, but this node cannot know whether it was committed."""
     daemon = Daemon(tmp_path, certificate)
     with daemon:
         with daemon.channel() as channel:
@@ -315,7 +315,7 @@ def tables_of(stores: Stores) -> list[TableState]:
 
 
 def append_change(stores: Stores) -> None:
-    """Have each log take a node in, as its last entry."""
+    """Append an entry that adds a node to each log."""
     kind, change = encode_conf_change(ConfChange(((ChangeKind.ADD_NODE, 2),)))
     log = RaftLog(stores.log, -1)
     for group, state in log.states().items():
@@ -327,7 +327,7 @@ def append_change(stores: Stores) -> None:
 
 
 def is_compacted(node: Daemon, table: str) -> bool:
-    """Write more to a table, and return whether a node's log lacks its first entries by now."""
+    """Write more to a table, and return whether the node has compacted its first log entries."""
     with Client(
         f"localhost:{node.port}", ca=node.certificate.certificate_path, timeout_s=TIMEOUT_S
     ) as db:
@@ -339,8 +339,8 @@ def is_compacted(node: Daemon, table: str) -> bool:
             return True
 
 
-@pytest.mark.parametrize("is_new", [True, False], ids=["new member", "tables made while away"])
-def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
+@pytest.mark.parametrize("is_new", [True, False], ids=["new member", "tables created while down"])
+def test_table_with_incomplete_snapshot_is_never_lost_silently(
     tmp_path: Path, is_new: bool
 ) -> None:
     nodes = make_nodes(tmp_path, 2 if is_new else 3, *FEW_OF_TABLES)
@@ -357,10 +357,10 @@ def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
         new.kill_9()
         fill(nodes[0], 1000, 2000, tables=6)
         for node, number in itertools.product(nodes[:2], range(6)):
-            wait_until(partial(is_compacted, node, f"table {number}"), "a short log")
+            wait_until(partial(is_compacted, node, f"table {number}"), "log compaction")
         new.launch()
         if is_new:
-            wait_until(lambda: is_known(nodes[:2]), "a record of the members")
+            wait_until(lambda: is_known(nodes[:2]), "all members to be registered")
             members(nodes[0], "add", "3", f"127.0.0.1:{new.raft_port}")
         for group in range(10001, 10007):
             new.wait_for_line(f"group {group} is copied from another node")
@@ -386,7 +386,9 @@ def test_a_table_that_was_yet_to_be_copied_is_never_lost_in_silence(
             node.kill_9()
 
 
-def test_tables_that_only_the_logs_have_are_told(tmp_path: Path, certificate: Certificate) -> None:
+def test_dry_run_lists_tables_that_exist_only_in_logs(
+    tmp_path: Path, certificate: Certificate
+) -> None:
     with HastyDaemon(tmp_path, certificate) as daemon:
         with daemon.channel() as channel:
             for table in TABLES:

@@ -1,4 +1,4 @@
-"""Nodes find out whose copy of a table has become another one."""
+"""Nodes detect which replica of a table has diverged."""
 
 import subprocess
 from pathlib import Path
@@ -27,13 +27,13 @@ def differing(node: Daemon) -> float:
 
 
 def wait_for_comparisons(nodes: list[Daemon]) -> None:
-    """Return once each of *nodes* has taken part in several from now on."""
+    """Wait until each of *nodes* has completed several more comparisons."""
     counts = {node: compared(node) for node in nodes}
     wait_until(lambda: all(compared(n) > count + 2 for n, count in counts.items()), "comparisons")
 
 
 @pytest.mark.long
-def test_a_copy_that_was_changed_is_reported(tmp_path: Path) -> None:
+def test_tampered_replica_is_reported(tmp_path: Path) -> None:
     with cluster(tmp_path, 3, "--raft.compare-interval=1s") as nodes:
         with nodes[0].channel() as channel:
             for number in range(10):
@@ -57,16 +57,16 @@ def test_a_copy_that_was_changed_is_reported(tmp_path: Path) -> None:
         )
         assert status.returncode == 1
         assert "node 2: table orders: it differs from that of nodes 1, 3" in status.stdout
-        # It is trusted again once it has what the others have.
+        # The replica is trusted again once it matches the others.
         with nodes[1].channel() as channel:
             reset = unary(channel, "maintenance.v1.Maintenance", "Reset", ResetResponse)
             reset(ResetRequest(table=TABLE), timeout=TIMEOUT_S)
-        wait_until(lambda: not differing(nodes[1]), "a comparison that finds nothing")
+        wait_until(lambda: not differing(nodes[1]), "a comparison without differences")
 
 
 @pytest.mark.long
-def test_copies_that_are_written_all_the_time_do_not_differ(tmp_path: Path) -> None:
-    """Also while nodes are killed, and come back behind the others."""
+def test_replicas_under_constant_writes_are_not_reported(tmp_path: Path) -> None:
+    """This also holds while nodes are killed and lag after restarting."""
     with cluster(tmp_path, 3, "--raft.compare-interval=1s") as nodes:
         with writing(nodes[0]):
             for killed in (nodes[1], nodes[2], nodes[1]):

@@ -1,4 +1,4 @@
-"""How long the answers of a transaction may be is decided alike by nodes of different versions."""
+"""Nodes of different versions apply the same size limit to transaction responses."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ MIB = 1 << 20
 
 
 def is_refused(node: Daemon) -> bool:
-    """Tell whether a transaction that answers 4 MiB and writes is refused."""
+    """Return whether a write transaction with a 4 MiB response is rejected."""
     read = RequestOp(request_range=RequestOp.Range(key=b"large"))
     write = RequestOp(request_put=RequestOp.Put(key=b"written", value=b"1"))
     request = TxnRequest(table=b"table", success=[write, read, read])
@@ -32,7 +32,7 @@ def is_refused(node: Daemon) -> bool:
 
 
 @pytest.mark.long
-def test_the_lower_bound_waits_until_all_nodes_know_it(tmp_path: Path) -> None:
+def test_lower_limit_applies_only_when_all_nodes_support_it(tmp_path: Path) -> None:
     nodes = make_nodes(tmp_path, 3)
     older = nodes[2]
     older.__class__ = Patched
@@ -41,9 +41,9 @@ def test_the_lower_bound_waits_until_all_nodes_know_it(tmp_path: Path) -> None:
         with nodes[0].channel() as channel:
             put = PutRequest(table=b"table", key=b"large", value=bytes(2 * MIB))
             KV(channel).put(put, timeout=TIMEOUT_S)
-        wait_until(lambda: is_known(nodes), "a record of the members")
+        wait_until(lambda: is_known(nodes), "all members to be registered")
         assert not any(is_refused(node) for node in nodes)
         older.features = MEMBERS | ANSWER_BOUNDS  # type: ignore[attr-defined]
         older.restart()
-        wait_until(lambda: all(is_refused(node) for node in nodes), "all to know the bound")
+        wait_until(lambda: all(is_refused(node) for node in nodes), "all nodes to apply the limit")
         wait_until(lambda: len({hash_of(node) for node in nodes}) == 1, "equal hashes")

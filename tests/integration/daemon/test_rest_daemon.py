@@ -1,4 +1,4 @@
-"""The REST routes of a running daemon, over HTTP/1.1 by the standard library and HTTP/2 by curl."""
+"""The REST routes of a running daemon, over HTTP/1.1 (http.client) and HTTP/2 (curl)."""
 
 import json
 import shutil
@@ -42,7 +42,7 @@ def send_http2(
 
 @pytest.fixture(params=mostly_long(["HTTP/1.1", "HTTP/2"]))
 def client(request: pytest.FixtureRequest, shared_daemon: Daemon) -> Client:
-    """The routes over each version of HTTP."""
+    """A REST client for each HTTP version."""
     if request.param == "HTTP/1.1":
         return Client(shared_daemon, send_http1)
     if shutil.which("curl") is None:
@@ -51,12 +51,12 @@ def client(request: pytest.FixtureRequest, shared_daemon: Daemon) -> Client:
 
 
 def error_body(text: str, code: int) -> bytes:
-    """Return what an error looks like, byte for byte."""
+    """Return the exact body of an error response."""
     return f'{{"error":"{text}","code":{code},"message":"{text}"}}'.encode()
 
 
 def header_of(table: Table) -> str:
-    """Return the header of a table's reads, byte for byte."""
+    """Return the exact JSON header of a response to a read of *table*."""
     header = table.range(b"any").header
     return (
         f'{{"cluster_id":"{header.shard_id}","member_id":"1",'
@@ -67,7 +67,7 @@ def header_of(table: Table) -> str:
 # The routes.
 
 
-def test_put_answers_a_header_with_the_revision(client: Client, table: Table) -> None:
+def test_put_returns_header_with_revision(client: Client, table: Table) -> None:
     first = table.put(b"key").header
     answer = client.post(PUT, table=table.name, key=b"key", value=b"value")
     assert answer.status == 200
@@ -80,7 +80,7 @@ def test_put_answers_a_header_with_the_revision(client: Client, table: Table) ->
     assert table.pairs() == {b"key": b"value"}
 
 
-def test_range_answers_pairs_with_revisions(client: Client, table: Table) -> None:
+def test_range_returns_keys_with_revisions(client: Client, table: Table) -> None:
     first = table.put(b"key_1", b"1").header.revision
     second = table.put(b"key_1", b"table_1value_1").header.revision
     answer = client.post(RANGE, table=table.name, key=b"key_1")
@@ -93,7 +93,7 @@ def test_range_answers_pairs_with_revisions(client: Client, table: Table) -> Non
     )
 
 
-def test_more_and_an_empty_value_show_as_json_has_them(client: Client, table: Table) -> None:
+def test_json_has_more_as_boolean_and_omits_empty_value(client: Client, table: Table) -> None:
     revision = table.txn(success=[op_put(b"a"), op_put(b"b")]).header.revision
     answer = client.post(RANGE, table=table.name, key=b"a", range_end=b"\0", limit=1)
     assert answer.body.decode() == (
@@ -102,7 +102,7 @@ def test_more_and_an_empty_value_show_as_json_has_them(client: Client, table: Ta
     )
 
 
-def test_put_answers_the_previous_pair_when_asked(client: Client, table: Table) -> None:
+def test_put_returns_prev_kv_on_request(client: Client, table: Table) -> None:
     first = table.put(b"key", b"old").header.revision
     answer = client.post(PUT, table=table.name, key=b"key", value=b"new", prev_kv=True)
     assert answer.json["prev_kv"] == {
@@ -113,7 +113,7 @@ def test_put_answers_the_previous_pair_when_asked(client: Client, table: Table) 
     }
 
 
-def test_a_delete_of_one_key_always_tells_the_count(client: Client, table: Table) -> None:
+def test_single_key_delete_always_returns_count(client: Client, table: Table) -> None:
     first = table.put(b"key").header
     begin = f'{{"header":{{"cluster_id":"{first.shard_id}","member_id":"1","revision":"'
     end = f'","raft_term":"{first.raft_term}","raft_leader_id":"1"}}'
@@ -125,7 +125,7 @@ def test_a_delete_of_one_key_always_tells_the_count(client: Client, table: Table
     assert answer.body.decode() == f"{begin}{first.revision + 2}{end}}}"
 
 
-def test_a_delete_of_a_range_tells_the_count_when_asked(client: Client, table: Table) -> None:
+def test_range_delete_returns_count_on_request(client: Client, table: Table) -> None:
     for options, deleted in [({}, None), ({"count": True}, "2"), ({"prev_kv": True}, "2")]:
         table.put_all(b"a", b"b")
         answer = client.post(DELETE, table=table.name, key=b"a", range_end=b"c", **options)
@@ -148,7 +148,7 @@ def test_hash_and_reset(client: Client, table: Table) -> None:
     assert client.post(RESET, operation="CLUSTER", member_id="1").body == b"{}"
 
 
-def test_the_four_filters_and_both_spellings_are_read(client: Client, table: Table) -> None:
+def test_revision_filters_accept_snake_case_and_camel_case(client: Client, table: Table) -> None:
     revision = table.put(b"key").header.revision
     for bound in ("min_mod_revision", "minModRevision", "min_create_revision"):
         for value in (revision + 1, str(revision + 1)):
@@ -175,7 +175,7 @@ def test_content_type_and_query_do_not_matter(client: Client, table: Table) -> N
         assert answer.json["count"] == "1"
 
 
-def test_text_goes_in_and_out_without_encoding(client: Client, table: Table) -> None:
+def test_text_fields_need_no_base64(client: Client, table: Table) -> None:
     pair = {"table_text": table.name.decode(), "key_text": "é"}
     assert client.post(PUT, **pair, value_text='"1"\n').status == 200
     table.put(b"\xff", b"2")
@@ -187,9 +187,7 @@ def test_text_goes_in_and_out_without_encoding(client: Client, table: Table) -> 
     assert answer.json["prev_kv"]["value_text"] == '"1"\n'
 
 
-def test_an_empty_range_is_an_empty_list_when_defaults_are_asked_for(
-    client: Client, table: Table
-) -> None:
+def test_defaults_parameter_returns_empty_range_as_empty_list(client: Client, table: Table) -> None:
     table.put(b"key")
     answer = client.post(f"{RANGE}?defaults=1", table=table.name, key=b"x", range_end=b"y").json
     assert (answer["kvs"], answer["count"], answer["more"]) == ([], "0", False)
@@ -198,7 +196,7 @@ def test_an_empty_range_is_an_empty_list_when_defaults_are_asked_for(
 # Errors.
 
 
-def test_json_makes_no_table_whose_name_is_not_text(
+def test_rest_does_not_create_table_with_non_utf8_name(
     client: Client, calls: KV, table: Table
 ) -> None:
     named = Table(calls, b"\xff" + table.name)
@@ -210,19 +208,19 @@ def test_json_makes_no_table_whose_name_is_not_text(
         answer = client.post(path, table=named.name, key=b"key")
         assert answer.status == 404
         assert answer.json["error"].startswith("table not found: JSON carries bytes as base64 (")
-    # Over gRPC any bytes are a name, and JSON may write to such a table once it is there.
+    # gRPC accepts any bytes as a name, and REST can write to such a table once it exists.
     named.put(b"key")
     assert client.post(PUT, table=named.name, key=b"key").status == 200
 
 
-def test_a_delete_makes_no_table(client: Client, table: Table) -> None:
+def test_delete_does_not_create_table(client: Client, table: Table) -> None:
     for options in ({}, {"range_end": b"z"}, {"prev_kv": True}):
         answer = client.post(DELETE, table=table.name, key=b"key", **options)
         assert (answer.status, answer.json.keys()) == (200, {"header"})
         assert client.post(RANGE, table=table.name, key=b"key").status == 404
 
 
-def test_a_missing_key_is_not_found(client: Client, table: Table) -> None:
+def test_missing_key_returns_404(client: Client, table: Table) -> None:
     table.put(b"key")
     answer = client.post(RANGE, table=table.name, key=b"missing")
     assert (answer.status, answer.body) == (404, error_body("key not found", 5))
@@ -233,7 +231,7 @@ def test_a_missing_key_is_not_found(client: Client, table: Table) -> None:
     assert (answer.status, answer.json.keys()) == (200, {"header"})
 
 
-def test_an_unknown_table_is_not_found(client: Client, table: Table) -> None:
+def test_unknown_table_returns_404(client: Client, table: Table) -> None:
     answer = client.post(RANGE, table=table.name, key=b"key")
     assert (answer.status, answer.body) == (404, error_body("table not found", 5))
 
@@ -277,7 +275,7 @@ def test_an_unknown_table_is_not_found(client: Client, table: Table) -> None:
         (RESET, {"member_id": 9}, 404, 5, "member_id 9 is not in this cluster"),
     ],
 )
-def test_an_error_has_its_status_code_and_text(
+def test_error_has_http_status_code_and_message(
     client: Client, path: str, fields: dict[str, Any], status: int, code: int, text: str
 ) -> None:
     answer = client.post(path, **fields)
@@ -300,7 +298,7 @@ def test_an_error_has_its_status_code_and_text(
     ],
     ids=lambda body: repr(body[:24]),
 )
-def test_a_malformed_body_is_an_invalid_argument(client: Client, body: bytes) -> None:
+def test_malformed_body_returns_invalid_argument(client: Client, body: bytes) -> None:
     answer = client.send("POST", RANGE, body)
     assert answer.status == 400
     assert list(answer.json) == ["error", "code", "message"]
@@ -308,7 +306,7 @@ def test_a_malformed_body_is_an_invalid_argument(client: Client, body: bytes) ->
     assert answer.json["error"] == answer.json["message"] != ""
 
 
-def test_an_unknown_path_is_not_found(client: Client) -> None:
+def test_unknown_path_returns_404(client: Client) -> None:
     for path in ("/", "/v1/kv", "/v1/kv/range/", "/v1/kv/txn", "/regatta.v1.KV/Range"):
         for method in ("GET", "POST"):
             answer = client.send(method, path, b"{}")
@@ -318,16 +316,16 @@ def test_an_unknown_path_is_not_found(client: Client) -> None:
 
 @pytest.mark.parametrize("path", [RANGE, PUT, DELETE, HASH, RESET])
 @pytest.mark.parametrize("method", ["GET", "PUT", "DELETE", "OPTIONS"])
-def test_another_method_is_not_allowed(client: Client, method: str, path: str) -> None:
+def test_methods_other_than_post_return_405(client: Client, method: str, path: str) -> None:
     answer = client.send(method, path)
     assert (answer.status, answer.headers["allow"]) == (405, "POST")
     assert answer.body == error_body(USE_POST, 12)
     assert answer.headers["content-type"] == "application/json"
 
 
-def test_a_body_over_eight_mebibytes_is_too_large(shared_daemon: Daemon, client: Client) -> None:
+def test_body_over_8_mib_returns_413(shared_daemon: Daemon, client: Client) -> None:
     spaces = b" " * (8 * MIB)
-    assert client.send("POST", RANGE, spaces).status == 400  # read, and found to be empty
+    assert client.send("POST", RANGE, spaces).status == 400  # within the limit, but empty
     answer = client.send("POST", RANGE, spaces + b" ")
     assert answer.status == 413
     assert answer.body == error_body("the request body has more than 8 MiB", 8)
@@ -335,7 +333,7 @@ def test_a_body_over_eight_mebibytes_is_too_large(shared_daemon: Daemon, client:
     assert client.post(HASH).status == 200
 
 
-def test_too_large_previous_pairs_are_refused_and_nothing_is_deleted(
+def test_oversized_prev_kvs_are_rejected_and_nothing_is_deleted(
     client: Client, table: Table
 ) -> None:
     for key in (b"a", b"b", b"c"):
@@ -346,7 +344,7 @@ def test_too_large_previous_pairs_are_refused_and_nothing_is_deleted(
     assert table.range(b"a", b"\0", count_only=True).count == 3
 
 
-def test_the_largest_value_goes_in_and_out(client: Client, table: Table) -> None:
+def test_maximum_size_value_round_trips(client: Client, table: Table) -> None:
     value = bytes(range(256)) * (2 * MIB // 256)
     assert client.post(PUT, table=table.name, key=b"key", value=value).status == 200
     answer = client.post(RANGE, table=table.name, key=b"key")
@@ -354,8 +352,8 @@ def test_the_largest_value_goes_in_and_out(client: Client, table: Table) -> None
 
 
 @pytest.mark.long
-def test_grpc_timeout_is_the_deadline(client: Client, table: Table) -> None:
-    # A hash over this much takes several times the 10 ms that a deadline is exact to.
+def test_grpc_timeout_header_sets_deadline(client: Client, table: Table) -> None:
+    # Hashing this much takes several times the 10 ms resolution of deadlines.
     for number in range(16):
         table.put(b"%d" % number, bytes(2 * MIB))
     assert client.send("POST", HASH, b"", {"Grpc-Timeout": "10S"}).status == 200
@@ -365,6 +363,6 @@ def test_grpc_timeout_is_the_deadline(client: Client, table: Table) -> None:
         assert answer.body == error_body("context deadline exceeded", 4)
 
 
-def test_no_error_was_a_fault_of_the_daemon(shared_daemon: Daemon) -> None:
-    # The last test of the module: all of the above were answered on purpose.
+def test_invalid_requests_caused_no_internal_error(shared_daemon: Daemon) -> None:
+    # Must be last in the module: checks that all errors above were handled deliberately.
     assert "Traceback" not in shared_daemon.stderr

@@ -1,4 +1,4 @@
-"""A node gets a copy of a table while pairs there are renewed, counted and expire."""
+"""A node receives a snapshot of a table while its keys are touched, incremented and expiring."""
 
 import threading
 import time
@@ -15,7 +15,7 @@ from tests.integration.daemon import filling
 nodes = filling.nodes
 
 SESSIONS = [f"session {number}" for number in range(20)]
-TTL_S = 15.0  # of a session, which a busy machine renews in time
+TTL_S = 15.0  # long enough that even a busy machine renews sessions in time
 
 
 @contextmanager
@@ -27,7 +27,7 @@ def client_of(node: Daemon) -> Iterator[Client]:
 
 @contextmanager
 def sessions(node: Daemon) -> Iterator[None]:
-    """Keep some pairs alive, count in them, and have others expire all the time."""
+    """Keep renewing and incrementing some keys, while other keys keep expiring."""
     stop = threading.Event()
 
     def work() -> None:
@@ -53,15 +53,15 @@ def sessions(node: Daemon) -> Iterator[None]:
 
 
 def pairs_of(node: Daemon) -> dict[bytes, tuple[Pair, int]]:
-    """Return what a node itself has, with the deadlines."""
+    """Return the keys in a node's local replica, with their expiry times."""
     with client_of(node) as client:
         found = client.table("table").scan(end="z")
         return {pair.key: (pair, pair.deadline_ms) for pair in found}
 
 
 @pytest.mark.long
-def test_a_copied_table_has_the_sessions_of_the_others(nodes: list[Daemon]) -> None:
-    nodes[2].start()  # else the others don't know that it knows deadlines
+def test_snapshot_transfer_preserves_ttls(nodes: list[Daemon]) -> None:
+    nodes[2].start()  # so that the other nodes learn that it supports TTLs
     nodes[2].kill_9()
     with client_of(nodes[0]) as client, client.table("table").batch() as batch:
         for number in range(3000):
@@ -77,9 +77,9 @@ def test_a_copied_table_has_the_sessions_of_the_others(nodes: list[Daemon]) -> N
         is_over = not any(key.startswith(b"short") for key in first)
         return is_over and all(other == first for other in others)
 
-    wait_until(are_equal, "equal pairs")
+    wait_until(are_equal, "equal replicas")
     found = pairs_of(nodes[2])
     assert sum(deadline_ms > 0 for _, deadline_ms in found.values()) == len(SESSIONS)
     assert len(found) == 3000 + len(SESSIONS)
     for node in nodes:
-        wait_until(lambda node=node: len(pairs_of(node)) == 3000, "the end of the sessions")
+        wait_until(lambda node=node: len(pairs_of(node)) == 3000, "the sessions to expire")

@@ -1,4 +1,4 @@
-"""A node that the logs of others can't bring up to date gets a copy of each table."""
+"""A node that cannot catch up from other nodes' logs receives a snapshot of each table."""
 
 from contextlib import suppress
 
@@ -40,21 +40,21 @@ def is_equal(nodes: list[Daemon]) -> bool:
     return len({hash_of(node) for node in nodes}) == 1
 
 
-def test_a_node_that_is_new_gets_what_logs_have_no_more(nodes: list[Daemon]) -> None:
+def test_new_node_receives_snapshot_after_log_compaction(nodes: list[Daemon]) -> None:
     fill(nodes[0], 3000, 1000)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
     assert "is copied from another node" in nodes[2].stderr
-    # From there on the log has all.
+    # From now on the node is updated from the log.
     fill(nodes[2], 100, 100)
-    wait_until(lambda: is_equal(nodes), "equal hashes after that")
+    wait_until(lambda: is_equal(nodes), "equal hashes after more writes")
     nodes[2].kill_9()
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
 
 
-def test_a_copy_is_taken_while_others_write(nodes: list[Daemon]) -> None:
-    """Each piece is of another moment; the entries between make a whole of them."""
+def test_snapshot_transfer_works_during_writes(nodes: list[Daemon]) -> None:
+    """Chunks are read at different times; the log entries in between make them consistent."""
     fill(nodes[0], 3000, 6000)
     with writing(nodes[0]):
         nodes[2].start()
@@ -80,7 +80,7 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     assert raise_revision(10**9)
     with writing(nodes[0]):
         nodes[2].start()
-        wait_until(lambda: nodes[2].stderr.count("is there as of entry") > copy_count, "the copy")
+        wait_until(lambda: nodes[2].stderr.count("is there as of entry") > copy_count, "a snapshot")
     found = []
     for node in nodes[2], nodes[0]:
         with node.channel() as channel:
@@ -95,18 +95,18 @@ def test_snapshot_transfer_keeps_raised_revisions(nodes: list[Daemon]) -> None:
     assert max(found[0].values()) > 10**9
 
 
-def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None:
-    """Also the one that leads; reads and writes go on meanwhile."""
+def test_reset_node_rebuilds_its_tables_from_snapshots(nodes: list[Daemon]) -> None:
+    """This includes the leader; reads and writes continue meanwhile."""
     fill(nodes[0], 3000, 2000, tables=3)
     fill(nodes[0], 3000, 2000)
     nodes[2].start()
-    wait_until(lambda: not is_copying(nodes[2]), "the copies that it needs anyway")
+    wait_until(lambda: not is_copying(nodes[2]), "the initial snapshot transfers")
     with writing(nodes[1]), writing(nodes[2]):
         for node in nodes:
             with node.channel() as channel:
                 reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
                 reset(ResetRequest(), timeout=TIMEOUT_S)
-            wait_until(lambda node=node: count_anew(node) == 4, "a line for each table")
+            wait_until(lambda node=node: count_anew(node) == 4, "a log line for each table")
     wait_until(lambda: is_equal(nodes), "equal hashes")
     with nodes[2].channel() as channel:
         assert (
@@ -122,7 +122,7 @@ def test_nodes_drop_their_tables_and_take_them_anew(nodes: list[Daemon]) -> None
     wait_until(lambda: is_equal(nodes), "equal hashes after a crash")
 
 
-def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
+def test_table_can_be_deleted_while_it_is_rebuilt(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     fill(nodes[0], 10, 10, tables=2)
     with nodes[0].channel() as channel:
@@ -135,7 +135,7 @@ def test_a_table_is_deleted_while_it_is_taken_anew(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes[:2]), "equal hashes")
 
 
-def test_a_damaged_table_is_taken_anew(nodes: list[Daemon]) -> None:
+def test_corrupt_table_is_rebuilt_from_snapshot(nodes: list[Daemon]) -> None:
     fill(nodes[0], 3000, 1000)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
@@ -147,7 +147,7 @@ def test_a_damaged_table_is_taken_anew(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-def test_a_copy_goes_on_after_crashes(nodes: list[Daemon]) -> None:
+def test_snapshot_transfer_resumes_after_crashes(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     for wait_s in (0.7, 0.8, 0.9, 1.0, 1.1) * 2:
         nodes[2].launch()
@@ -157,7 +157,7 @@ def test_a_copy_goes_on_after_crashes(nodes: list[Daemon]) -> None:
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
+def test_snapshot_transfer_resumes_from_another_node(nodes: list[Daemon]) -> None:
     fill(nodes[0], 6000, 6000)
     nodes[2].launch()
     nodes[2].wait_for_line("group 10001 is copied from another node")
@@ -170,17 +170,17 @@ def test_another_node_goes_on_with_a_copy(nodes: list[Daemon]) -> None:
     assert nodes[2].stderr.count("group 10001 is copied from another node") == 1
 
 
-def test_a_node_stops_while_a_copy_stands_still(nodes: list[Daemon]) -> None:
+def test_node_can_stop_during_stalled_snapshot_transfer(nodes: list[Daemon]) -> None:
     stop_during_copy(nodes)
 
 
-def test_many_tables_are_copied_two_at_a_time(nodes: list[Daemon]) -> None:
+def test_many_tables_are_transferred_two_at_a_time(nodes: list[Daemon]) -> None:
     fill(nodes[0], 300, 1000, tables=20)
     nodes[2].start()
     wait_until(lambda: is_equal(nodes), "equal hashes")
 
 
-def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
+def test_returning_node_learns_of_created_and_deleted_tables(
     nodes: list[Daemon],
 ) -> None:
     fill(nodes[0], 50, 100, tables=5)
@@ -191,7 +191,7 @@ def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
         for number in (0, 3):
             delete(DeleteTableRequest(name=f"table {number}"), timeout=TIMEOUT_S)
-    fill(nodes[1], 1000, 1000, tables=7)  # so that no log has any of that
+    fill(nodes[1], 1000, 1000, tables=7)  # compacts these changes out of every log
     with nodes[0].channel() as channel:
         delete = unary(channel, "regatta.v1.Tables", "Delete", DeleteTableResponse)
         delete(DeleteTableRequest(name="table 5"), timeout=TIMEOUT_S)
@@ -202,7 +202,7 @@ def test_tables_that_were_made_and_deleted_meanwhile_are_those_of_the_others(
 
 
 def tables_of(node: Daemon) -> list[tuple[str, str]]:
-    """Return names and groups."""
+    """Return the name and group ID of each table."""
     with node.channel() as channel:
         every = unary(channel, "regatta.v1.Tables", "List", ListTablesResponse)
         return [(one.name, one.id) for one in every(ListTablesRequest(), timeout=TIMEOUT_S).tables]

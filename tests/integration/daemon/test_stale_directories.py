@@ -1,4 +1,4 @@
-"""A node that has forgotten what it promised neither votes nor serves, and says what to do."""
+"""A node with lost or rolled-back Raft state neither votes nor serves, and reports a remedy."""
 
 import shutil
 import signal
@@ -16,7 +16,7 @@ from tests.integration.daemon.node_calls import keys, put, readiness
 from tests.integration.daemon.scrape import fetch
 
 REMEDY = "`regatta members replace 3 <new id> <host:port>`"
-STAYING_S = 3.0  # that a node must keep to itself: some election timeouts
+STAYING_S = 3.0  # how long a node must stay passive: several election timeouts
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
 
 
 def copy_of(node: Daemon) -> dict[Path, Path]:
-    """Return copies of a stopped node's directories, by the place of each."""
+    """Copy a stopped node's directories; return the copies, keyed by original path."""
     return {
         place: Path(shutil.copytree(place, place.with_name(f"copy of {place.name}")))
         for place in node.environments()
@@ -34,7 +34,7 @@ def copy_of(node: Daemon) -> dict[Path, Path]:
 
 
 def bring_back(copies: dict[Path, Path]) -> None:
-    """Put copies in the place of what a stopped node has."""
+    """Replace a stopped node's directories with the copies."""
     for place, copy in copies.items():
         shutil.rmtree(place)
         shutil.copytree(copy, place)
@@ -48,12 +48,12 @@ def lose_all(node: Daemon) -> None:
 
 
 def is_silent(node: Daemon) -> bool:
-    """Tell whether a node runs and nobody listens for clients."""
+    """Return whether a node is running without listening on its API port."""
     return node.is_running() and not node._is_serving()
 
 
 @pytest.mark.long
-def test_yesterdays_copy_is_refused_however_often_it_starts(nodes: list[Daemon]) -> None:
+def test_stale_directories_are_rejected_on_every_start(nodes: list[Daemon]) -> None:
     old = nodes[2]
     put(nodes[0], b"yesterday")
     old.stop()
@@ -72,7 +72,7 @@ def test_yesterdays_copy_is_refused_however_often_it_starts(nodes: list[Daemon])
 
 
 @pytest.mark.long
-def test_yesterdays_copy_votes_nobody_out_while_those_who_know_better_are_down(
+def test_stale_node_does_not_vote_while_up_to_date_node_is_down(
     nodes: list[Daemon],
 ) -> None:
     knowing, away, old = nodes
@@ -81,7 +81,7 @@ def test_yesterdays_copy_votes_nobody_out_while_those_who_know_better_are_down(
     copy = copy_of(old)
     away.stop()
     old.start()
-    put(knowing, b"today")  # these two have it, and it is acknowledged
+    put(knowing, b"today")  # acknowledged, and stored only on these two nodes
     old.stop()
     knowing.stop()
     bring_back(copy)
@@ -93,12 +93,12 @@ def test_yesterdays_copy_votes_nobody_out_while_those_who_know_better_are_down(
     assert "no leader is known" in readiness(away) or not away._is_serving()
     knowing.start()
     assert keys(knowing, linearizable=True) == [b"today", b"yesterday"]
-    wait_until(lambda: "brought back from a copy" in readiness(old), "the refusal")
+    wait_until(lambda: "brought back from a copy" in readiness(old), "the rejection")
     assert is_silent(old)
 
 
 class Hurried(Daemon):
-    """A node whose runs are short."""
+    """A node that starts a new run every second."""
 
     def command(self) -> list[str]:
         command = super().command()
@@ -110,7 +110,7 @@ class Hurried(Daemon):
 
 
 @pytest.mark.long
-def test_a_disk_that_was_set_back_is_known_without_a_restart_in_between(
+def test_disk_rollback_is_detected_without_intervening_restart(
     nodes: list[Daemon],
 ) -> None:
     back = nodes[2]
@@ -123,7 +123,7 @@ def test_a_disk_that_was_set_back_is_known_without_a_restart_in_between(
     back.process.send_signal(signal.SIGCONT)
     put(back, b"today")
     wait_until(lambda: runs.read_bytes() != noted, "another run")
-    time.sleep(1.0)  # until the others have heard of it
+    time.sleep(1.0)  # let the other nodes learn of the new run
     back.kill_9()
     bring_back(copies)
     back.launch()
@@ -132,8 +132,8 @@ def test_a_disk_that_was_set_back_is_known_without_a_restart_in_between(
 
 
 @pytest.mark.long
-def test_nodes_that_were_moved_to_other_disks_come_back(nodes: list[Daemon]) -> None:
-    """First one of them, and then all at one moment."""
+def test_nodes_rejoin_after_moving_to_other_disks(nodes: list[Daemon]) -> None:
+    """First one node is moved, then all nodes at once."""
     put(nodes[0], b"key")
     for moved in (nodes[2:], nodes):
         for node in moved:
@@ -151,7 +151,7 @@ def test_nodes_that_were_moved_to_other_disks_come_back(nodes: list[Daemon]) -> 
 
 
 @pytest.mark.long
-def test_nodes_that_lost_their_directories_begin_no_other_cluster(nodes: list[Daemon]) -> None:
+def test_nodes_that_lost_their_directories_do_not_form_new_cluster(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     lost = nodes[1:]
     for node in lost:
@@ -166,12 +166,12 @@ def test_nodes_that_lost_their_directories_begin_no_other_cluster(nodes: list[Da
 
 
 @pytest.mark.long
-def test_nodes_that_lost_their_directories_hear_of_a_member_that_came_later(
+def test_nodes_that_lost_their_directories_detect_member_added_later(
     nodes: list[Daemon],
 ) -> None:
-    """It has the data, and their flags don't name it."""
+    """That member has the data, and is not in their --raft.initial-members."""
     put(nodes[0], b"key")
-    wait_until(lambda: is_known(nodes), "a record of the members")
+    wait_until(lambda: is_known(nodes), "all members to be registered")
     fourth = put_in_place(nodes, nodes[1], 1, 4)
     lost = nodes[1:3]
     for node in lost:
@@ -187,12 +187,12 @@ def test_nodes_that_lost_their_directories_hear_of_a_member_that_came_later(
     lost[0].kill_9()
     lost[0].flags = (*others, f"--raft.initial-members=4=127.0.0.1:{fourth.raft_port}")
     lost[0].launch()
-    wait_until(lambda: "`regatta members replace 2" in readiness(lost[0]), "what to do")
+    wait_until(lambda: "`regatta members replace 2" in readiness(lost[0]), "the remedy")
 
 
 @pytest.mark.long
-def test_empty_nodes_beside_one_with_data_wait_to_be_taken_in(tmp_path: Path) -> None:
-    """All flags say that the three began together, as after a chart has grown."""
+def test_empty_nodes_wait_to_be_added_to_node_with_data(tmp_path: Path) -> None:
+    """Their flags list all three as initial members, as after scaling up a Helm release."""
     nodes = make_nodes(tmp_path, 3)
     first = nodes[0]
     first.flags = ("--raft.node-id=1", f"--raft.initial-members=1=127.0.0.1:{first.raft_port}")
@@ -218,8 +218,8 @@ def test_empty_nodes_beside_one_with_data_wait_to_be_taken_in(tmp_path: Path) ->
 
 
 @pytest.mark.long
-def test_an_empty_node_that_finds_nobody_says_nothing_of_tables(nodes: list[Daemon]) -> None:
-    """It might have lost them, and only others can know."""
+def test_empty_node_without_reachable_peers_does_not_serve(nodes: list[Daemon]) -> None:
+    """It may have lost its tables, which only the other nodes can know."""
     put(nodes[0], b"key")
     for node in nodes:
         node.kill_9()
@@ -227,10 +227,10 @@ def test_an_empty_node_that_finds_nobody_says_nothing_of_tables(nodes: list[Daem
     lose_all(lost)
     lost.launch()
     wait_until(lambda: "are most nodes up" in readiness(lost), "the reason")
-    # Others may wait for that until they are started, and a node that has something serves then.
+    # Other nodes may be started only once this one is healthy, so /healthz must succeed.
     wait_until(lambda: fetch(lost, "/healthz").status == 200, "the node to be healthy")
     assert "are most nodes up" in readiness(lost)
     assert is_silent(lost)
     nodes[0].launch()
-    assert lost.wait_for_end() == 1  # it is told, and once started again it waits
+    assert lost.wait_for_end() == 1  # it learns of the loss and exits; after a restart it waits
     assert REMEDY in lost.stderr

@@ -1,4 +1,4 @@
-"""What a user sees when a node can't start, and when its terminal is closed."""
+"""Startup errors, and shutdown on signals or when the terminal is closed."""
 
 import os
 import signal
@@ -15,19 +15,19 @@ from testing.waiting import TIMEOUT_S, wait_until
 from tests.integration.daemon.scrape import fetch
 
 pytestmark = pytest.mark.long
-# The tests may run under nohup, and a node leaves alone what it is told to ignore.
+# The tests may run under nohup, and a node does not handle signals that it inherits as ignored.
 MINDS_SIGHUP = ("env", "--default-signal=HUP")
 
 
-def test_a_service_stays_and_says_so(stopped_daemon: Daemon) -> None:
-    stopped_daemon.command_prefix = (*MINDS_SIGHUP, "setsid")  # without the terminal of the tests
+def test_node_without_terminal_logs_sighup_and_keeps_running(stopped_daemon: Daemon) -> None:
+    stopped_daemon.command_prefix = (*MINDS_SIGHUP, "setsid")  # detach from the tests' terminal
     stopped_daemon.start()
     os.kill(stopped_daemon.process_id, signal.SIGHUP)
     assert stopped_daemon.stop() == 0
     assert "SIGHUP: nothing to do" in stopped_daemon.stderr
 
 
-def test_a_node_ends_with_its_terminal(stopped_daemon: Daemon) -> None:
+def test_node_stops_when_its_terminal_closes(stopped_daemon: Daemon) -> None:
     terminal, end_of_node = os.openpty()
     process = subprocess.Popen(
         [*MINDS_SIGHUP, "setsid", "--ctty", *stopped_daemon.command()],
@@ -46,7 +46,7 @@ def test_a_node_ends_with_its_terminal(stopped_daemon: Daemon) -> None:
 
 
 @pytest.mark.parametrize("is_abstract", [False, True])
-def test_systemd_is_told_when_a_node_is_ready_and_when_it_stops(
+def test_systemd_is_notified_of_readiness_and_shutdown(
     stopped_daemon: Daemon, tmp_path: Path, *, is_abstract: bool
 ) -> None:
     name = f"@regatta-{os.getpid()}" if is_abstract else str(tmp_path / "notify")
@@ -63,7 +63,7 @@ def test_systemd_is_told_when_a_node_is_ready_and_when_it_stops(
 
 
 def refusal(daemon: Daemon, *flags: str) -> list[str]:
-    """Return the last two lines of a daemon that can't start beside *daemon*."""
+    """Start a second daemon alongside *daemon*; return the last two lines of its error."""
     directories = [
         f"--raft.node-host-dir={daemon.directory / 'other'}",
         f"--raft.state-machine-dir={daemon.directory / 'other-data'}",
@@ -74,7 +74,7 @@ def refusal(daemon: Daemon, *flags: str) -> list[str]:
     return done.stderr.splitlines()[-2:]
 
 
-def test_the_banner_names_the_port_of_the_metrics(stopped_daemon: Daemon) -> None:
+def test_banner_shows_actual_metrics_port(stopped_daemon: Daemon) -> None:
     command = [*stopped_daemon.command(), "--rest.address=http://127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -86,21 +86,21 @@ def test_the_banner_names_the_port_of_the_metrics(stopped_daemon: Daemon) -> Non
             process.terminate()
 
 
-def test_a_taken_port_is_told_with_the_flag_for_another_one(daemon: Daemon) -> None:
+def test_port_in_use_error_suggests_another_address(daemon: Daemon) -> None:
     assert refusal(daemon) == [
         f"regatta: can't listen on 127.0.0.1:{daemon.port}: Address already in use",
         "Free it, or choose another address, such as --api.address=localhost:9443",
     ]
 
 
-def test_an_address_that_is_not_here_is_not_to_be_freed(daemon: Daemon) -> None:
+def test_non_local_address_error_does_not_suggest_freeing_it(daemon: Daemon) -> None:
     assert refusal(daemon, "--api.address=203.0.113.1:8443") == [
         "regatta: can't listen on 203.0.113.1:8443: Cannot assign requested address",
         "Choose another address, such as --api.address=localhost:9443",
     ]
 
 
-def test_a_broker_that_cannot_be_reached_is_warned_of_with_the_reason(
+def test_unreachable_broker_logs_one_warning_with_reason(
     stopped_daemon: Daemon,
 ) -> None:
     broker = f"127.0.0.1:{free_port()}"
@@ -114,13 +114,13 @@ def test_a_broker_that_cannot_be_reached_is_warned_of_with_the_reason(
     assert warnings[0].endswith("Connection refused")
 
 
-def test_a_node_that_drains_serves_new_clients_and_says_that_it_stops(
+def test_draining_node_serves_new_clients_but_reports_not_ready(
     stopped_daemon: Daemon,
 ) -> None:
     stopped_daemon.flags = ("--api.drain=3s",)
     stopped_daemon.start()
     os.kill(stopped_daemon.process_id, signal.SIGTERM)
-    wait_until(lambda: fetch(stopped_daemon, "/readyz").status == 503, "the stop")
+    wait_until(lambda: fetch(stopped_daemon, "/readyz").status == 503, "draining to start")
     with stopped_daemon.channel() as channel:
         request = PutRequest(table=b"table", key=b"key", value=b"value")
         assert KV(channel).put(request, timeout=TIMEOUT_S).header.revision > 0

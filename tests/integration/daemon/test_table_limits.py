@@ -1,4 +1,4 @@
-"""How many tables clients may make, and how fast."""
+"""Limits on the number of tables and on the rate of table creation."""
 
 import json
 from pathlib import Path
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.long
 
 
 def refusal_of_new(daemon: Daemon, names: list[bytes]) -> tuple[int, str]:
-    """Write to each of the names; return how many were taken and the first refusal."""
+    """Write to each named table; return how many writes succeeded, and the first error."""
     with daemon.channel() as channel:
         for number, name in enumerate(names):
             try:
@@ -33,7 +33,7 @@ def put_all(daemon: Daemon, names: list[bytes]) -> None:
     assert refusal_of_new(daemon, names) == (len(names), "")
 
 
-def test_the_number_of_tables_is_bounded(tmp_path: Path, certificate: Certificate) -> None:
+def test_number_of_tables_is_limited(tmp_path: Path, certificate: Certificate) -> None:
     made, others = [b"made %d" % i for i in range(4)], [b"other %d" % i for i in range(3)]
     daemon = Daemon(tmp_path, certificate, "--tables.max=4")
     text = "there are 4 tables and --tables.max is {}: write to one that there is, or start the "
@@ -47,7 +47,7 @@ def test_the_number_of_tables_is_bounded(tmp_path: Path, certificate: Certificat
         assert "there are 4 tables and --tables.max is 4" in answer.json["message"]
         put_all(daemon, made)
         assert daemon.stop() == 0
-        # More than it may have now: it works and takes no new ones, and with more it does.
+        # Above a lowered limit, existing tables work but new ones need a higher limit.
         daemon.flags = ("--tables.max=2", "--api.workers=1")
         daemon.start()
         put_all(daemon, made)
@@ -63,7 +63,7 @@ def test_the_number_of_tables_is_bounded(tmp_path: Path, certificate: Certificat
         )
 
 
-def test_new_tables_come_no_faster_than_they_may(tmp_path: Path, certificate: Certificate) -> None:
+def test_table_creation_is_rate_limited(tmp_path: Path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate, "--tables.max-made-per-second=1") as daemon:
         names = [b"table %d" % i for i in range(500)]
         taken, text = refusal_of_new(daemon, names)
@@ -76,11 +76,11 @@ def test_new_tables_come_no_faster_than_they_may(tmp_path: Path, certificate: Ce
 
 
 @pytest.mark.parametrize("workers", [0, 1])
-def test_readers_see_tables_as_they_are_made_and_emptied(
+def test_readers_see_tables_as_they_are_created_and_emptied(
     tmp_path: Path, certificate: Certificate, workers: int
 ) -> None:
     with Daemon(tmp_path, certificate, f"--api.workers={workers}") as daemon:
-        channels = [daemon.channel() for _ in range(4)]  # some of them to the reader process
+        channels = [daemon.channel() for _ in range(4)]  # some reach the reader process
         tables = [[Table(KV(channel), b"%d" % i) for channel in channels] for i in range(30)]
         for number, same in enumerate(tables):
             same[number % 4].put(b"key", b"value")

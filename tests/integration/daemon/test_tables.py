@@ -1,4 +1,4 @@
-"""Tables are made, deleted and listed by name."""
+"""Creating, deleting and listing tables."""
 
 import json
 import subprocess
@@ -17,7 +17,7 @@ pytestmark = pytest.mark.long
 
 
 class Tables:
-    """The calls of regatta.v1.Tables and two of KV, by name."""
+    """The RPCs of regatta.v1.Tables, plus Put and Range, by table name."""
 
     def __init__(self, channel: grpc.Channel) -> None:
         service = "regatta.v1.Tables"
@@ -41,7 +41,7 @@ class Tables:
         ]
 
     def put(self, name: str, key: bytes) -> int:
-        """Write a pair and return its revision."""
+        """Write a key and return its revision."""
         request = pb.PutRequest(table=name.encode(), key=key, value=b"value")
         return int(self._kv.put(request, timeout=TIMEOUT_S).header.revision)
 
@@ -57,7 +57,7 @@ def tables(tmp_path: Path, certificate: Certificate) -> Iterator[Tables]:
 
 
 def refusal(call: object, *arguments: object) -> tuple[grpc.StatusCode, str]:
-    """Return the code and the text that a call ends with."""
+    """Return the status code and message of a failing RPC."""
     assert callable(call)
     with pytest.raises(grpc.RpcError) as caught:
         call(*arguments)
@@ -65,7 +65,7 @@ def refusal(call: object, *arguments: object) -> tuple[grpc.StatusCode, str]:
 
 
 @pytest.mark.smoke
-def test_a_new_table_is_there_at_once(tables: Tables) -> None:
+def test_new_table_is_usable_immediately(tables: Tables) -> None:
     group = tables.create("users")
     assert int(group) > 10_000
     assert tables.keys("users") == []
@@ -74,7 +74,7 @@ def test_a_new_table_is_there_at_once(tables: Tables) -> None:
     assert tables.names() == ["another", "users"]
 
 
-def test_a_name_that_comes_back_has_higher_revisions_and_no_old_pairs(tables: Tables) -> None:
+def test_recreated_table_is_empty_and_has_higher_revisions(tables: Tables) -> None:
     first = tables.create("users")
     last = [tables.put("users", b"%d" % number) for number in range(20)][-1]
     tables.delete("users")
@@ -85,7 +85,7 @@ def test_a_name_that_comes_back_has_higher_revisions_and_no_old_pairs(tables: Ta
     assert tables.put("users", b"key") > last
 
 
-def test_what_is_wrong_with_a_name_is_said(tables: Tables) -> None:
+def test_invalid_table_name_is_rejected_with_reason(tables: Tables) -> None:
     tables.create("users")
     wrong = grpc.StatusCode.INVALID_ARGUMENT
     assert refusal(tables.create, "") == (wrong, "name must be set")
@@ -97,7 +97,7 @@ def test_what_is_wrong_with_a_name_is_said(tables: Tables) -> None:
     assert tables.names() == ["users"]
 
 
-def test_a_table_of_a_topic_stays(tmp_path: Path, certificate: Certificate) -> None:
+def test_topic_table_cannot_be_deleted(tmp_path: Path, certificate: Certificate) -> None:
     flags = "--kafka.topics=orders", "--kafka.brokers=127.0.0.1:1"
     with Daemon(tmp_path, certificate, *flags) as daemon, daemon.channel() as channel:
         tables = Tables(channel)
@@ -105,7 +105,7 @@ def test_a_table_of_a_topic_stays(tmp_path: Path, certificate: Certificate) -> N
     assert answer == (grpc.StatusCode.INVALID_ARGUMENT, "table is read-only")
 
 
-def test_without_auto_create_only_create_makes_tables(
+def test_put_does_not_create_table_without_auto_create(
     tmp_path: Path, certificate: Certificate
 ) -> None:
     with (
@@ -120,7 +120,9 @@ def test_without_auto_create_only_create_makes_tables(
         assert tables.keys("users") == [b"key"]
 
 
-def test_tables_are_as_they_were_after_kill_9(tmp_path: Path, certificate: Certificate) -> None:
+def test_created_and_deleted_tables_survive_kill_9(
+    tmp_path: Path, certificate: Certificate
+) -> None:
     with Daemon(tmp_path, certificate) as daemon:
         with daemon.channel() as channel:
             tables = Tables(channel)
@@ -138,7 +140,7 @@ def test_tables_are_as_they_were_after_kill_9(tmp_path: Path, certificate: Certi
 
 
 @needs_curl
-def test_rest_has_the_same(tmp_path: Path, certificate: Certificate) -> None:
+def test_rest_creates_lists_and_deletes_tables(tmp_path: Path, certificate: Certificate) -> None:
     with Daemon(tmp_path, certificate) as daemon:
 
         def post(path: str, body: object) -> object:
@@ -153,7 +155,7 @@ def test_rest_has_the_same(tmp_path: Path, certificate: Certificate) -> None:
         assert post("list", {}) == {}
 
 
-def test_more_tables_are_wanted_at_the_start_than_may_be_made_at_once(
+def test_startup_creates_more_tables_than_rate_limit_burst(
     stopped_daemon: Daemon,
 ) -> None:
     names = [f"table-{number:02}" for number in range(60)]
@@ -164,7 +166,7 @@ def test_more_tables_are_wanted_at_the_start_than_may_be_made_at_once(
         wait_until(lambda: tables.names() == names, "all tables")
 
 
-def test_tables_that_are_deleted_at_the_start_leave_room_for_others(
+def test_tables_deleted_at_startup_do_not_count_towards_limit(
     stopped_daemon: Daemon,
 ) -> None:
     for names in (("--tables.names=a,b",), ("--tables.names=c,d", "--tables.delete=a,b")):

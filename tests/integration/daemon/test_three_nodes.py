@@ -1,4 +1,4 @@
-"""Three nodes hold every table, and any of them answers."""
+"""Three nodes replicate every table, and each of them serves requests."""
 
 import shutil
 import subprocess
@@ -26,22 +26,22 @@ def nodes(tmp_path: Path) -> Iterator[list[Daemon]]:
 
 
 @pytest.mark.smoke
-def test_any_node_takes_writes_and_reads_what_any_other_took(nodes: list[Daemon]) -> None:
+def test_any_node_accepts_writes_and_reads_writes_of_others(nodes: list[Daemon]) -> None:
     written = []
     for number in range(9):
         node = nodes[number % 3]
         header = put(node, b"%d" % number)
         written.append(b"%d" % number)
-        # The node that was asked answers when it has it, and any one for a linearizable read.
+        # The write is visible at once on the node that took it, and elsewhere if linearizable.
         assert keys(node) == written
         assert keys(nodes[(number + 1) % 3], linearizable=True) == written
     assert header.raft_leader_id in (1, 2, 3)
     for node in nodes:
-        wait_until(lambda node=node: keys(node) == written, "the same pairs on every node")
+        wait_until(lambda node=node: keys(node) == written, "the same keys on every node")
 
 
 @pytest.mark.smoke
-def test_two_nodes_go_on_without_the_leader_and_it_catches_up(nodes: list[Daemon]) -> None:
+def test_cluster_survives_leader_crash_and_old_leader_catches_up(nodes: list[Daemon]) -> None:
     leader = put(nodes[0], b"before").raft_leader_id
     lost = nodes[leader - 1]
     lost.kill_9()
@@ -55,7 +55,7 @@ def test_two_nodes_go_on_without_the_leader_and_it_catches_up(nodes: list[Daemon
     assert keys(others[0], linearizable=True) == [b"after", b"before", b"without"]
 
 
-def test_one_node_of_three_alone_takes_no_writes(nodes: list[Daemon]) -> None:
+def test_node_without_majority_rejects_writes(nodes: list[Daemon]) -> None:
     put(nodes[0], b"before")
     for node in nodes[1:]:
         node.kill_9()
@@ -69,7 +69,7 @@ def test_one_node_of_three_alone_takes_no_writes(nodes: list[Daemon]) -> None:
     assert keys(nodes[0]) == [b"before"]
 
 
-def test_a_read_waits_for_the_revision_that_it_asks_for(nodes: list[Daemon]) -> None:
+def test_read_waits_for_min_revision(nodes: list[Daemon]) -> None:
     for number in range(20):
         key = b"%02d" % number
         revision = put(nodes[number % 3], key).revision
@@ -84,8 +84,8 @@ def test_a_read_waits_for_the_revision_that_it_asks_for(nodes: list[Daemon]) -> 
     assert caught.value.code() is grpc.StatusCode.UNAVAILABLE
 
 
-def test_linearizable_reads_of_a_key_are_never_behind_on_any_node(nodes: list[Daemon]) -> None:
-    """They wait natively, and many at a time."""
+def test_linearizable_single_key_reads_are_never_stale(nodes: list[Daemon]) -> None:
+    """These reads wait in native code, many at a time."""
     put(nodes[0], b"key", b"0")
     channels = [node.channel() for node in nodes]
     stubs = [KV(channel) for channel in channels]
@@ -105,8 +105,8 @@ def test_linearizable_reads_of_a_key_are_never_behind_on_any_node(nodes: list[Da
     assert [scrape[name] for scrape in scraped] == [2.0, 2.0, 2.0]
 
 
-def test_a_cluster_that_comes_back_has_all_from_the_first_read_on(nodes: list[Daemon]) -> None:
-    """Its nodes have gone back to checkpoints, which may not even have the table."""
+def test_first_read_after_cluster_crash_sees_all_writes(nodes: list[Daemon]) -> None:
+    """The nodes restart from checkpoints, which may not even contain the table."""
     put(nodes[0], b"key", b"value")
     for node in nodes:
         node.kill_9()
@@ -114,12 +114,12 @@ def test_a_cluster_that_comes_back_has_all_from_the_first_read_on(nodes: list[Da
         node.launch()
     request = RangeRequest(table=TABLE, key=b"key", linearizable=True)
     for node in nodes:
-        wait_until(lambda node=node: answered(node, request), "an answer")
+        wait_until(lambda node=node: answered(node, request), "a response")
         assert answered(node, request) == b"value"
 
 
 def answered(node: Daemon, request: RangeRequest) -> bytes:
-    """Return the value that a node answers, nothing if it can't yet; there must be one."""
+    """Return the value of a key that must exist, or b"" if the node is still unavailable."""
     with node.channel() as channel:
         try:
             return KV(channel).range(request, timeout=TIMEOUT_S).kvs[0].value
@@ -129,18 +129,18 @@ def answered(node: Daemon, request: RangeRequest) -> bytes:
             return b""
 
 
-def test_a_cluster_is_reset_by_any_node(nodes: list[Daemon]) -> None:
+def test_any_node_can_reset_cluster(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     with nodes[1].channel() as channel:
         reset = unary(channel, "regatta.v1.Maintenance", "Reset", ResetResponse)
-        reset(ResetRequest(), timeout=TIMEOUT_S)  # this one alone: it has all from the others
+        reset(ResetRequest(), timeout=TIMEOUT_S)  # only this node; it rebuilds from the others
         assert keys(nodes[1], linearizable=True) == [b"key"]
         reset(ResetRequest(operation=ResetRequest.CLUSTER), timeout=TIMEOUT_S)
     for node in nodes:
         assert keys(node, linearizable=True) == []
 
 
-def test_a_node_that_has_lost_its_directories_is_refused(nodes: list[Daemon]) -> None:
+def test_node_that_lost_its_directories_is_rejected(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     lost = nodes[2]
     lost.kill_9()
@@ -149,10 +149,10 @@ def test_a_node_that_has_lost_its_directories_is_refused(nodes: list[Daemon]) ->
     lost.launch()
     lost.wait_for_line("node 3 has other directories than before")
     put(nodes[0], b"more")
-    wait_until(lambda: "`regatta members replace 3" in readiness(lost), "what to do")
+    wait_until(lambda: "`regatta members replace 3" in readiness(lost), "the remedy")
 
 
-def test_other_members_than_those_of_the_directories_stop_the_start(nodes: list[Daemon]) -> None:
+def test_cluster_member_cannot_start_as_standalone_node(nodes: list[Daemon]) -> None:
     put(nodes[0], b"key")
     node = nodes[0]
     node.kill_9()
@@ -163,11 +163,11 @@ def test_other_members_than_those_of_the_directories_stop_the_start(nodes: list[
 
 
 @needs_tracing
-def test_others_lead_while_the_leaders_disk_is_stuck(nodes: list[Daemon]) -> None:
+def test_leadership_moves_while_leaders_disk_is_stuck(nodes: list[Daemon]) -> None:
     leader = put(nodes[0], b"before").raft_leader_id
     stuck = nodes[leader - 1]
     others = [node for node in nodes if node is not stuck]
-    slow = "inject=fdatasync:delay_enter=600000000"  # longer than the test may take
+    slow = "inject=fdatasync:delay_enter=600000000"  # longer than the test's timeout
     command = ["strace", "-f", "-qq", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", slow]
     tracer = subprocess.Popen([*command, "-p", str(stuck.process_id)])
     try:
@@ -178,7 +178,7 @@ def test_others_lead_while_the_leaders_disk_is_stuck(nodes: list[Daemon]) -> Non
         tracer.wait()
 
 
-def test_nodes_can_know_each_other_by_certificates(tmp_path: Path) -> None:
+def test_nodes_authenticate_each_other_with_certificates(tmp_path: Path) -> None:
     certificate = Certificate.make(tmp_path)
     files = certificate.certificate_path, certificate.key_path, certificate.certificate_path
     flags = [
@@ -193,11 +193,11 @@ def test_nodes_can_know_each_other_by_certificates(tmp_path: Path) -> None:
         nodes[2].launch()
         put(nodes[0], b"more")
         lonely = "no leader is known of the catalogue"
-        wait_until(lambda: lonely in readiness(nodes[2]), "the node to find nobody")
+        wait_until(lambda: lonely in readiness(nodes[2]), "the node to find no leader")
         assert "no connection to node 1" in nodes[2].stderr
 
 
-def test_tables_with_nothing_to_do_sleep_and_wake(nodes: list[Daemon]) -> None:
+def test_idle_tables_sleep_and_wake_up(nodes: list[Daemon]) -> None:
     tables = [b"table %d" % number for number in range(30)]
 
     def write_all(node: Daemon) -> None:
@@ -217,7 +217,7 @@ def test_tables_with_nothing_to_do_sleep_and_wake(nodes: list[Daemon]) -> None:
         return metrics(node)[name] - before
 
     write_all(nodes[0])
-    # Two nodes are told twenty times a second that this one is there; for all tables it were 600.
+    # A node sends 20 heartbeats a second to each of two peers; per-table ones would be 600 each.
     wait_until(lambda: all(messages_in_a_second(node) < 80 for node in nodes), "sleep")
     write_all(nodes[1])
     wait_until(lambda: all(messages_in_a_second(node) < 80 for node in nodes), "sleep again")

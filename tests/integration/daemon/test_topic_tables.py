@@ -1,6 +1,6 @@
-"""Tables that topics feed: the API doesn't write to them; and a start that waits for its topics.
+"""Tables fed by Kafka topics are read-only in the API, and startup can wait for the topics.
 
-No broker is behind these tests but where one is said to be.
+These tests run without a broker unless they start one.
 """
 
 import subprocess
@@ -37,7 +37,7 @@ filled, never_made = b"filled", b"never_made"  # both are topics
 
 @pytest.fixture(scope="module")
 def fed(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> Iterator[Daemon]:
-    """A daemon with two topics and no broker; one of their tables was written to before."""
+    """A daemon with two topics and no broker; one of the two tables already has data."""
     daemon = Daemon(tmp_path_factory.mktemp("fed"), certificate)
     daemon.start()
     with daemon.channel() as channel:
@@ -70,7 +70,7 @@ def calls(fed: Daemon) -> Iterator[KV]:
         lambda table: table.txn(success=[RequestOp()]),
     ],
 )
-def test_no_call_writes_to_a_topics_table(
+def test_topic_table_rejects_every_kind_of_write(
     calls: KV, write: Callable[[Table], Any], name: bytes
 ) -> None:
     assert refusal(write, Table(calls, name)) == READ_ONLY
@@ -89,13 +89,13 @@ def test_no_call_writes_to_a_topics_table(
         (lambda table: table.txn(success=[op_put(b"")]), READ_ONLY),
     ],
 )
-def test_names_are_checked_before_and_sizes_after(
+def test_read_only_error_comes_after_missing_key_and_before_size_errors(
     calls: KV, write: Callable[[Table], Any], answer: tuple[str, str]
 ) -> None:
     assert refusal(write, Table(calls, filled)) == answer
 
 
-def test_a_topics_table_is_read_in_every_way(calls: KV) -> None:
+def test_topic_table_supports_every_kind_of_read(calls: KV) -> None:
     table = Table(calls, filled)
     assert table.range(b"key").kvs[0].value == b"value"
     assert len(table.pages(ZERO, ZERO)) == 1
@@ -107,14 +107,14 @@ def test_a_topics_table_is_read_in_every_way(calls: KV) -> None:
 @pytest.mark.parametrize(
     "name", [b"fille", b"filled_", b"Filled", b"a", b"zzz", b"filled,never_made"]
 )
-def test_only_the_exact_names_are_read_only(calls: KV, name: bytes) -> None:
+def test_only_exact_topic_names_are_read_only(calls: KV, name: bytes) -> None:
     table = Table(calls, name)
     table.put(b"key", b"value")
     table.txn(success=[op_put(b"other")])
     assert table.delete(b"key", count=True).deleted == 1
 
 
-def test_rest_answers_400(fed: Daemon) -> None:
+def test_rest_write_to_topic_table_returns_400(fed: Daemon) -> None:
     client = Client(fed, send_http1)
     for path in (PUT, DELETE):
         answer = client.post(path, table=filled, key=b"key", value=b"other")
@@ -124,7 +124,7 @@ def test_rest_answers_400(fed: Daemon) -> None:
     assert client.post(RANGE, table=filled, key=b"key").json["count"] == "1"
 
 
-def test_reset_empties_a_topics_table_too(stopped_daemon: Daemon) -> None:
+def test_reset_also_empties_topic_table(stopped_daemon: Daemon) -> None:
     stopped_daemon.start()
     with stopped_daemon.channel() as channel:
         Table(KV(channel), filled).put(b"key", b"value")
@@ -138,12 +138,12 @@ def test_reset_empties_a_topics_table_too(stopped_daemon: Daemon) -> None:
 # --kafka.check-topics
 
 
-def test_a_stop_ends_the_wait_for_topics(stopped_daemon: Daemon) -> None:
+def test_node_can_stop_while_waiting_for_topics(stopped_daemon: Daemon) -> None:
     stop_during_wait(stopped_daemon)
 
 
 @pytest.mark.smoke
-def test_the_api_opens_when_the_topics_are_there(stopped_daemon: Daemon) -> None:
+def test_api_port_opens_once_topics_exist(stopped_daemon: Daemon) -> None:
     brokers = Producer({"test.mock.num.brokers": 1, "log_level": 0})
     (broker,) = brokers.list_topics(timeout=TIMEOUT_S).brokers.values()
     daemon = stopped_daemon
@@ -159,11 +159,11 @@ def test_the_api_opens_when_the_topics_are_there(stopped_daemon: Daemon) -> None
     assert daemon.stop() == 0
 
 
-def test_without_check_topics_a_node_serves_whatever_the_brokers_do(fed: Daemon) -> None:
+def test_node_is_ready_without_brokers_unless_check_topics_is_set(fed: Daemon) -> None:
     assert fetch(fed, "/readyz").status == 200
 
 
-def test_a_wrong_property_ends_the_start_before_anything_is_opened(tmp_path: Path) -> None:
+def test_invalid_kafka_property_fails_startup_before_creating_files(tmp_path: Path) -> None:
     command = [
         *(sys.executable, "-m", "regatta", "--dev-mode", "--api.address=http://127.0.0.1:0"),
         *("--rest.address=", NOBODY, "--kafka.topics=a"),

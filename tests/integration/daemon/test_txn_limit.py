@@ -1,4 +1,4 @@
-"""How many comparisons and operations a transaction may have, however the node is asked."""
+"""The limit on comparisons and operations per transaction applies on every request path."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ PUT = op_put(b"k", b"v")
 
 
 @pytest.mark.parametrize("flags", [(), ("--api.workers=1",)], ids=["node", "reader process"])
-def test_more_than_there_may_be_are_refused(
+def test_transaction_over_max_operations_is_rejected(
     tmp_path: Path, certificate: Certificate, flags: tuple[str, ...]
 ) -> None:
     with (
@@ -34,7 +34,7 @@ def test_more_than_there_may_be_are_refused(
             )
 
 
-def test_as_many_as_a_message_holds_are_refused(daemon: Daemon) -> None:
+def test_message_filled_with_operations_is_rejected(daemon: Daemon) -> None:
     one = TxnRequest(success=[PUT]).SerializeToString()
     with daemon.channel() as channel:
         code, text = refusal(channel.unary_unary("/regatta.v1.KV/Txn"), one * 300_000)

@@ -1,4 +1,4 @@
-"""What a node tells the watchers of a table."""
+"""The responses that a node sends to the watchers of a table."""
 
 import re
 import threading
@@ -25,7 +25,7 @@ def channel(shared_daemon: Daemon) -> Iterator[grpc.Channel]:
         yield channel
 
 
-def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: Table) -> None:
+def test_watch_on_idle_keys_receives_progress(channel: grpc.Channel, table: Table) -> None:
     begun_s = time.monotonic()
     table.put(b"rests")
     with Watch(channel, table.name, key=b"rests", progress_interval_ms=100) as watch:
@@ -39,7 +39,7 @@ def test_progress_comes_to_those_whose_keys_rest(channel: grpc.Channel, table: T
 
 
 @pytest.mark.smoke
-def test_all_changes_of_a_revision_come_together(channel: grpc.Channel, table: Table) -> None:
+def test_all_changes_of_revision_arrive_together(channel: grpc.Channel, table: Table) -> None:
     table.put_all(b"a", b"b", b"c")
     with Watch(channel, table.name) as watch:
         watch.next()
@@ -55,7 +55,7 @@ def test_all_changes_of_a_revision_come_together(channel: grpc.Channel, table: T
         ]
 
 
-def test_a_large_revision_comes_in_parts(channel: grpc.Channel, table: Table) -> None:
+def test_large_revision_is_split_across_responses(channel: grpc.Channel, table: Table) -> None:
     before = table.put(b"key").header.revision
     values = {b"%d" % number: b"%d" % number * 500_000 for number in range(5)}
     large = table.txn(success=[op_put(*pair) for pair in values.items()]).header.revision
@@ -69,8 +69,8 @@ def test_a_large_revision_comes_in_parts(channel: grpc.Channel, table: Table) ->
 
 
 @pytest.mark.smoke
-def test_a_state_beside_writers_is_exact(channel: grpc.Channel, table: Table) -> None:
-    """It takes several responses, and the writer changes what is sent already and what is not."""
+def test_initial_state_is_exact_during_writes(channel: grpc.Channel, table: Table) -> None:
+    """The state spans several responses, and the writer changes both sent and unsent keys."""
     keys, large = [b"%02d" % number for number in range(60)], bytes(50_000)
     written = Written()
     first = table.txn(success=[op_put(key, large) for key in keys])
@@ -96,8 +96,10 @@ def test_a_state_beside_writers_is_exact(channel: grpc.Channel, table: Table) ->
     assert judge(Log([written]), [follower]) == []
 
 
-def test_a_change_behind_many_of_other_keys_is_told(channel: grpc.Channel, table: Table) -> None:
-    """More of them than are looked at in one step."""
+def test_change_after_many_unrelated_changes_is_delivered(
+    channel: grpc.Channel, table: Table
+) -> None:
+    """There are more unrelated changes than the node scans in one step."""
     first = table.put(b"key").header.revision
     for number in range(40):
         table.put(b"other", b"%d" % number * 50_000)
@@ -109,7 +111,7 @@ def test_a_change_behind_many_of_other_keys_is_told(channel: grpc.Channel, table
         assert watch.changes(last) == [(middle, b"key", b"middle"), (last, b"key", b"last")]
 
 
-def test_a_slow_watch_delays_no_other_on_its_connection(
+def test_slow_watch_does_not_delay_others_on_same_connection(
     channel: grpc.Channel, table: Table
 ) -> None:
     large = {b"large %d" % number: bytes(2_000_000) for number in range(5)}
@@ -135,14 +137,14 @@ def test_a_slow_watch_delays_no_other_on_its_connection(
 
 @pytest.fixture
 def forgetful(stopped_daemon: Daemon) -> Daemon:
-    """A node whose log has the last entries only."""
+    """A node that retains only its latest log entries."""
     stopped_daemon.flags = SHORT_LOGS
     stopped_daemon.start()
     return stopped_daemon
 
 
 def first_known(channel: grpc.Channel, table: Table) -> int:
-    """Return the oldest revision that watchers can be told, as the error says it."""
+    """Return the oldest revision that can still be watched, taken from the error message."""
     with Watch(channel, table.name, since_revision=1) as watch:
         code, text = watch.first_error()
     assert code in ("", "OUT_OF_RANGE")
@@ -150,7 +152,7 @@ def first_known(channel: grpc.Channel, table: Table) -> int:
     return int(found[1]) if found else 0
 
 
-def test_the_first_revision_that_is_known_is_whole(forgetful: Daemon) -> None:
+def test_oldest_retained_revision_can_be_watched_in_full(forgetful: Daemon) -> None:
     with forgetful.channel() as channel:
         table, written = Table(KV(channel), b"table"), []
 
@@ -163,7 +165,7 @@ def test_the_first_revision_that_is_known_is_whole(forgetful: Daemon) -> None:
             return first_known(channel, table)
 
         def are_told() -> bool:
-            """Watch from the oldest revision on, which may be another one meanwhile."""
+            """Watch from the oldest revision, which compaction may advance meanwhile."""
             first = first_known(channel, table)
             with (
                 Watch(channel, table.name, since_revision=first - 1) as watch,
@@ -175,12 +177,12 @@ def test_the_first_revision_that_is_known_is_whole(forgetful: Daemon) -> None:
                 assert late.end()[0] == "OUT_OF_RANGE"
             return True
 
-        wait_until(write_more, "the end of old entries")
-        wait_until(are_told, "a watch from the oldest revision on")
+        wait_until(write_more, "log compaction")
+        wait_until(are_told, "a watch from the oldest revision")
 
 
-def test_who_is_too_slow_is_sent_the_state_anew(forgetful: Daemon) -> None:
-    """Without it, the error says what to do."""
+def test_slow_watcher_receives_state_again(forgetful: Daemon) -> None:
+    """A watcher that did not request the state gets an error with a remedy instead."""
     with forgetful.channel() as channel:
         table = Table(KV(channel), b"table")
         table.put(b"gone")

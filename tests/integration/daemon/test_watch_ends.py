@@ -1,4 +1,4 @@
-"""How a node ends watches: when it stops, and when the table is replaced or goes."""
+"""Watches end when the node stops, or when the table is replaced or deleted."""
 
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -34,10 +34,10 @@ def table(channel: grpc.Channel) -> Table:
 
 
 @pytest.mark.parametrize("workers", [0, 1])
-def test_a_stop_ends_many_watches_soon(
+def test_shutdown_ends_many_watches_promptly(
     tmp_path: Path, certificate: Certificate, workers: int
 ) -> None:
-    """Until then they are told everything; some have a deadline, and some wait for nothing."""
+    """Watches get every change until then; some have a deadline, and some no progress timer."""
     node = Node(tmp_path, certificate, "--api.drain=5s", f"--api.workers={workers}")
     override_limits(node, stop_grace_s=3600)  # a stop that waits for the watches times out
     with node, ExitStack() as stack:
@@ -66,7 +66,7 @@ def test_a_stop_ends_many_watches_soon(
         assert node.wait_for_end() == 0
 
 
-def test_a_table_that_is_deleted_ends_its_watches(channel: grpc.Channel, table: Table) -> None:
+def test_deleting_table_ends_its_watches(channel: grpc.Channel, table: Table) -> None:
     with (
         Watch(channel, table.name) as watch,
         Watch(channel, table.name, state=True, timeout=TIMEOUT_S) as other,
@@ -92,13 +92,13 @@ def empty(node: Daemon, _: Path) -> None:
 
 
 def restore(node: Daemon, directory: Path) -> None:
-    """Restore the table from the backup that was taken before."""
+    """Restore the table from the earlier backup."""
     code, said = run("restore", node, directory)
     assert code == 0, said
 
 
 @pytest.mark.parametrize(("replace", "left"), [(empty, {}), (restore, {b"old": b""})])
-def test_a_table_that_is_replaced_is_sent_anew(
+def test_state_is_sent_again_after_table_is_replaced(
     daemon: Daemon,
     channel: grpc.Channel,
     table: Table,
@@ -106,7 +106,7 @@ def test_a_table_that_is_replaced_is_sent_anew(
     replace: Callable[[Daemon, Path], None],
     left: dict[bytes, bytes],
 ) -> None:
-    """Watchers that don't want the state are told that it is another table."""
+    """Watchers that did not request the state get an error saying that the table was replaced."""
     run("backup", daemon, tmp_path / "backup")
     table.put(b"gone")
     with ExitStack() as stack:

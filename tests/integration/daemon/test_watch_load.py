@@ -1,4 +1,4 @@
-"""Many watches at once: those that nobody reads, and those that come through reader processes."""
+"""Many concurrent watches: unread streams, and streams served through reader processes."""
 
 import os
 from contextlib import ExitStack
@@ -17,12 +17,12 @@ from tests.integration.workers.processes import Node
 pytestmark = pytest.mark.long
 MIB = 1 << 20
 VALUE_BYTES = MIB // 4
-# Else a client reads some MiB ahead.
+# Without this, a client reads several MiB ahead.
 SMALL_WINDOWS = (*CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0))
 
 
 def own_memory(node: Daemon) -> int:
-    """Return the bytes of memory that a node has for itself, without files."""
+    """Return a node's anonymous memory in bytes, which excludes mapped files."""
     lines = Path(f"/proc/{node.process_id}/status").read_text().splitlines()
     [line] = [line for line in lines if line.startswith("RssAnon:")]
     return int(line.split()[1]) * 1024
@@ -35,14 +35,16 @@ def data_file(node: Daemon, name: str) -> os.stat_result:
 
 def wait_for_checkpoint(node: Daemon, table: Table) -> None:
     def made_ns() -> int:
-        table.put(b"other")  # none is made while nothing is written
+        table.put(b"other")  # an idle node takes no checkpoints
         return data_file(node, "checkpoint").st_mtime_ns
 
     before_ns = made_ns()
     wait_until(lambda: made_ns() != before_ns, "a checkpoint")
 
 
-def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Certificate) -> None:
+def test_unread_streams_do_not_grow_memory_or_disk(
+    tmp_path: Path, certificate: Certificate
+) -> None:
     with Daemon(tmp_path, certificate, *SHORT_LOGS) as node, ExitStack() as stack:
         credentials = certificate.client_credentials()
         channels = [
@@ -54,10 +56,10 @@ def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Cer
         table = Table(KV(stack.enter_context(node.channel())), b"table")
 
         def write(count: int) -> tuple[int, int]:
-            """Write values in each other's place; return what the node has then."""
+            """Overwrite one key *count* times; return the node's memory and disk usage."""
             for number in range(count):
                 table.put(b"key", b"%d" % (number % 10) * VALUE_BYTES)
-                if number % 10 == 9:  # the room of old values is free after a checkpoint
+                if number % 10 == 9:  # a checkpoint frees the space of old values
                     wait_for_checkpoint(node, table)
             return own_memory(node), data_file(node, "data.mdb").st_blocks * 512
 
@@ -67,7 +69,7 @@ def test_streams_that_nobody_reads_take_no_room(tmp_path: Path, certificate: Cer
             stack.enter_context(Watch(channels[number % 5], table.name, **options)).next()
         memory, disk = write(20)
         more_memory, more_disk = write(60)
-        # The watchers are to get a hundred times 15 MiB.
+        # Each of the 100 watchers has 15 MiB pending.
         assert more_memory - memory < 30 * MIB
         assert more_disk - disk < 10 * MIB
 

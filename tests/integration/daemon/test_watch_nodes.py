@@ -1,4 +1,4 @@
-"""Watches that continue at another node, which may be behind, or take its tables anew."""
+"""Watches that resume on another node, which may be lagging or rebuilding its tables."""
 
 import time
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from tests.integration.daemon.tables import Table
 from tests.integration.daemon.watches import Watch
 
 pytestmark = pytest.mark.long
-FAR_S = 0.5  # longer than the others take for a change
+FAR_S = 0.5  # longer than the other nodes take to apply a change
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +40,7 @@ def nodes(network: Network, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 @pytest.fixture
 def channels(nodes: list[Daemon], network: Network) -> Iterator[list[grpc.Channel]]:
-    """Channels to all nodes; the last one does not lead the table, and can be cut off."""
+    """Channels to all nodes; any partition is healed after the test."""
     channels = [node.channel() for node in nodes]
     yield channels
     network.heal()
@@ -53,14 +53,14 @@ def cut_off(network: Network, node: int) -> None:
 
 
 def behind(table: Table) -> int:
-    """Return a node that doesn't lead the table."""
+    """Return the ID of a node that does not lead the table."""
     return table.put(b"first").header.raft_leader_id % 3 + 1
 
 
-def test_a_node_that_is_behind_sends_nothing_old(
+def test_lagging_node_does_not_resend_old_changes(
     channels: list[grpc.Channel], network: Network
 ) -> None:
-    """It waits until it has the revision after which the client goes on."""
+    """The node waits until it has applied the revision that the client resumes from."""
     table = Table(KV(channels[0]), b"continued")
     node = behind(table)
     table = Table(KV(channels[node % 3]), table.name)
@@ -82,7 +82,7 @@ def test_a_node_that_is_behind_sends_nothing_old(
             assert one.changes(last) == [(last, b"last", b"")]
 
 
-def test_progress_says_how_old_it_is(channels: list[grpc.Channel], network: Network) -> None:
+def test_progress_reports_lag(channels: list[grpc.Channel], network: Network) -> None:
     table = Table(KV(channels[0]), b"aged")
     node = behind(table)
     table = Table(KV(channels[node % 3]), table.name)
@@ -100,7 +100,7 @@ def test_progress_says_how_old_it_is(channels: list[grpc.Channel], network: Netw
         while time.monotonic() < written_s + 3.0:
             answers = [one.next() for one in (watch, other)]
             assert not any(answer.changes for answer in answers)
-        # At least for so long it didn't have all.
+        # The node has been stale for at least this long.
         known_s = time.monotonic() - written_s
         answers = [one.next() for one in (watch, other)]
         assert min(answer.lag_ms for answer in answers) >= 1000 * known_s
@@ -111,7 +111,7 @@ def test_progress_says_how_old_it_is(channels: list[grpc.Channel], network: Netw
                 pass
 
 
-def test_a_watch_that_begins_at_a_cut_off_node_reports_the_whole_lag(
+def test_watch_started_on_partitioned_node_reports_full_lag(
     channels: list[grpc.Channel], network: Network
 ) -> None:
     table = Table(KV(channels[0]), b"stale")
@@ -130,7 +130,7 @@ def test_a_watch_that_begins_at_a_cut_off_node_reports_the_whole_lag(
             assert watch.next().lag_ms >= 1000 * known_s
 
 
-def test_a_cut_off_node_refuses_a_later_position_without_a_state(
+def test_partitioned_node_rejects_newer_token_instead_of_sending_state(
     channels: list[grpc.Channel], network: Network
 ) -> None:
     table = Table(KV(channels[0]), b"refused")
@@ -146,8 +146,8 @@ def test_a_cut_off_node_refuses_a_later_position_without_a_state(
         assert [one.first_error()[0] for one in (watch, other)] == ["UNAVAILABLE"] * 2
 
 
-def test_a_node_that_takes_its_tables_anew_loses_no_change(channels: list[grpc.Channel]) -> None:
-    """Watchers continue, there or at the next node."""
+def test_watchers_lose_no_change_while_node_rebuilds_tables(channels: list[grpc.Channel]) -> None:
+    """Watchers continue on the same node or on the next one."""
     table, written = Table(KV(channels[0]), b"copied"), Written()
 
     def put(key: bytes, value: bytes) -> None:
@@ -179,13 +179,13 @@ def test_a_node_that_takes_its_tables_anew_loses_no_change(channels: list[grpc.C
 
 
 def watching(one: Follower, channel: grpc.Channel, table: Table, newest: int) -> Watch:
-    """Return the next watch of a follower."""
+    """Start the next watch for a watcher."""
     fields = one.next_request(newest).ListFields()
     return Watch(channel, table.name, **{field.name: value for field, value in fields})
 
 
 def follow(one: Follower, watch: Watch, last: int) -> None:
-    """Read what a watch tells until a revision, or until it ends."""
+    """Read from a watch until revision *last*, or until the watch ends."""
     with suppress(grpc.RpcError):
         while one.end < last:
             one.take(watch.next())

@@ -1,4 +1,4 @@
-"""Watchers are told what their rights allow, and as long as they do."""
+"""Watchers receive only what their permissions allow, and only while they hold them."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -29,7 +29,7 @@ def file(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def channels(tmp_path: Path, file: Path, certificate: Certificate) -> Iterator[list[grpc.Channel]]:
-    """Channels to a node that has the table. Some of them end at its reader process."""
+    """Channels to a node that has the table. Some are served by its reader process."""
     flags = f"--api.access-filename={file}", "--api.workers=1"
     with Node(tmp_path, certificate, *flags) as node, ExitStack() as stack:
         node.wait_for_workers(1)
@@ -44,8 +44,8 @@ def put(channel: grpc.Channel, key: bytes) -> int:
     return revision
 
 
-def test_no_keys_beyond_those_of_the_rights(channels: list[grpc.Channel]) -> None:
-    """A reader has the keys that begin with eu/."""
+def test_watch_is_limited_to_permitted_keys(channels: list[grpc.Channel]) -> None:
+    """The reader may read the keys with the prefix eu/."""
     for channel in channels:
         for denied in (
             {},
@@ -74,10 +74,10 @@ def test_no_keys_beyond_those_of_the_rights(channels: list[grpc.Channel]) -> Non
     ],
     ids=["other keys", "unknown"],
 )
-def test_rights_that_are_withdrawn_end_a_watch(
+def test_revoking_permissions_ends_watch(
     channels: list[grpc.Channel], file: Path, later: dict[str, dict[str, object]], code: str
 ) -> None:
-    """At once, or for calls with a timeout before anything else is told."""
+    """A watch ends immediately, or, if it has a timeout, before its next response."""
     with ExitStack() as stack:
         watches, others = (
             [

@@ -15,7 +15,7 @@ from tests.integration.daemon.tables import Table, op_delete, op_put
 from tests.integration.daemon.watches import Told, Watch, told
 
 pytestmark = pytest.mark.long
-# A call with a timeout stays in Python.
+# An RPC with a timeout is handled in Python.
 on_both_paths = pytest.mark.parametrize("timeout", [None, TIMEOUT_S], ids=["native", "python"])
 
 
@@ -32,7 +32,7 @@ def changes_in(responses: list[WatchResponse]) -> list[Told]:
 def one_by_one(
     channel: grpc.Channel, table: Table, token: str, last: int, **fields: Any
 ) -> list[WatchResponse]:
-    """Return the responses up to a revision, with a new call for each."""
+    """Return the responses up to revision *last*, resuming with a new RPC for each."""
     found: list[WatchResponse] = []
     while not found or found[-1].more or found[-1].revision < last:
         with Watch(channel, table.name, resume_token=token, **fields) as watch:
@@ -65,7 +65,7 @@ def test_every_token_resumes_without_loss_or_repetition(
         assert changes_in(resumed) == changes_in(live[number:])
 
 
-def test_a_token_takes_precedence_and_is_checked(channel: grpc.Channel, table: Table) -> None:
+def test_token_takes_precedence_and_is_validated(channel: grpc.Channel, table: Table) -> None:
     first = table.put(b"a").header.revision
     table.put(b"b")
     with Watch(channel, table.name) as watch:
@@ -79,7 +79,7 @@ def test_a_token_takes_precedence_and_is_checked(channel: grpc.Channel, table: T
 
 
 @pytest.mark.parametrize("token", ["", f"2-{'0' * 32}"], ids=["first", "later"])
-def test_a_token_of_an_incomplete_state_restarts_it(
+def test_token_from_incomplete_state_restarts_state(
     channel: grpc.Channel, table: Table, token: str
 ) -> None:
     for number in range(6):
@@ -96,7 +96,7 @@ def test_a_token_of_an_incomplete_state_restarts_it(
 
 @contextmanager
 def writing(table: Table, keys: list[bytes], size: int) -> Iterator[list[Told]]:
-    """Put and delete keys without a pause in this block; yield the list of these changes."""
+    """Put and delete keys continuously in the background; yield the list of changes."""
     written: list[Told] = []
     is_over = threading.Event()
 
@@ -117,7 +117,7 @@ def writing(table: Table, keys: list[bytes], size: int) -> Iterator[list[Told]]:
 
 
 @pytest.mark.parametrize("newest_only", [False, True])
-def test_a_state_and_all_later_responses_are_exact(
+def test_state_and_all_later_responses_are_exact(
     channel: grpc.Channel, table: Table, newest_only: bool
 ) -> None:
     keys, large = [b"%02d" % number for number in range(60)], bytes(100_000)
@@ -142,7 +142,7 @@ def test_a_state_and_all_later_responses_are_exact(
 
 
 @on_both_paths
-def test_a_reader_far_behind_on_hot_keys_gets_few_bytes(
+def test_newest_only_skips_old_values_for_lagging_watcher(
     channel: grpc.Channel, table: Table, timeout: float | None
 ) -> None:
     first = table.put(b"first").header.revision
@@ -155,10 +155,10 @@ def test_a_reader_far_behind_on_hot_keys_gets_few_bytes(
 
 @on_both_paths
 @pytest.mark.parametrize("size", [8, 300_000])
-def test_a_busy_stream_gets_the_lag_and_one_clock(
+def test_busy_stream_reports_lag_and_consistent_clock(
     channel: grpc.Channel, table: Table, timeout: float | None, size: int
 ) -> None:
-    """Large values make a watcher move between native code and Python all the time."""
+    """Large values make a watcher switch constantly between native code and Python."""
     table.put(b"key")
     with (
         writing(table, [b"key"], size),
@@ -173,7 +173,9 @@ def test_a_busy_stream_gets_the_lag_and_one_clock(
     assert 0 < clocks[0] <= clocks[1] - 99 <= clocks[2] - 198 <= clocks[3] - 297
 
 
-def test_a_long_progress_interval_delays_no_short_one(channel: grpc.Channel, table: Table) -> None:
+def test_long_progress_interval_does_not_delay_short_one(
+    channel: grpc.Channel, table: Table
+) -> None:
     table.put(b"key")
     with Watch(channel, table.name, progress_interval_ms=3_600_000) as slow:
         slow.next()

@@ -1,4 +1,4 @@
-"""Watchers that wait are sent what they selected, and no more, by native code."""
+"""Native code sends waiting watchers exactly the changes that they selected."""
 
 import random
 import threading
@@ -32,7 +32,7 @@ def table(channel: grpc.Channel) -> bytes:
 
 
 def watch(channel: grpc.Channel, **fields) -> grpc.Call:
-    """Begin a watch, and return it once the node has said from where on it sends changes."""
+    """Start a watch, and return it once the node has sent the starting revision."""
     stub = channel.unary_stream(
         "/regatta.v1.Watch/Watch",
         request_serializer=pb.WatchRequest.SerializeToString,
@@ -44,7 +44,7 @@ def watch(channel: grpc.Channel, **fields) -> grpc.Call:
 
 
 def until(call: grpc.Call, revision: int) -> list[pb.Change]:
-    """Return the changes that come until all up to *revision* are there."""
+    """Return the changes received up to and including *revision*."""
     found = []
     for response in call:
         found += response.changes
@@ -64,7 +64,7 @@ def put_or_delete(random_: random.Random, key: bytes) -> RequestOp:
     return RequestOp(request_put=RequestOp.Put(key=key, value=random_.randbytes(3)))
 
 
-def test_each_watcher_gets_the_changes_of_its_keys(channel: grpc.Channel, table: bytes) -> None:
+def test_each_watcher_receives_changes_of_its_keys(channel: grpc.Channel, table: bytes) -> None:
     random_ = random.Random(5)
 
     def text(most: int) -> bytes:
@@ -107,7 +107,7 @@ def test_each_watcher_gets_the_changes_of_its_keys(channel: grpc.Channel, table:
         assert known == {key: pairs[key] for key in pairs if is_selected(key, start, end)}
 
 
-def test_watchers_that_begin_beside_writers_get_each_later_change_once(
+def test_watch_started_during_writes_receives_each_later_change_once(
     channel: grpc.Channel, table: bytes
 ) -> None:
     kv, is_over = KV(channel), threading.Event()
@@ -135,9 +135,7 @@ def test_watchers_that_begin_beside_writers_get_each_later_change_once(
     assert not any(writer.exception() for writer in writers)
 
 
-def test_a_watcher_that_reads_late_gets_everything_once(
-    channel: grpc.Channel, table: bytes
-) -> None:
+def test_slow_watcher_receives_every_change_once(channel: grpc.Channel, table: bytes) -> None:
     late, quick = watch(channel, table=table), watch(channel, table=table, keys_only=True)
     kv, value = KV(channel), bytes(100_000)
     revisions = [
@@ -150,7 +148,7 @@ def test_a_watcher_that_reads_late_gets_everything_once(
         assert {len(change.put.value) for change in changes} == {size}
 
 
-def test_while_it_is_behind_a_watcher_may_skip_what_was_written_again(
+def test_lagging_newest_only_watcher_skips_overwritten_values(
     channel: grpc.Channel, table: bytes
 ) -> None:
     call = watch(channel, table=table, newest_only=True)

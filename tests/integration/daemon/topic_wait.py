@@ -11,7 +11,7 @@ NOBODY = "--kafka.brokers=127.0.0.1:1"
 
 
 def wait_for_reason(daemon: Daemon, words: str) -> None:
-    """Return once /readyz is 503 for a reason that has these words."""
+    """Wait until /readyz returns 503 with a reason that contains *words*."""
 
     def has_reason() -> bool:
         try:

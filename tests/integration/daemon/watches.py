@@ -1,4 +1,4 @@
-"""A watch as a test reads it, response by response."""
+"""A test helper that reads a watch response by response."""
 
 from types import TracebackType
 from typing import Any, Self
@@ -11,12 +11,12 @@ Told = tuple[int, bytes, bytes | None]  # revision, key, and value or None for a
 
 
 class Watch:
-    """A call of regatta.v1.Watch."""
+    """One regatta.v1.Watch stream."""
 
     def __init__(self, channel: grpc.Channel, table: bytes, **fields: Any) -> None:
-        """*fields* are those of the request, and maybe *metadata* and *timeout* of the call.
+        """*fields* are the request's fields, plus optional *metadata* and *timeout* of the RPC.
 
-        Nodes serve calls with a timeout in another way than those without one.
+        Nodes serve RPCs with and without a timeout on different code paths.
         """
         options = {name: fields.pop(name, None) for name in ("metadata", "timeout")}
         call = channel.unary_stream(
@@ -44,7 +44,7 @@ class Watch:
         return response
 
     def first_error(self) -> tuple[str, str]:
-        """Read the first response; return the error's code and text if there is one instead."""
+        """Read the first response; if it is an error, return the code and message."""
         try:
             self.next()
         except grpc.RpcError:
@@ -52,7 +52,7 @@ class Watch:
         return "", ""
 
     def until(self, revision: int) -> list[WatchResponse]:
-        """Return the next responses, up to the one that has all until *revision*."""
+        """Return the next responses, up to the one that completes *revision*."""
         responses = [self.next()]
         while responses[-1].revision < revision or responses[-1].more:
             responses.append(self.next())
@@ -63,7 +63,7 @@ class Watch:
         return [told(one) for response in self.until(revision) for one in response.changes]
 
     def end(self) -> tuple[str, str]:
-        """Return the error's code and text, once all that comes before it is read."""
+        """Read until the stream fails, and return the error's code and message."""
         try:
             while True:
                 self.next()
@@ -72,7 +72,7 @@ class Watch:
 
 
 def told(change: Any) -> Told:
-    """Return what a change says, without the revision of the pair's creation."""
+    """Return the revision, key and value of a change, omitting create_revision."""
     if change.HasField("put"):
         return change.put.mod_revision, change.put.key, change.put.value
     return change.revision, change.deleted, None

@@ -1,4 +1,4 @@
-"""Nodes that follow others, and what their tests ask of them."""
+"""Helpers that start follower clusters and query their state."""
 
 import random
 import signal
@@ -25,13 +25,13 @@ SHORT_LOG = "--raft.log-kept-bytes=1", "--raft.snapshot-entries=20", "--raft.com
 
 
 class Site:
-    """Makes nodes and their clients, and ends them all."""
+    """Creates nodes and their clients, and cleans them up."""
 
     def __init__(self, directory: Path, certificate: Certificate, stack: ExitStack) -> None:
         self.directory, self.certificate, self.stack = directory, certificate, stack
 
     def node(self, name: str, *flags: str, leaders: tuple[Daemon, ...] = ()) -> Daemon:
-        """Return a node that is yet to be started."""
+        """Return a new node without starting it."""
         (place := self.directory / name).mkdir()
         more = self.following(*leaders) if leaders else ()
         node = Daemon(place, self.certificate, "--log-level=INFO", *more, *flags)
@@ -61,14 +61,14 @@ class Site:
 
 
 def sites(directory: Path, certificate: Certificate) -> Iterator[Site]:
-    """Yield a site, for a fixture."""
+    """Yield a Site; use this in a fixture."""
     with ExitStack() as stack:
         yield Site(directory, certificate, stack)
 
 
 @contextmanager
 def standing_still(node: Daemon) -> Iterator[None]:
-    """Pause a node in this block."""
+    """Suspend a node for the duration of the block."""
     node.process.send_signal(signal.SIGSTOP)
     try:
         yield
@@ -101,7 +101,7 @@ def write_anything(table: Table, draw: random.Random) -> None:
 
 
 def compact_beyond(table: Table, revision: int) -> None:
-    """Write 30 keys again and again, until a SHORT_LOG lacks the changes after a revision."""
+    """Overwrite 30 keys until a SHORT_LOG has compacted the changes after *revision*."""
 
     def is_compacted() -> bool:
         for number in range(30):
@@ -112,20 +112,20 @@ def compact_beyond(table: Table, revision: int) -> None:
         except OutOfRange:
             return True
 
-    wait_until(is_compacted, "a short log")
+    wait_until(is_compacted, "log compaction")
 
 
 def content(client: Client, name: str) -> list[Pair] | None:
-    """Return all pairs with their revisions and deadlines, None if they can't be read."""
+    """Return all keys with their revisions and expiry times, or None if the read fails."""
     with suppress(RegattaError):
         return list(client.table(name).scan())
     return None
 
 
 def wait_until_equal(leader: Client, follower: Client, name: str) -> list[Pair]:
-    """Return the pairs of a table once a follower has them, too.
+    """Wait until a table is equal in both clusters, and return its contents.
 
-    The leader is asked each time, as its pairs may expire meanwhile.
+    The leader cluster is read again each time, because its keys may expire meanwhile.
     """
     expected = None
 
@@ -134,16 +134,16 @@ def wait_until_equal(leader: Client, follower: Client, name: str) -> list[Pair]:
         expected = content(leader, name)
         return expected is not None and content(follower, name) == expected
 
-    wait_until(is_equal, f"table {name} at the follower")
+    wait_until(is_equal, f"table {name} on the follower cluster")
     return expected
 
 
 def state_of(follower: Client, name: str) -> str | None:
-    """Return what a table waits for, None if the follower doesn't know it."""
-    with suppress(NoConnection):  # it may have been restarted just now
+    """Return what a table is waiting for, or None if the follower cluster does not list it."""
+    with suppress(NoConnection):  # the node may have just restarted
         tables = follower.replication().tables
         return next((one.waits_for for one in tables if one.name == name), None)
-    return "it is not there"
+    return "node unreachable"
 
 
 def wait_for_state(follower: Client, name: str, words: str) -> None:
@@ -155,10 +155,10 @@ def wait_for_problem(follower: Client, words: str) -> None:
 
 
 def problem_of(follower: Client) -> str:
-    """Return why a node doesn't follow; it may have been restarted just now."""
+    """Return why a node is not following; tolerates a node that has just restarted."""
     with suppress(NoConnection):
         return follower.replication().problem
-    return "it is not there"
+    return "node unreachable"
 
 
 def is_current_since(follower: Client, table: str, since_s: float) -> bool:

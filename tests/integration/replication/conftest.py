@@ -1,4 +1,4 @@
-"""Fixtures of the tests of follower clusters."""
+"""Fixtures for the tests of follower clusters."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -14,5 +14,5 @@ certificate = fixtures.certificate
 
 @pytest.fixture
 def site(tmp_path: Path, certificate: Certificate) -> Iterator[Site]:
-    """Makes the nodes of one test."""
+    """Create the nodes of one test, and kill them afterwards."""
     yield from sites(tmp_path, certificate)

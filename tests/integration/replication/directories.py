@@ -12,7 +12,7 @@ def data_bytes(node: Daemon) -> int:
 
 
 def put_back(node: Daemon, copy: Path | None) -> None:
-    """Start a node with an old copy of its directories, or with none."""
+    """Restart a node with an old copy of its directories, or without any if *copy* is None."""
     node.kill_9()
     for directory in node.environments():
         shutil.rmtree(directory)

@@ -1,8 +1,8 @@
-"""The Regatta written in Go as a leader and as a follower, under any writes that it knows.
+"""Runs Go Regatta as leader cluster and as follower cluster, with every write that it supports.
 
     python -m tests.integration.replication.go_interop PROGRAM [--writes=100000]
 
-Prints how many pairs are equal after each step, and fails if any differ.
+Prints the number of matching keys after each step, and fails if any differ.
 """
 
 import argparse
@@ -46,7 +46,7 @@ def start_original(site: Site, program: str, port: int, *flags: str) -> Client:
 
 
 def write_plainly(table: Table, draw: random.Random) -> None:
-    """Make a write that both know."""
+    """Send a write that both implementations support."""
     key, other = (f"pair {draw.randrange(draw.choice([20, 20_000])):05}" for _ in range(2))
     value = str(draw.randrange(3))
     condition = draw.choice([Key(key) == value, Key(key) > value, Key(other) != value])
@@ -93,7 +93,7 @@ def compare(there: Client, here: Client, step: str) -> None:
         lambda: f"{step}: {len(expected.items() ^ (pairs_of(here) or {}).items())} differ",
     )
     size, took_s = sum(map(len, expected.values())), time.monotonic() - begun_s
-    print(f"  {step}: {len(expected):,} pairs of {size:,} bytes, equal after {took_s:.1f} s")
+    print(f"  {step}: {len(expected):,} keys, {size:,} bytes, equal after {took_s:.1f} s")
 
 
 def create(there: Client) -> None:
@@ -106,7 +106,7 @@ def create(there: Client) -> None:
 
 
 def backups(site: Site, program: str, port: int) -> Callable[[str], object]:
-    """Return what runs the original's `backup` or `restore` for a leader."""
+    """Return a function that runs Go Regatta's `backup` or `restore` against a leader cluster."""
     (place := site.directory / "backup").mkdir()
     ca = site.certificate.certificate_path
     flags = f"--address=localhost:{port}", f"--ca={ca}", f"--dir={place}"
@@ -123,21 +123,21 @@ def run_steps(
     count: int,
     replaced: Callable[[Client], None],
 ) -> None:
-    """*replaced* is what an operator does at the follower when the table is another one."""
+    """*replaced* performs the operator's action on the follower after the table is replaced."""
     create(there)
     write_many(there, write, count // 2)
-    compare(there, here := follow(), f"a copy after {count // 2:,} writes")
+    compare(there, here := follow(), f"initial copy after {count // 2:,} writes")
     write_many(there, write, count // 2 + 1)
     compare(there, here, f"{count // 2:,} more")
     here.table(NAME).put("passed on", "1")
     assert here.table(NAME)["passed on"] == b"1"
-    compare(there, here, "a write at the follower")
+    compare(there, here, "forwarded write")
     run("backup")
     there.tables.delete(NAME)
     create(there)
     write_many(there, write, count // 50)
     replaced(here)
-    compare(there, here, "deleted and made again")
+    compare(there, here, "deleted and recreated")
     run("restore")
     replaced(here)
     write_many(there, write, count // 100)
@@ -145,7 +145,7 @@ def run_steps(
 
 
 def let_it_follow(site: Site, program: str, count: int) -> None:
-    print("the original follows")
+    print("Go Regatta as follower cluster")
     site.start(core := site.node("core"))
     flags = [f"--replication.{one}" for one in (*QUICKLY, "cert-filename=", "key-filename=")]
     flags += [f"--replication.leader-address=https://localhost:{core.port}"]
@@ -158,7 +158,7 @@ def let_it_follow(site: Site, program: str, count: int) -> None:
 
 
 def follow_it(site: Site, program: str, count: int) -> None:
-    print("the original leads")
+    print("Go Regatta as leader cluster")
     port, address = free_port(), f"http://127.0.0.1:{free_port()}"
 
     def follow() -> Client:

@@ -1,6 +1,6 @@
-"""Stand-ins for the Regatta written in Go, which behave as its version 0.5 was seen to.
+"""Fakes of Go Regatta that reproduce the observed behaviour of its version 0.5.
 
-`tests.integration.replication.go_interop` runs the program itself.
+`tests.integration.replication.go_interop` runs the real program.
 """
 
 import operator
@@ -21,9 +21,9 @@ from testing.waiting import TIMEOUT_S
 
 Pairs = dict[bytes, bytes]
 RELATIONS = operator.eq, operator.gt, operator.lt, operator.ne  # by Compare.CompareResult
-DROPS_AFTER_BYTES = 3 << 20  # of a snapshot: the record that reaches it is lost
+DROPS_AFTER_BYTES = 3 << 20  # the snapshot record that reaches this size is lost
 
-# Keys and ends of ranges around the limits of what can be stored here. Transactions take them all.
+# Keys and range ends around our storage limits. Go Regatta accepts all of them in transactions.
 ODD_KEYS = [
     *(b"", b"\0", b"\0\0", b"a", b"k", b"l", b"\xff"),
     *(letter * size for letter in (b"k", b"\xff") for size in (1024, 1025, 1500)),
@@ -69,20 +69,20 @@ def apply(pairs: Pairs, command: Command) -> None:
     if command.type == Command.PUT:
         pairs[command.kv.key] = command.kv.value
     elif command.type == Command.DELETE:
-        if command.range_end or not command.HasField("range_end"):  # else the range is empty
+        if command.range_end or not command.HasField("range_end"):  # otherwise the range is empty
             for key in selected(pairs, command.kv.key, command.range_end):
                 del pairs[key]
     elif command.type == Command.TXN:
         txn = command.txn
         for one in txn.success if all(holds(pairs, c) for c in txn.compare) else txn.failure:
             put, delete = one.request_put, one.request_delete_range
-            if one.HasField("request_put"):  # with any key, even the empty one
+            if one.HasField("request_put"):  # any key is accepted, even an empty one
                 pairs[put.key] = put.value
             elif one.HasField("request_delete_range"):
                 for key in selected(pairs, delete.key, delete.range_end):
                     del pairs[key]
     else:
-        assert command.type in (Command.SEQUENCE, Command.DUMMY), "it would panic"
+        assert command.type in (Command.SEQUENCE, Command.DUMMY), "Go Regatta would panic"
         for one in command.sequence:
             apply(pairs, one)
 
@@ -94,14 +94,14 @@ def packed(commands: Iterable[Command]) -> bytes:
 
 
 class OriginalLeader:
-    """Serves one table, "table"."""
+    """A fake Go Regatta leader cluster that serves one table, "table"."""
 
     def __init__(self, stack: ExitStack) -> None:
         self.pairs: Pairs = {}
-        self.log = [Command(type=Command.DUMMY)] * 2  # by index, from 0 on
+        self.log = [Command(type=Command.DUMMY)] * 2  # by log index, starting at 0
         self.compacted, self.snapshot_count = 0, 0
         self.response_bytes_max = 4 << 20  # --replication.max-send-message-size-bytes
-        self.has_log_cache = False  # --replication.log-cache-size: it never sends a larger entry
+        self.has_log_cache = False  # --replication.log-cache-size: never sends an oversized entry
         self.log_error = ""  # makes Replicate fail
         self.lock = threading.RLock()
         server = grpc.server(ThreadPoolExecutor(4))
@@ -132,7 +132,7 @@ class OriginalLeader:
 
     @property
     def applied_index(self) -> int:
-        """The index of the last write; the entry that starts the log doesn't count."""
+        """The index of the last write; the log's initial entry does not count."""
         return len(self.log) - 1 if len(self.log) > 2 else 0
 
     def _compare(self, request, _):
@@ -148,7 +148,7 @@ class OriginalLeader:
         with self.lock:
             self.snapshot_count += 1
             pairs = sorted(self.pairs.items())
-            puts = [Command(kv={"key": k, "value": v}) for k, v in pairs if k]  # not the empty key
+            puts = [Command(kv={"key": k, "value": v}) for k, v in pairs if k]  # omits empty keys
             data = packed([*puts, Command(type=Command.DUMMY, leader_index=self.applied_index)])
         return (pb.SnapshotChunk(data=data[at : at + 999]) for at in range(0, len(data), 999))
 
@@ -173,14 +173,14 @@ class OriginalLeader:
         yield pb.ReplicateResponse(leader_index=self.applied_index)
 
     def _fitting(self, entries: list[Command]) -> list[Command]:
-        """Return the first entries, as many as fit into a response."""
+        """Return as many leading entries as fit into one response."""
         sizes = accumulate(one.ByteSize() for one in entries)
         count = sum(size < self.response_bytes_max for size in sizes)
         return entries[: count if self.has_log_cache else max(count, 1)]
 
 
 class OriginalFollower:
-    """Follows the table "table" of a node, each time that it is told to."""
+    """A fake Go Regatta follower that fetches the table "table" from a node on each follow()."""
 
     def __init__(self, node: Daemon, stack: ExitStack, token: str = "") -> None:
         self.pairs: Pairs = {}

@@ -2,8 +2,8 @@
 
     python -m tests.integration.replication.random_kills [--seconds=1200] [--seed=1] [--far]
 
-With --far they call each other through lines that have a delay, and are cut off now and then.
-Exits with 1 unless all end up with the same pairs, revisions and deadlines, and no watcher of an
+With --far, the links between them have latency and are partitioned from time to time.
+Exits with 1 unless all end up with the same keys, revisions and expiry times, and no watcher on an
 edge has missed or repeated a change.
 """
 
@@ -32,7 +32,7 @@ SHORT_LOG = (
     "--raft.snapshot-entries=600",
     "--raft.compaction-overhead=400",
 )
-DELAY_S = 0.04  # of a line, each way
+DELAY_S = 0.04  # one-way latency of a link
 DURATIONS_S = {killed: (2.0, 12.0), paused: (0.5, 3.0), isolated: (1.0, 15.0)}
 REST_S = 0.2, 1.5
 TARGETS = [*range(4)] * 4 + [*range(4, 13)]  # the core and the regions are chosen more often
@@ -70,7 +70,7 @@ def write(clients: list[Client], seed: int, counts: Counter[str], stop: threadin
 
 
 def storm(site: Site, seconds: float, seed: int, network: Network | None) -> Counter[str]:
-    """Run it; raise TimeoutError or AssertionError if something is wrong."""
+    """Run the fault test; raise TimeoutError or AssertionError on failure."""
     nodes, counts = make_tree(site, network), Counter[str]()
     driver = Driver(dict(enumerate(nodes)), seed, network, TARGETS)
     faults = [killed] * 7 + [paused] * 3 + [isolated] * (7 if network else 0)
@@ -90,7 +90,7 @@ def storm(site: Site, seconds: float, seed: int, network: Network | None) -> Cou
                 faults, seconds, durations_s=DURATIONS_S, rest_s=REST_S, concurrency=concurrency
             )
         counts.update(driver.counts)
-        clients = [site.client(node) for node in nodes]  # the others wait before they call again
+        clients = [site.client(node) for node in nodes]  # the old clients are still backing off
         for name in TABLES:
             clients[0].table(name).put("last", "1")
             for client in clients[1:]:
@@ -100,7 +100,7 @@ def storm(site: Site, seconds: float, seed: int, network: Network | None) -> Cou
         assert dict(mirror) == dict(clients[0].table(TABLES[0]).items())
     logged = [line for node in nodes for line in node.stderr.splitlines()]
     assert not (errors := [line for line in logged if "\tERROR\t" in line]), errors
-    counts["tables copied anew"] = sum("is copied anew" in line for line in logged)
+    counts["tables copied again"] = sum("is copied anew" in line for line in logged)
     counts["different hashes"] = len({client.hash() for client in clients})
     return counts
 

@@ -1,4 +1,4 @@
-"""A comparison finds pairs that differ, and none that were only changed meanwhile."""
+"""A comparison with the leader cluster finds differing keys, but ignores concurrent changes."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -24,7 +24,7 @@ async def write(engine: Engine, command: Command) -> None:
 
 
 def compared(directory: Path, between: Between) -> str:
-    """Compare a table with itself; *between* is called with each answer."""
+    """Compare a table with itself; *between* is called with each response."""
 
     async def run() -> str:
         async with engine_in(directory) as engine:
@@ -44,7 +44,7 @@ def compared(directory: Path, between: Between) -> str:
     return asyncio.run(run())
 
 
-def test_what_is_written_meanwhile_is_no_difference(tmp_path: Path) -> None:
+def test_concurrent_writes_are_not_reported_as_differences(tmp_path: Path) -> None:
     async def write_more(engine: Engine, request: DigestsRequest, found: DigestsResponse) -> None:
         first = int(request.last_key[:4] or 0) + found.revision
         for command in put(b"%04d" % first), put(b"%04d+" % first), delete(b"%04d" % (first + 500)):
@@ -54,7 +54,7 @@ def test_what_is_written_meanwhile_is_no_difference(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("after", "key"), [(b"", "0999"), (b"1999", "2499")])
-def test_a_pair_that_the_leader_lacks_is_named(tmp_path: Path, after: bytes, key: str) -> None:
+def test_key_missing_on_leader_cluster_is_named(tmp_path: Path, after: bytes, key: str) -> None:
     async def drop(engine: Engine, request: DigestsRequest, found: DigestsResponse) -> None:
         if request.last_key == after:
             found.digests.pop()
@@ -62,7 +62,7 @@ def test_a_pair_that_the_leader_lacks_is_named(tmp_path: Path, after: bytes, key
     assert f"for the key {key}, or none" in compared(tmp_path, drop)
 
 
-def test_a_pair_that_only_the_leader_has_is_found(tmp_path: Path) -> None:
+def test_key_only_on_leader_cluster_is_detected(tmp_path: Path) -> None:
     async def add(engine: Engine, request: DigestsRequest, found: DigestsResponse) -> None:
         if request.last_key == b"0999":
             found.digests.append(1)

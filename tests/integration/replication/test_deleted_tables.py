@@ -1,4 +1,4 @@
-"""A table that the leader no longer has is deleted after its time, unless the leader has none."""
+"""A table deleted on the leader cluster is kept for a while, and for good if no others remain."""
 
 import asyncio
 from pathlib import Path
@@ -16,7 +16,7 @@ from tests.unit.cluster.replica.nodes import engine_in
 pytestmark = pytest.mark.long
 
 
-def test_a_table_goes_after_its_time_if_the_leader_has_others(
+def test_deleted_table_is_dropped_after_retention_only_if_leader_has_other_tables(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "gone_table_kept_s", 0.0)

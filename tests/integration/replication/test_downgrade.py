@@ -1,4 +1,4 @@
-"""Entries that are rewritten for older followers have the effect of the original ones."""
+"""Entries rewritten for older follower clusters have the same effect as the original entries."""
 
 from pathlib import Path
 from random import Random
@@ -15,7 +15,7 @@ from tests.unit.storage.storage import GROUP, Applier, put, running
 
 
 def sent(applier: Applier, command: Command) -> Command:
-    """Apply a command, and return the entry that an older follower gets for it."""
+    """Apply a command, and return the entry that an older follower cluster receives for it."""
     applier.apply(command)
     entry = Entry(1, applier.state().applied_index, data=command.SerializeToString())
     with ReadSnapshot(applier.machine.environment) as snapshot:
@@ -25,7 +25,7 @@ def sent(applier: Applier, command: Command) -> Command:
     return found
 
 
-def test_an_increment_becomes_the_put_of_its_result(tmp_path: Path) -> None:
+def test_increment_is_rewritten_as_put_of_its_result(tmp_path: Path) -> None:
     random = Random(1)
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
@@ -38,7 +38,7 @@ def test_an_increment_becomes_the_put_of_its_result(tmp_path: Path) -> None:
         assert sent(applier, increment_until(b"a", 10, 0)).type == Command.DUMMY
 
 
-def test_only_a_touch_that_adds_a_ttl_needs_a_new_copy(tmp_path: Path) -> None:
+def test_only_touch_that_adds_ttl_requires_full_copy(tmp_path: Path) -> None:
     with running(StateMachine, tmp_path / "table") as machine:
         applier = Applier(machine)
         applier.apply(put_until(b"a", 5), put(b"b"))

@@ -1,4 +1,4 @@
-"""Followers that are the Regatta written in Go get the same pairs."""
+"""A Go Regatta follower cluster receives the same keys and values."""
 
 import random
 from itertools import islice
@@ -21,7 +21,7 @@ def code_of(call) -> grpc.StatusCode:
     return caught.value.code()
 
 
-def test_any_write_arrives_as_puts_and_deletes_also_through_a_follower(site: Site) -> None:
+def test_every_write_arrives_as_puts_and_deletes_even_via_follower_cluster(site: Site) -> None:
     core = site.node("core")
     site.start(core, region := site.node("region", leaders=(core,)))
     there, here, draw = site.client(core), site.client(region), random.Random(1)
@@ -31,7 +31,7 @@ def test_any_write_arrives_as_puts_and_deletes_also_through_a_follower(site: Sit
     for count in 1, 5, 600:
         for _ in range(count):
             write_anything(table, draw)
-        wait_until(lambda count=count: count < 600 or "ends" not in table, "the deadline")
+        wait_until(lambda count=count: count < 600 or "ends" not in table, "the key to expire")
         expected = {pair.key: pair.value for pair in wait_until_equal(there, here, "table")}
         assert all(
             one.follow().items() - expected.items() <= {(b"ends", b"soon")} for one in followers
@@ -40,7 +40,7 @@ def test_any_write_arrives_as_puts_and_deletes_also_through_a_follower(site: Sit
     assert [one.snapshot_count for one in followers] == [0, 1]
 
 
-def test_no_pair_of_a_snapshot_is_lost_and_changes_meanwhile_follow(site: Site) -> None:
+def test_snapshot_loses_no_key_and_concurrent_changes_follow(site: Site) -> None:
     site.start(core := site.node("core"))
     table, follower = site.client(core).table("table"), OriginalFollower(core, site.stack)
     draw = random.Random(1)
@@ -54,7 +54,7 @@ def test_no_pair_of_a_snapshot_is_lost_and_changes_meanwhile_follow(site: Site) 
     assert follower.follow() == dict(table.items())
 
 
-def test_a_table_that_is_another_one_is_copied_anew(site: Site) -> None:
+def test_replaced_table_is_copied_again(site: Site) -> None:
     site.start(core := site.node("core"))
     there, follower = site.client(core), OriginalFollower(core, site.stack)
     there.table("table").put("first", "1")
@@ -63,7 +63,7 @@ def test_a_table_that_is_another_one_is_copied_anew(site: Site) -> None:
     follower.follow()
     there.tables.delete("table")
     assert code_of(follower.follow) == grpc.StatusCode.NOT_FOUND
-    follower.index += 1  # it may have the entry that closed the table
+    follower.index += 1  # it may have received the entry that closed the table
     there.table("table").put("second", "2")
     assert follower.follow() == {b"second": b"2"}
     there.restore(backup)
@@ -76,7 +76,7 @@ def test_a_table_that_is_another_one_is_copied_anew(site: Site) -> None:
     assert code_of(lambda: next(call)) == grpc.StatusCode.INVALID_ARGUMENT
 
 
-def test_the_list_has_what_may_be_read_and_is_never_empty(site: Site) -> None:
+def test_table_list_has_only_readable_tables_and_is_never_empty(site: Site) -> None:
     subjects = {
         "region": files.subject([{"rights": "read", "table": "open"}], "region"),
         "operator": files.subject(files.GRANTS["operator"], "operator"),

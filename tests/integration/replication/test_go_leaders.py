@@ -1,4 +1,4 @@
-"""A leader that is the Regatta written in Go is followed."""
+"""Following a Go Regatta leader cluster."""
 
 import random
 from contextlib import suppress
@@ -23,7 +23,7 @@ def put(key: bytes, value: bytes = b"1") -> Command:
 
 
 def any_command(draw: random.Random) -> Command:
-    """Return a write to few keys, so that conditions depend on the entries just before."""
+    """Return a write to a small key set, so that comparisons depend on the preceding entries."""
     key, other, value = (b"%d" % draw.randrange(count) for count in (12, 12, 3))
     end = draw.choice([b"", b"", b"", key + b"~", b"\0"])
     compare = {"key": key, "range_end": end, "result": draw.randrange(4), "value": value}
@@ -53,11 +53,11 @@ def wait_for(leader: OriginalLeader, here: Client) -> None:
         return {pair.key: pair.value for pair in content(here, "table") or ()} == storable
 
     leader.write(put(b" written", b"%d" % len(leader.log)))
-    wait_until(is_equal, "the leader's pairs")
+    wait_until(is_equal, "the leader cluster's keys")
 
 
 @pytest.mark.long
-def test_transactions_take_the_same_branch_here_and_at_further_followers(site: Site) -> None:
+def test_transactions_take_same_branch_on_all_follower_clusters(site: Site) -> None:
     leader, node, here = follow(site)
     site.start(edge := site.node("edge", leaders=(node,)))
     wait_for(leader, further := site.client(edge))
@@ -80,7 +80,7 @@ def test_transactions_take_the_same_branch_here_and_at_further_followers(site: S
 
 
 @pytest.mark.long
-def test_a_follower_goes_on_after_a_crash_and_copies_what_the_log_has_lost(site: Site) -> None:
+def test_follower_resumes_after_crash_and_copies_table_if_log_was_compacted(site: Site) -> None:
     leader, node, here = follow(site)
     for is_compacted in False, True:
         node.kill_9()
@@ -94,7 +94,7 @@ def test_a_follower_goes_on_after_a_crash_and_copies_what_the_log_has_lost(site:
 
 @pytest.mark.long
 @pytest.mark.parametrize("length", [2, 9])
-def test_a_table_whose_log_begins_anew_is_kept_until_it_is_deleted(site: Site, length: int) -> None:
+def test_table_is_kept_until_deleted_if_leader_log_restarts(site: Site, length: int) -> None:
     leader, _, here = follow(site)
     before = dict(leader.pairs)
     with leader.lock:
@@ -107,7 +107,7 @@ def test_a_table_whose_log_begins_anew_is_kept_until_it_is_deleted(site: Site, l
 
 
 @pytest.mark.long
-def test_writes_are_passed_on_unless_the_leader_would_ignore_a_part(site: Site) -> None:
+def test_writes_are_forwarded_unless_leader_would_ignore_a_field(site: Site) -> None:
     leader, _, here = follow(site)
     table = here.table("table")
     table.put("key", "1")
@@ -123,7 +123,7 @@ def test_writes_are_passed_on_unless_the_leader_would_ignore_a_part(site: Site) 
 
 
 @pytest.mark.long
-def test_entries_that_fill_a_response_each_are_followed(site: Site) -> None:
+def test_entries_that_each_fill_a_response_are_replicated(site: Site) -> None:
     leader, _, here = follow(site)
     leader.write(*(put(b"%d" % number, bytes(2 << 20)) for number in range(3)))
     wait_for(leader, here)
@@ -135,7 +135,7 @@ def test_entries_that_fill_a_response_each_are_followed(site: Site) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("cause", ["the leader's cache", "the size of a message"])
-def test_an_entry_that_does_not_arrive_causes_a_copy(site: Site, cause: str) -> None:
+def test_undeliverable_entry_triggers_full_copy(site: Site, cause: str) -> None:
     leader, node, here = follow(site)
     if cause == "the leader's cache":
         leader.has_log_cache, leader.response_bytes_max = True, 1 << 20
@@ -150,19 +150,19 @@ def test_an_entry_that_does_not_arrive_causes_a_copy(site: Site, cause: str) -> 
 
 
 @pytest.mark.long
-def test_an_unreadable_log_is_reported_and_retried(site: Site) -> None:
+def test_unreadable_log_is_reported_and_retried(site: Site) -> None:
     leader, node, here = follow(site)
     leader.log_error = "shard not ready"
     wait_for_state(here, "table", "shard not ready")
     node.wait_for_line("table table waits: the leader's log can't be read")
     leader.log_error = ""
     wait_for(leader, here)
-    wait_until(lambda: state_of(here, "table") == "", "the end of the problem")
+    wait_until(lambda: state_of(here, "table") == "", "the problem to clear")
     assert leader.snapshot_count == 1
 
 
 @pytest.mark.long
-def test_a_table_that_was_never_written_is_followed(site: Site) -> None:
+def test_never_written_table_is_replicated(site: Site) -> None:
     leader = OriginalLeader(site.stack)
     site.start(node := site.node("region", f"--replication.leader-address={leader.address}"))
     here = site.client(node)
@@ -176,7 +176,7 @@ def test_a_table_that_was_never_written_is_followed(site: Site) -> None:
 
 
 @pytest.mark.long
-def test_a_comparison_of_an_unstorable_key_causes_a_copy_only_if_it_may_exist(site: Site) -> None:
+def test_comparing_unstorable_key_triggers_full_copy_only_if_it_may_exist(site: Site) -> None:
     leader, node, here = follow(site)
 
     def run(number: int, **compare: bytes) -> None:
@@ -194,7 +194,7 @@ def test_a_comparison_of_an_unstorable_key_causes_a_copy_only_if_it_may_exist(si
     leader.write(Command(type=Command.TXN, txn={"success": [{"request_put": {"value": b"1"}}]}))
     run(4, range_end=b" ")
     node.wait_for_line("depends on a key that can't be stored here")
-    run(5, value=b"1")  # the snapshot has not shown the key
+    run(5, value=b"1")  # snapshots omit the empty key
     assert leader.snapshot_count == 3
     assert [here.table("table")[f"z{n}"] for n in (1, 2, 3, 4, 5)] == [
         *(b"then", b"else", b"else", b"then", b"then")
@@ -210,7 +210,7 @@ def read(data: bytes) -> tuple[list[bytes], int | None]:
     return keys, reader.index
 
 
-def test_keys_of_a_snapshot_that_cannot_be_stored_are_left_out_with_a_warning(caplog) -> None:
+def test_unstorable_snapshot_keys_are_skipped_with_warning(caplog) -> None:
     end = Command(type=Command.DUMMY, leader_index=7)
     assert read(packed([put(b""), put(b"a"), put(b"b" * 1025), end])) == ([b"a"], 7)
     assert "a key of 1025 bytes" in caplog.text
@@ -219,7 +219,7 @@ def test_keys_of_a_snapshot_that_cannot_be_stored_are_left_out_with_a_warning(ca
             read(packed(damaged))
 
 
-def test_any_snapshot_gives_ascending_keys_or_is_refused() -> None:
+def test_mutated_snapshot_yields_ascending_keys_or_is_rejected() -> None:
     records = b"".join(b"\x08" + bytes(7) + put(b"%d" % n).SerializeToString() for n in range(9))
     draw, read_count = random.Random(1), 0
     for _ in range(2000):

@@ -1,4 +1,4 @@
-"""Converted entries have the effect that they had at the original, whatever their keys are."""
+"""Converted entries have the same effect as in Go Regatta, whatever keys they use."""
 
 import asyncio
 import random
@@ -40,7 +40,7 @@ def test_adjusted_bounds_select_the_same_storable_keys() -> None:
 
 
 async def store(engine: Engine, pairs: Pairs) -> None:
-    """Replace the table's content with the storable pairs."""
+    """Replace the table's contents with the storable keys of *pairs*."""
     clear = Command(type=Command.DELETE, kv={"key": b"\0"}, range_end=b"\0")
     puts = [Command(kv={"key": key, "value": value}) for key, value in storable(pairs).items()]
     command = Command(type=Command.SEQUENCE, sequence=[clear, *puts]).SerializeToString()
@@ -48,7 +48,7 @@ async def store(engine: Engine, pairs: Pairs) -> None:
 
 
 @pytest.mark.parametrize("keys", [STORABLE, ODD_KEYS], ids=["storable keys", "any keys"])
-def test_a_transaction_has_the_same_effect_or_causes_a_copy(
+def test_transaction_has_same_effect_or_triggers_full_copy(
     tmp_path: Path, keys: list[bytes]
 ) -> None:
     async def run() -> int:
@@ -80,7 +80,7 @@ def test_a_transaction_has_the_same_effect_or_causes_a_copy(
     assert (asyncio.run(run()) > 0) == (keys is ODD_KEYS)
 
 
-def test_keys_are_known_only_from_a_copy_up_to_the_last_converted_entry() -> None:
+def test_skipped_keys_are_known_only_from_full_copy_to_last_converted_entry() -> None:
     skipped = SkippedKeys(b"table")
     skipped.complete_at(5)
     skipped.advance(6)
@@ -90,7 +90,7 @@ def test_keys_are_known_only_from_a_copy_up_to_the_last_converted_entry() -> Non
         assert known == [5, 6]
 
 
-def test_every_range_is_in_doubt_after_too_many_keys() -> None:
+def test_every_range_is_uncertain_after_too_many_skipped_keys() -> None:
     skipped, compare = SkippedKeys(b"table"), Compare(key=b"x", range_end=b"y")
     skipped.complete_at(1)
     for number in range(limits.original_skipped_keys_max):

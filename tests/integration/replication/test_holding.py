@@ -1,4 +1,4 @@
-"""A held table stays as it is, in its cluster and below, until it is released."""
+"""A held table stays unchanged, in its cluster and downstream, until it is released."""
 
 import subprocess
 
@@ -18,7 +18,7 @@ from tests.integration.replication.clusters import (
 pytestmark = pytest.mark.long
 
 
-def test_a_held_table_waits_through_restarts_and_restores_and_others_go_on(site: Site) -> None:
+def test_hold_survives_restart_and_restore_while_other_tables_replicate(site: Site) -> None:
     core = site.node("core")
     region = site.node("region", leaders=(core,))
     site.start(core, region, edge := site.node("edge", leaders=(region,)))
@@ -55,7 +55,7 @@ def test_a_held_table_waits_through_restarts_and_restores_and_others_go_on(site:
     assert "table prices waits" not in region.stderr
 
 
-def test_only_tables_of_a_leader_can_be_held(site: Site) -> None:
+def test_only_replicated_tables_can_be_held(site: Site) -> None:
     core = site.node("core")
     region = site.node("region", "--replication.local-tables=own", leaders=(core,))
     site.start(core, region)

@@ -1,4 +1,4 @@
-"""A table appears whole at a follower, whatever is written or killed while it is copied."""
+"""A table appears atomically on a follower cluster, despite writes and crashes during the copy."""
 
 import itertools
 import random
@@ -29,7 +29,7 @@ def fill(client: Client, value_bytes: int) -> None:
 
 @contextmanager
 def writing(client: Client) -> Iterator[None]:
-    """Have all parts of the table changed in this block."""
+    """Change keys throughout the table in the background."""
     stop, draw, table = threading.Event(), random.Random(1), client.table("table")
 
     def write() -> None:
@@ -49,13 +49,13 @@ def writing(client: Client) -> Iterator[None]:
 
 
 def pieces_sent(core: Daemon) -> float:
-    """Return how many pieces of tables a node has sent."""
+    """Return how many chunks of initial copies a node has sent."""
     line = 'grpc_server_msg_sent_total{grpc_method="Copy"'
     found = [one for one in fetch(core, "/metrics").text.splitlines() if one.startswith(line)]
     return float(found[0].split()[-1])
 
 
-def test_a_copy_goes_on_after_a_kill_and_is_not_read_before_its_end(site: Site) -> None:
+def test_initial_copy_resumes_after_kill_and_is_unreadable_until_complete(site: Site) -> None:
     core = site.node("core")
     slowly = "--replication.max-snapshot-recv-bytes-per-second=4MiB"
     follower = site.node("follower", slowly, leaders=(core,))
@@ -64,7 +64,7 @@ def test_a_copy_goes_on_after_a_kill_and_is_not_read_before_its_end(site: Site) 
     fill(there, 64 << 10)
     with writing(there):
         follower.start()
-        wait_until(lambda: pieces_sent(core) > 0, "the first piece")
+        wait_until(lambda: pieces_sent(core) > 0, "the first chunk")
         with pytest.raises(Unavailable, match="being copied from the leader's cluster"):
             here.table("table").get("0000")
         assert "yet to be copied from the leader: 1" in fetch(follower, "/readyz").text
@@ -75,10 +75,10 @@ def test_a_copy_goes_on_after_a_kill_and_is_not_read_before_its_end(site: Site) 
         follower.start()
         wait_until(lambda: fetch(follower, "/readyz").status == 200, "the end of the copy")
     wait_until_equal(there, here, "table")
-    assert pieces_sent(core) - before < 32, "it has begun anew: the whole table has some 38"
+    assert pieces_sent(core) - before < 32, "the copy restarted: the table has about 38 chunks"
 
 
-def test_a_follower_that_was_away_for_too_long_copies_what_differs(site: Site) -> None:
+def test_follower_copies_only_differences_after_long_absence(site: Site) -> None:
     core = site.node("core", *SHORT_LOG)
     follower = site.node("follower", leaders=(core,))
     core.start()
@@ -98,14 +98,14 @@ def test_a_follower_that_was_away_for_too_long_copies_what_differs(site: Site) -
     follower.start()
     assert len(wait_until_equal(there, here, "table")) == PAIRS + 31
     follower.wait_for_line("table table is copied anew")
-    wait_until(lambda: follower.stderr.count("which sent") == 2, "a line for each copy")
+    wait_until(lambda: follower.stderr.count("which sent") == 2, "a log line for each copy")
     whole, again = map(int, re.findall(r"which sent (\d+) bytes", follower.stderr))
     assert again < 20_000 < 3_000_000 < whole
     with pytest.raises(OutOfRange), here.table("table").watch(since=revision):
         pass
 
 
-def test_changes_pass_before_a_copy_that_the_leader_limits(site: Site) -> None:
+def test_changes_take_priority_over_rate_limited_copy(site: Site) -> None:
     core = site.node("core", "--replication.max-send-bytes-per-second=1MiB")
     follower = site.node("follower", leaders=(core,))
     site.start(core, follower)
@@ -123,7 +123,7 @@ def test_changes_pass_before_a_copy_that_the_leader_limits(site: Site) -> None:
     assert "has no effect" not in core.stderr
 
 
-def test_a_cluster_follows_whichever_of_its_nodes_leads(site: Site) -> None:
+def test_follower_cluster_keeps_replicating_after_raft_leader_change(site: Site) -> None:
     (site.directory / "region").mkdir()
     core = site.node("core")
     flags = site.following(core)
@@ -140,7 +140,7 @@ def test_a_cluster_follows_whichever_of_its_nodes_leads(site: Site) -> None:
 
     with running(nodes):
         with client_of(nodes[0]) as here, writing(there):
-            wait_until(lambda: fetch(nodes[0], "/readyz").status == 200, "the first copy")
+            wait_until(lambda: fetch(nodes[0], "/readyz").status == 200, "the initial copy")
             leader = nodes[int(here.status().tables["table"].leader) - 1]
             leader.kill_9()
             other = next(node for node in nodes if node is not leader)

@@ -1,9 +1,9 @@
-"""A table is as old as the last time at which the leader had no more than it has."""
+"""A table's lag is the time since the leader cluster last had no revision that the table lacks."""
 
 from regatta.replication.lag import Lag, marks_max
 
 
-def test_the_lag_shrinks_with_each_revision_that_comes() -> None:
+def test_lag_shrinks_as_revisions_arrive() -> None:
     lag = Lag()
     for second in range(1, 4):
         lag.hear(10 * second, second)
@@ -14,7 +14,7 @@ def test_the_lag_shrinks_with_each_revision_that_comes() -> None:
     assert found == [1, 2, 3, None]
 
 
-def test_a_long_lag_takes_no_more_memory_and_is_never_too_short() -> None:
+def test_long_lag_uses_bounded_memory_and_is_never_underestimated() -> None:
     lag = Lag()
     for second in range(1, 1000):
         lag.hear(second, second)
@@ -22,7 +22,7 @@ def test_a_long_lag_takes_no_more_memory_and_is_never_too_short() -> None:
     assert lag.as_of_s == marks_max
 
 
-def test_a_table_that_is_stopped_ages_until_it_has_what_came_meanwhile() -> None:
+def test_stopped_table_lags_until_it_catches_up() -> None:
     lag = Lag()
     lag.hear(0, 4)
     for now_s in 5, 6:

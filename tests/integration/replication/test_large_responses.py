@@ -25,7 +25,7 @@ def served(
     tmp_path_factory: pytest.TempPathFactory,
     certificate: Certificate,
 ) -> Iterator[Served]:
-    """A node of each kind, with a large value."""
+    """A node of each kind that stores a large value."""
     for site in sites(tmp_path_factory.mktemp("site"), certificate):
         flags = ["--api.workers=2"] if request.param == "readers" else []
         node = leader = site.node("leader", *flags)
@@ -37,7 +37,7 @@ def served(
         yield site, node
 
 
-def test_the_client_receives_up_to_16_mib(served: Served) -> None:
+def test_python_client_receives_up_to_16_mib(served: Served) -> None:
     site, node = served
     table = site.client(node).table("jobs")
     table.put("taken", VALUE)
@@ -50,7 +50,7 @@ def test_the_client_receives_up_to_16_mib(served: Served) -> None:
 @pytest.mark.parametrize(
     ("agent", "timeout_s", "size", "refusal"),
     [
-        ("", 30, None, ""),  # as the client of version 0.6 calls
+        ("", 30, None, ""),  # like the client of version 0.6
         ("", None, None, "exceeds 4 MiB"),
         ("", 30, str(4 * MIB), "exceeds 4 MiB"),
         ("grpc-go/1.60.0", 30, None, "exceeds 4 MiB"),
@@ -58,7 +58,7 @@ def test_the_client_receives_up_to_16_mib(served: Served) -> None:
         ("grpc-go/1.60.0", 30, "many", f"{HEADER} must be a number"),
     ],
 )
-def test_the_limit_depends_on_the_caller(
+def test_response_limit_depends_on_client(
     served: Served, agent: str, timeout_s: float | None, size: str | None, refusal: str
 ) -> None:
     _, node = served

@@ -1,4 +1,4 @@
-"""A follower gets the tables that it may read, and writes with its own rights."""
+"""A follower cluster gets the tables it may read, and forwards writes with its own permissions."""
 
 import pytest
 
@@ -16,7 +16,7 @@ from tests.integration.replication.clusters import (
 pytestmark = pytest.mark.long
 
 
-def test_a_follower_has_the_tables_that_it_may_read_whole(site: Site) -> None:
+def test_follower_replicates_only_fully_readable_tables(site: Site) -> None:
     def grant(*grants: dict[str, object]) -> str:
         subjects = {"region": files.subject(list(grants), "region")} if grants else {}
         subjects["operator"] = files.subject(files.GRANTS["operator"], "operator")
@@ -39,5 +39,5 @@ def test_a_follower_has_the_tables_that_it_may_read_whole(site: Site) -> None:
     grant({"rights": "read", "table": "open 1"}, {"rights": "read", "table": "secret"})
     wait_for_state(here, "open 2", "grants no right")
     there.table("open 2").put("key", "2")
-    wait_until(lambda: content(here, "secret"), "the table that was granted")
+    wait_until(lambda: content(here, "secret"), "the newly permitted table")
     assert here.table("open 2")["key"] == b"1"

@@ -1,4 +1,4 @@
-"""A promoted follower goes on with its leader's revisions; whoever has more of these is told."""
+"""A promoted cluster continues its leader's revisions; anyone who saw lost ones gets an error."""
 
 import subprocess
 from itertools import islice
@@ -31,11 +31,13 @@ def keys_since(client: Client, revision: int, count: int) -> list[bytes]:
         return [change.key for change in islice(changes, count)]
 
 
-def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: Site) -> None:
+def test_watchers_and_followers_resume_after_promotion_unless_they_saw_lost_writes(
+    site: Site,
+) -> None:
     nodes = [core := site.node("core"), region := site.node("region", leaders=(core,))]
     nodes += [site.node("edge", leaders=(region,))]
     nodes += [site.node(name, leaders=(core, region)) for name in ("behind", "ahead")]
-    core.start()  # else some would follow the region
+    core.start()  # first, or some nodes would follow the region instead
     site.start(*nodes[1:])
     there, here, edge, behind, ahead = map(site.client, nodes)
     first = there.table("table").put("first", "1").revision
@@ -68,7 +70,7 @@ def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: 
     here.table("table").delete_range(everything=True)
     assert keys_since(here, first, 2) == [b"ends", b"new"]
     region.kill_9()
-    for client in behind, edge:  # the log of the first one begins below its revisions
+    for client in behind, edge:  # the first one's log indexes start below its revisions
         revisions = promote(client)
         assert list(revisions) == ["later", "table"]
         assert client.table("table").put("again", "1").revision > revisions["table"] >= revision
@@ -76,7 +78,7 @@ def test_watchers_and_followers_go_on_and_those_with_lost_writes_are_told(site: 
         assert keys_since(client, revisions["table"], 1) == [b"again"]
 
 
-def test_followers_that_are_promoted_in_turn_share_no_revisions(site: Site) -> None:
+def test_successively_promoted_followers_share_no_revisions(site: Site) -> None:
     core = site.node("core")
     site.start(core, *(nodes := [site.node(name, leaders=(core,)) for name in ("one", "two")]))
     there, one, two = map(site.client, (core, *nodes))
@@ -110,7 +112,7 @@ def test_first_leader_is_not_given_the_revision_of_a_later_promotion(site: Site)
     wait_for_state(site.client(core), "table", "until another cluster was promoted: save")
 
 
-def test_the_old_leader_is_told_steps_down_and_takes_over_again(site: Site) -> None:
+def test_old_leader_detects_promotion_steps_down_and_takes_over_again(site: Site) -> None:
     core = site.node("core")
     region = site.node("region", leaders=(core,))
     site.start(core, region, edge := site.node("edge", leaders=(core, region)))
@@ -159,7 +161,7 @@ def test_the_old_leader_is_told_steps_down_and_takes_over_again(site: Site) -> N
         assert len(wait_until_equal(there, client, "table")) == 5
 
 
-def test_all_nodes_of_a_promoted_cluster_take_writes_and_let_pairs_expire(site: Site) -> None:
+def test_all_nodes_of_promoted_cluster_accept_writes_and_expire_keys(site: Site) -> None:
     (site.directory / "region").mkdir()
     core = site.node("core")
     nodes = make_nodes(site.directory / "region", 3, *site.following(core))
@@ -174,12 +176,12 @@ def test_all_nodes_of_a_promoted_cluster_take_writes_and_let_pairs_expire(site: 
         clients[0].table("table").put("ends", "1", ttl_s=2)
         assert clients[1].hold() == 1
         with pytest.raises(FailedPrecondition, match="the table is held"):
-            wait_until(lambda: not clients[1].table("table").put("key", "2"), "a refusal")
+            wait_until(lambda: not clients[1].table("table").put("key", "2"), "a rejected write")
         core.kill_9()
         assert list(promote(clients[0])) == ["table"]
-        wait_until(lambda: len(content(clients[2], "table") or "??") == 1, "the end of a pair")
+        wait_until(lambda: len(content(clients[2], "table") or "??") == 1, "the key to expire")
         for number, client in enumerate(clients):
-            wait_until(lambda client=client: client.replication().is_promoted, "the news")
+            wait_until(lambda client=client: client.replication().is_promoted, "the promotion")
             client.table("table").put(f"key {number}", "1")
             client.tables.create(f"table {number}")
         assert clients[1].promote() == {}

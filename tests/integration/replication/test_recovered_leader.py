@@ -1,4 +1,4 @@
-"""Revisions keep rising when a leader is recovered or restored, and lost writes are noticed."""
+"""Revisions keep rising after a leader cluster's recovery or restore; lost writes are detected."""
 
 import shutil
 from pathlib import Path
@@ -20,7 +20,7 @@ from tests.integration.replication.clusters import (
 pytestmark = pytest.mark.long
 
 
-def test_tokens_rise_and_lost_writes_are_noticed_after_a_recovery(site: Site) -> None:
+def test_fencing_tokens_rise_and_lost_writes_are_detected_after_recovery(site: Site) -> None:
     core = site.node("core")
     site.start(core, *(nodes := [site.node(name, leaders=(core,)) for name in ("behind", "ahead")]))
     there, behind, ahead = map(site.client, (core, *nodes))
@@ -40,7 +40,7 @@ def test_tokens_rise_and_lost_writes_are_noticed_after_a_recovery(site: Site) ->
         core.kill_9()
         shutil.rmtree(core.directory)
         survivor.rename(core.directory)
-        for _ in range(2):  # as after an interruption
+        for _ in range(2):  # twice, as if the first run had been interrupted
             recover(core)
         core.start()
         assert lost < table.put("new", "1").revision < 2**53
@@ -65,9 +65,7 @@ def recover(node: Daemon) -> None:
         stores.close()
 
 
-def test_tokens_rise_through_restores_and_a_promotion_between_them(
-    site: Site, tmp_path: Path
-) -> None:
+def test_fencing_tokens_rise_across_restores_and_promotion(site: Site, tmp_path: Path) -> None:
     core, last = site.node("core"), site.node("last")
     site.start(core, last, region := site.node("region", leaders=(core,)))
     there, here, new = map(site.client, (core, region, last))
@@ -83,7 +81,7 @@ def test_tokens_rise_through_restores_and_a_promotion_between_them(
     wait_until_equal(there, here, "table")
     here.hold()
     assert region.stop() == 0
-    with there.lock("job") as lock:  # in a table that the follower never gets
+    with there.lock("job") as lock:  # in a table that the follower never receives
         tokens = [lock.token]
     core.kill_9()
     region.start()

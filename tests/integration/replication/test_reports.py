@@ -1,4 +1,4 @@
-"""The status has a line for each node below, and no follower decides how many."""
+"""The status lists each downstream node, and no follower can make the list grow without limit."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def report(node: int, *below: Line) -> ReportRequest:
 
 
 @pytest.mark.usefixtures("frozen_time")
-def test_a_node_that_reports_no_more_is_shown_alone_and_then_forgotten() -> None:
+def test_silent_node_is_listed_without_its_followers_and_later_dropped() -> None:
     reports = FollowerReports()
     reports.add("address", report(1, Line(client="edge", depth=1)))
     assert [(one.client, one.depth) for one in reports.lines()] == [("address", 1), ("edge", 2)]
@@ -33,7 +33,7 @@ def test_lines_are_limited_in_number_and_size() -> None:
     assert report(0, *lines).ByteSize() < limits.follower_report_bytes_max
 
 
-def test_a_subject_cannot_replace_or_crowd_out_the_reports_of_another() -> None:
+def test_subject_cannot_replace_or_crowd_out_reports_of_another() -> None:
     reports = FollowerReports()
     reports.add("honest", report(900, Line(client="edge", depth=1)), "region")
     for node in range(1000):

@@ -1,4 +1,4 @@
-"""Forwarded writes while one node of the leader's cluster is silent."""
+"""Forwarded writes while one node of the leader cluster is unresponsive."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -28,7 +28,7 @@ def site(tmp_path: Path, leaders: list[Daemon]) -> Iterator[Site]:
     yield from sites(tmp_path, leaders[0].certificate)
 
 
-def test_a_follower_leaves_a_silent_node_and_repeats_only_renewals(
+def test_follower_fails_over_from_unresponsive_node_and_retries_only_touches(
     site: Site, leaders: list[Daemon]
 ) -> None:
     follower = site.node("follower", leaders=tuple(leaders))
@@ -47,7 +47,7 @@ def test_a_follower_leaves_a_silent_node_and_repeats_only_renewals(
         error = step.exception()
         assert edge.replication().leader != called
         assert table.put("later", "").revision
-        if error is not None:  # else it came after the node was suspected, and was held back
+        if error is not None:  # otherwise the node was already suspected, and the write waited
             assert isinstance(error, Unavailable)
             assert "the node has stopped responding: a write may still take effect" in error.text
         assert ("counter" in table) == (error is None)

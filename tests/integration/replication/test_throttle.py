@@ -1,4 +1,4 @@
-"""Changes wait only for changes, and copies for both."""
+"""Under a rate limit, changes wait only for other changes; full copies wait for both."""
 
 import pytest
 
@@ -9,14 +9,14 @@ from testing import virtual_time
 pytestmark = pytest.mark.usefixtures("frozen_time")
 
 
-def test_a_copy_holds_up_no_changes() -> None:
+def test_copy_does_not_delay_changes() -> None:
     throttle = Throttle(1000)
     throttle.count(1_000_000, is_copy=True)
     assert throttle.changes_s <= clock.monotonic()
     assert not virtual_time.run(throttle.wait_for_copy(0.01))
 
 
-def test_changes_hold_up_copies_and_each_other() -> None:
+def test_changes_delay_copies_and_other_changes() -> None:
     throttle, begun_s = Throttle(1000), clock.monotonic()
     throttle.count(50, is_copy=False)
     assert throttle.changes_s >= begun_s + 0.05

@@ -47,13 +47,13 @@ def tree(tmp_path_factory: pytest.TempPathFactory, certificate: Certificate) -> 
 
 @pytest.fixture
 def name(tree: Tree, request: pytest.FixtureRequest) -> str:
-    """A table that all have, and no other test uses."""
+    """The name of a table that exists in all three clusters and is private to the test."""
     tree.edge.table(request.node.name).put("first", "1")
     return request.node.name
 
 
 @pytest.mark.long
-def test_all_have_the_same_pairs_revisions_and_deadlines(tree: Tree, name: str) -> None:
+def test_all_clusters_have_same_keys_revisions_and_expiry_times(tree: Tree, name: str) -> None:
     draw = random.Random(1)
     for _ in range(10):
         for _ in range(40):
@@ -64,21 +64,21 @@ def test_all_have_the_same_pairs_revisions_and_deadlines(tree: Tree, name: str) 
 
 
 @pytest.mark.smoke
-def test_who_writes_at_a_follower_reads_what_it_wrote(tree: Tree, name: str) -> None:
+def test_follower_cluster_provides_read_your_writes(tree: Tree, name: str) -> None:
     draw = random.Random(2)
     for _ in range(60):
         write_anything(tree.edge.table(name), draw)
         assert content(tree.edge, name) == content(tree.core, name)
 
 
-def test_errors_of_the_leader_keep_their_code(tree: Tree, name: str) -> None:
+def test_leader_errors_keep_their_status_code(tree: Tree, name: str) -> None:
     tree.core.table(name).put("text", "no number")
     expected = r"^leader error: rpc error: code = FailedPrecondition desc = the value is not"
     with pytest.raises(FailedPrecondition, match=expected):
         tree.region.table(name).increment("text")
 
 
-def test_a_revision_of_the_core_can_be_asked_for_anywhere(tree: Tree, name: str) -> None:
+def test_min_revision_from_core_works_on_edge(tree: Tree, name: str) -> None:
     for number in range(10):
         revision = tree.core.table(name).put("key", str(number)).revision
         needs = [("regatta-min-revision", str(revision))]
@@ -93,11 +93,11 @@ def changes_of(table: Table, since: object, count: int) -> list[tuple[object, ..
         return [(one.key, one.value, one.revision, one.expired, one.position) for one in changes]
 
 
-def test_a_watch_goes_on_in_any_cluster_from_any_revision(tree: Tree, name: str) -> None:
+def test_watch_resumes_in_any_cluster_from_any_revision(tree: Tree, name: str) -> None:
     table = tree.core.table(name)
     with table.watch() as watch, tree.edge.table(name).watch() as live:
         for part in range(8):
-            with standing_still(tree.nodes[1]):  # so that it applies several with one entry
+            with standing_still(tree.nodes[1]):  # so that it applies several writes in one entry
                 for number in range(10):
                     table.put(f"key {part} {number}", "1")
         table.delete_range(prefix="key 7")
@@ -114,18 +114,18 @@ def test_a_watch_goes_on_in_any_cluster_from_any_revision(tree: Tree, name: str)
         assert found[0][-1][4].incarnation == found[2][-1][4].incarnation
 
 
-def test_a_watch_from_before_the_copy_is_told_so(tree: Tree, name: str) -> None:
+def test_watch_from_before_initial_copy_is_out_of_range(tree: Tree, name: str) -> None:
     with pytest.raises(OutOfRange, match="no longer known"):
         changes_of(tree.edge.table(name), 1, 1)
 
 
-def test_a_mirror_of_a_follower_follows(tree: Tree, name: str) -> None:
+def test_mirror_on_follower_cluster_receives_changes(tree: Tree, name: str) -> None:
     with tree.edge.table(name).mirror() as mirror:
         tree.core.table(name).put("second", "2")
         wait_until(lambda: dict(mirror) == {b"first": b"1", b"second": b"2"}, "the change")
 
 
-def test_a_table_that_is_emptied_or_restored_is_followed(tree: Tree, name: str, tmp_path) -> None:
+def test_emptied_or_restored_table_is_replicated(tree: Tree, name: str, tmp_path) -> None:
     table = tree.core.table(name)
     table.put("second", "2")
     tree.core.backup(tmp_path, tables=[name])
@@ -139,7 +139,7 @@ def test_a_table_that_is_emptied_or_restored_is_followed(tree: Tree, name: str, 
     tree.nodes[1].wait_for_line(f"{name} is copied anew")
 
 
-def test_a_deleted_table_is_kept_until_it_is_there_again(tree: Tree, name: str) -> None:
+def test_deleted_table_is_kept_until_recreated(tree: Tree, name: str) -> None:
     tree.core.tables.delete(name)
     for follower in tree.region, tree.edge:
         wait_for_state(follower, name, "kept for a day")
@@ -149,10 +149,10 @@ def test_a_deleted_table_is_kept_until_it_is_there_again(tree: Tree, name: str) 
     tree.core.tables.delete(name)
     wait_for_state(tree.edge, name, "kept for a day")
     tree.edge.tables.delete(name)
-    wait_until(lambda: state_of(tree.edge, name) is None, "the end of the table")
+    wait_until(lambda: state_of(tree.edge, name) is None, "the table to disappear")
 
 
-def test_tables_are_created_and_deleted_at_the_leader(tree: Tree, name: str) -> None:
+def test_tables_are_created_and_deleted_on_leader_cluster(tree: Tree, name: str) -> None:
     with pytest.raises(Unimplemented, match="method Create not implemented for follower"):
         tree.region.tables.create("another")
     with pytest.raises(Unimplemented, match="method Delete not implemented for follower"):
@@ -161,7 +161,7 @@ def test_tables_are_created_and_deleted_at_the_leader(tree: Tree, name: str) -> 
     assert wait_until_equal(tree.core, tree.edge, "empty") == []
 
 
-def test_a_local_table_is_neither_followed_nor_passed_on(tree: Tree) -> None:
+def test_local_table_is_not_replicated_in_either_direction(tree: Tree) -> None:
     tree.region.table("own").put("key", "of the region")
     tree.core.table("own").put("key", "of the core")
     tree.edge.table("after own").put("key", "1")
@@ -169,7 +169,7 @@ def test_a_local_table_is_neither_followed_nor_passed_on(tree: Tree) -> None:
     assert content(tree.edge, "own") is None
 
 
-def test_a_backup_of_the_core_is_not_continued_at_a_follower(tree: Tree, name: str, tmp_path):
+def test_follower_does_not_continue_backup_of_core(tree: Tree, name: str, tmp_path):
     (tmp_path / "edge").mkdir()
     for client, directory in (tree.core, tmp_path), (tree.edge, tmp_path / "edge"):
         client.backup(directory, tables=[name])
@@ -183,7 +183,7 @@ def test_a_backup_of_the_core_is_not_continued_at_a_follower(tree: Tree, name: s
 
 
 @pytest.mark.long
-def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
+def test_replication_status_shows_lag_and_followers(tree: Tree, name: str) -> None:
     revision = tree.edge.table(name).put("key", "1").revision
     wait_until(
         lambda: [one.depth for one in tree.core.replication().followers] == [1, 2], "reports"
@@ -191,13 +191,13 @@ def test_people_see_the_lag_and_the_followers(tree: Tree, name: str) -> None:
     region, edge = tree.core.replication().followers
     assert region.cluster != edge.cluster
     assert [one.cluster for one in tree.region.replication().followers] == [edge.cluster]
-    wait_until(lambda: state_of(tree.edge, name) == "", "a table that is followed")
+    wait_until(lambda: state_of(tree.edge, name) == "", "the table to be followed")
     status = tree.edge.replication()
     (table,) = [one for one in status.tables if one.name == name]
     assert (table.revision, table.waits_for, status.problem) == (revision, "", "")
     assert table.lag_s >= 0
     now_s = time.monotonic()
-    wait_until(lambda: is_current_since(tree.edge, name, now_s), "a newer report of the leader")
+    wait_until(lambda: is_current_since(tree.edge, name, now_s), "a newer report from the leader")
     done = subprocess.run(tree.nodes[1].asking("replication", "status"), capture_output=True)
     lines = done.stdout.decode().splitlines()
     assert lines[0].startswith(f"following https://localhost:{tree.nodes[0].port}, as of ")

@@ -1,4 +1,4 @@
-"""A follower stops a table at a command of a newer leader, and follows a raised revision."""
+"""A follower cluster stops a table at an unknown command, and replicates a raised revision."""
 
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
@@ -71,7 +71,7 @@ def test_follower_stops_a_table_at_an_unknown_command(site: Site) -> None:
     assert list(here.table("table").keys()) == [b"before"]
 
 
-def test_own_follower_cannot_fall_back_to_the_originals_protocol(site: Site) -> None:
+def test_follower_cannot_fall_back_to_go_regatta_protocol(site: Site) -> None:
     site.start(core := site.node("core"))
     site.client(core).table("table").put("key", "1")
     with core.channel() as channel:

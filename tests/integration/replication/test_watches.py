@@ -1,4 +1,4 @@
-"""A watch that resumes at a follower never goes back in time, and learns what a promotion lost."""
+"""A watch resumed on a follower cluster never goes back in time, and detects lost writes."""
 
 from itertools import pairwise, product
 from typing import Any
@@ -21,7 +21,7 @@ from tests.integration.replication.clusters import (
 )
 
 pytestmark = pytest.mark.long
-LARGE = {key: bytes(600_000) for key in ("a", "b", "c")}  # a response for each
+LARGE = {key: bytes(600_000) for key in ("a", "b", "c")}  # one response per key
 
 
 def watch_at(site: Site, node: Daemon, name: str, **fields: Any) -> Watch:
@@ -34,7 +34,7 @@ def token_at(site: Site, node: Daemon, name: str) -> str:
 
 
 def resume(site: Site, node: Daemon, name: str, token: str, **fields: Any) -> WatchResponse | str:
-    """Return the first response, or the code of the error; retry while the node is behind."""
+    """Return the first response, or the error code; retry while the node is lagging."""
 
     def attempt() -> WatchResponse | str | None:
         with node.channel() as channel:
@@ -45,13 +45,13 @@ def resume(site: Site, node: Daemon, name: str, token: str, **fields: Any) -> Wa
                 code = watch.call.code().name
                 return None if code == "UNAVAILABLE" else code
 
-    return wait_until(attempt, "an answer other than UNAVAILABLE")
+    return wait_until(attempt, "a response other than UNAVAILABLE")
 
 
-def test_a_follower_that_is_behind_refuses_later_positions_until_it_has_them(site: Site) -> None:
+def test_lagging_follower_rejects_newer_tokens_until_it_catches_up(site: Site) -> None:
     core = site.node("core")
     edge = site.node("edge", leaders=(core,))
-    override_limits(edge, watch_resume_wait_s=2)  # a few beats of the leader
+    override_limits(edge, watch_resume_wait_s=2)  # a few heartbeats of the leader cluster
     site.start(core, edge)
     there, here = site.client(core), site.client(edge)
     for name in ("written", "recreated"):
@@ -83,7 +83,7 @@ def test_a_follower_that_is_behind_refuses_later_positions_until_it_has_them(sit
     core.start()
     here.release()
     for name, token in tokens.items():
-        # A copy that is newer than the position lacks the changes since, and sends its state.
+        # If the full copy is newer than the token, the changes are gone and the state is sent.
         response = resume(site, edge, name, token, state=True)
         found, known = (parse_token(one, "token") for one in (response.resume_token, token))
         assert found.incarnation == known.incarnation
@@ -93,19 +93,19 @@ def test_a_follower_that_is_behind_refuses_later_positions_until_it_has_them(sit
     assert resume(site, edge, "never", outdated) == "NOT_FOUND"
 
 
-def test_a_current_follower_sends_the_state_of_a_table_with_lower_revisions(site: Site) -> None:
+def test_up_to_date_follower_sends_state_for_unknown_higher_token(site: Site) -> None:
     core = site.node("core")
     edge = site.node("edge", leaders=(core,))
     site.start(core, edge)
     there, here = site.client(core), site.client(edge)
     there.table("table").put("key", "")
     wait_until_equal(there, here, "table")
-    token = f"1000000-{'0' * 32}"  # of a cluster that has lost its directories
+    token = f"1000000-{'0' * 32}"  # from a cluster that has lost its directories
     assert resume(site, edge, "table", token, state=True).state_begin
     assert resume(site, edge, "table", token) == "OUT_OF_RANGE"
 
 
-def test_a_partial_revision_resumes_at_a_follower_unless_a_promotion_lost_it(site: Site) -> None:
+def test_partial_revision_resumes_on_follower_unless_lost_in_promotion(site: Site) -> None:
     core = site.node("core")
     edge = site.node("edge", leaders=(core,))
     site.start(core, edge)
@@ -134,7 +134,7 @@ def test_a_partial_revision_resumes_at_a_follower_unless_a_promotion_lost_it(sit
     assert resume(site, edge, "table", lost.resume_token, state=True).state_begin
 
 
-def test_a_replaced_leader_refuses_positions_of_the_promoted_cluster(site: Site) -> None:
+def test_replaced_leader_rejects_tokens_of_promoted_cluster(site: Site) -> None:
     core = site.node("core")
     edge = site.node("edge", leaders=(core,))
     override_limits(core, watch_resume_wait_s=1)
@@ -152,6 +152,6 @@ def test_a_replaced_leader_refuses_positions_of_the_promoted_cluster(site: Site)
     assert there.table("table").exists("old")
     watch = watch_at(site, core, "table", resume_token=token, state=True, linearizable=True)
     assert watch.first_error()[0] == "UNAVAILABLE"
-    # The operator gives up the promoted cluster.
+    # The operator abandons the promoted cluster.
     there.tables.raise_revision("table", revision + 1)
     assert resume(site, core, "table", token, state=True).state_begin

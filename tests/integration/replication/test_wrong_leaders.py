@@ -1,4 +1,4 @@
-"""No leader that is empty, older or away deletes or rewinds a follower's table, or stops reads."""
+"""An empty, stale or unreachable leader cluster never deletes, rewinds or blocks followed data."""
 
 import shutil
 import time
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.long
 
 
 class Two:
-    """A core and a follower that has its table."""
+    """A core, and a follower cluster that has replicated its table."""
 
     def __init__(self, site: Site) -> None:
         self.site, self.core = site, site.node("core")
@@ -40,7 +40,7 @@ class Two:
         wait_until_equal(self.there(), self.here, "table")
 
     def there(self) -> Client:
-        """Return a new client of the core, which may have been restarted."""
+        """Return a new client for the core, which may have been restarted."""
         client = self.site.client(self.core)
         wait_until(lambda: not problem_of(client), "the core")
         return client
@@ -66,7 +66,7 @@ def copy_directories(node: Daemon, to: Path) -> None:
     node.start()
 
 
-def test_a_leader_that_has_lost_its_directories_is_not_followed(two: Two) -> None:
+def test_leader_that_lost_its_directories_is_not_followed(two: Two) -> None:
     put_back(two.core, None)
     two.write("of another cluster", "second", "third")
     wait_for_problem(two.here, "of another cluster")
@@ -78,7 +78,7 @@ def test_a_leader_that_has_lost_its_directories_is_not_followed(two: Two) -> Non
     assert len(wait_until_equal(two.there(), two.here, "table")) == 3
 
 
-def test_an_older_leader_rewinds_nothing_however_far_it_comes(two: Two, tmp_path: Path) -> None:
+def test_rolled_back_leader_never_rewinds_follower(two: Two, tmp_path: Path) -> None:
     copy_directories(two.core, tmp_path / "copy")
     two.write("lost 1", "lost 2", "lost 3")
     kept = wait_until_equal(two.there(), two.here, "table")
@@ -102,7 +102,7 @@ def test_an_older_leader_rewinds_nothing_however_far_it_comes(two: Two, tmp_path
     assert len(wait_until_equal(two.there(), two.here, "table")) == 1
 
 
-def test_another_history_with_the_same_revisions_is_noticed(two: Two, tmp_path: Path) -> None:
+def test_diverged_history_with_same_revisions_is_detected(two: Two, tmp_path: Path) -> None:
     copy_directories(two.core, tmp_path / "copy")
     two.write("lost")
     wait_until_equal(two.there(), two.here, "table")
@@ -114,7 +114,7 @@ def test_another_history_with_the_same_revisions_is_noticed(two: Two, tmp_path: 
     assert two.keys() == [b"first", b"lost"]
 
 
-def test_a_difference_before_equal_entries_is_found_by_comparing(two: Two, tmp_path: Path) -> None:
+def test_comparison_detects_divergence_before_equal_entries(two: Two, tmp_path: Path) -> None:
     copy_directories(two.core, tmp_path / "copy")
     two.write("lost", "same")
     wait_until_equal(two.there(), two.here, "table")
@@ -129,7 +129,7 @@ def test_a_difference_before_equal_entries_is_found_by_comparing(two: Two, tmp_p
     assert two.keys() == [b"first", b"other", b"same"]
 
 
-def test_a_differing_key_is_named_only_to_readers_of_the_table(two: Two, tmp_path: Path) -> None:
+def test_differing_key_is_shown_only_to_readers_of_table(two: Two, tmp_path: Path) -> None:
     copy_directories(two.core, tmp_path / "copy")
     two.write("secret", "same")
     wait_until_equal(two.there(), two.here, "table")
@@ -145,7 +145,7 @@ def test_a_differing_key_is_named_only_to_readers_of_the_table(two: Two, tmp_pat
     assert "secret" not in table.waits_for
 
 
-def test_a_difference_that_the_log_has_forgotten_stops_the_copy(two: Two, tmp_path: Path) -> None:
+def test_divergence_compacted_from_log_stops_full_copy(two: Two, tmp_path: Path) -> None:
     copy_directories(two.core, tmp_path / "copy")
     two.write("lost")
     kept = wait_until_equal(two.there(), two.here, "table")
@@ -159,7 +159,7 @@ def test_a_difference_that_the_log_has_forgotten_stops_the_copy(two: Two, tmp_pa
     assert content(two.here, "table") == kept
 
 
-def test_writes_that_time_out_stop_nothing(two: Two) -> None:
+def test_timed_out_writes_do_not_stop_replication(two: Two) -> None:
     hasty = Client(
         f"localhost:{two.follower.port}", ca=two.site.certificate.certificate_path, timeout_s=0.3
     )
@@ -172,7 +172,7 @@ def test_writes_that_time_out_stop_nothing(two: Two) -> None:
     wait_until_equal(two.there(), two.here, "table")
 
 
-def test_a_table_stays_read_only_without_a_leader_until_it_is_restored(two: Two) -> None:
+def test_table_stays_read_only_without_leader_until_restored(two: Two) -> None:
     two.follower.kill_9()
     two.follower.flags = ()
     two.follower.start()
@@ -194,7 +194,7 @@ def test_a_table_stays_read_only_without_a_leader_until_it_is_restored(two: Two)
     assert two.there().table("table").count() == 1
 
 
-def test_who_loses_its_parent_serves_its_children_and_takes_the_next(site: Site) -> None:
+def test_node_that_loses_its_parent_serves_children_and_fails_over(site: Site) -> None:
     core, child = site.node("core"), site.node("child")
     first, second = (site.node(name, leaders=(core,)) for name in ("first", "second"))
     parent = site.node("parent", leaders=(first, child, second))
@@ -213,4 +213,4 @@ def test_who_loses_its_parent_serves_its_children_and_takes_the_next(site: Site)
     second.start()
     wait_until_equal(there, below, "table")
     now_s = time.monotonic()
-    wait_until(lambda: is_current_since(below, "table", now_s), "the end of the lag")
+    wait_until(lambda: is_current_since(below, "table", now_s), "the lag to clear")

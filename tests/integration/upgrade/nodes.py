@@ -20,7 +20,7 @@ from tests.integration.upgrade.releases import NEW, install
 
 
 class Record(NamedTuple):
-    """Holds all that a replica stores for a key."""
+    """Everything that a replica stores for a key."""
 
     value: bytes
     create_revision: int
@@ -50,7 +50,7 @@ def start_cluster(site: Site, versions: Sequence[str], *flags: str) -> list[Daem
 
 
 def shut_down(node: Daemon, shutdown: str) -> None:
-    """End a node with "stop" or "kill_9"."""
+    """Shut a node down; *shutdown* is "stop" or "kill_9"."""
     if shutdown == "stop":
         assert node.stop() == 0, node.stderr
     else:
@@ -65,11 +65,11 @@ def upgrade(node: Daemon, shutdown: str = "stop") -> None:
 
 
 def downgrade(node: Daemon, release: str) -> bool:
-    """Start a stopped node with a release. Return False if that refuses the directories."""
+    """Start a stopped node with a release. Return False if the release rejects the directories."""
     install(release, node)
     logged = len(node.stderr)
     node.launch()
-    wait_until(lambda: not node.is_running() or node._is_serving(), "a start or a refusal")
+    wait_until(lambda: not node.is_running() or node._is_serving(), "the node to serve or exit")
     if node.is_running():
         return True
     assert node.wait_for_end() != 0
@@ -164,8 +164,8 @@ def stages(nodes: list[Daemon], name: bytes) -> Iterator[Daemon]:
     for node in nodes:
         upgrade(node)
         for leader in dict.fromkeys([nodes[-1], node]):
-            # The catalogue has no transfer call, but a node that stops hands it over. So an old
-            # node leads it with one node upgraded, and a new one after this restart.
+            # No RPC transfers the catalogue's leadership, but a stopping node hands it over. So an
+            # old node leads it while one node is upgraded, and a new one after this restart.
             if leader is nodes[1]:
                 assert nodes[2].restart() == 0
             elect(nodes, leader, name)
@@ -218,7 +218,7 @@ def compact(nodes: Sequence[Daemon], name: bytes, writer: Daemon) -> None:
         create_table(writer, SCRATCH)
         delete_table(writer, SCRATCH)
     for node in nodes:
-        records(node, name)  # the node has applied all entries afterwards
+        records(node, name)  # makes the node apply all entries
     ends = [backup(node, name)[-1] for node in nodes]
     counter = itertools.count()
 
@@ -235,7 +235,7 @@ def compact(nodes: Sequence[Daemon], name: bytes, writer: Daemon) -> None:
                 table.put(b"filler", b"%d" % next(counter))
         return all(map(is_compacted, nodes, ends))
 
-    wait_until(write_more, "the compaction of the logs")
+    wait_until(write_more, "log compaction")
 
 
 def start_from_snapshot(node: Daemon, group: int) -> None:

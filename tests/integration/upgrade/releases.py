@@ -56,7 +56,7 @@ def build(commit: str) -> None:
     shutil.rmtree(checkout, ignore_errors=True)  # left by an interrupted build
     checkout.mkdir(parents=True)
     subprocess.run(["tar", "-x"], cwd=checkout, input=archive.stdout, check=True)
-    # The options and variables of the calling make are not meant for this one.
+    # Do not pass on the options and variables of the calling make.
     subprocess.run(["make", "build"], cwd=checkout, env=os.environ | {"MAKEFLAGS": ""}, check=True)
 
 

@@ -153,7 +153,7 @@ def test_snapshot_transfer_in_both_directions(site: Site, release: str) -> None:
     nodes = start_cluster(site, [release] * 3, *SHORT_LOG)
     workload = Workload(nodes)
     group = group_of(nodes[0], TABLE)
-    # First the only new node falls behind, and then the only old one.
+    # First the only new node lags, and then the only old one.
     for upgraded, behind in (nodes[0], nodes[0]), (nodes[1], nodes[2]):
         upgrade(upgraded)
         others = [node for node in nodes if node is not behind]

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.long
 
 
 def downgrade_and_return(workload: Workload, node: Daemon, release: str, shutdown: str) -> None:
-    # The shutdown follows the writes at once, so that SIGKILL leaves some of them only in the log.
+    # Shut down right after the writes, so that SIGKILL leaves some of them only in the log.
     workload.write_everything(node)
     shut_down(node, shutdown)
     if downgrade(node, release):
@@ -33,7 +33,7 @@ def downgrade_and_return(workload: Workload, node: Daemon, release: str, shutdow
     workload.check()
 
 
-def test_downgrade_of_an_upgraded_node(site: Site, release: str, shutdown: str) -> None:
+def test_downgrade_of_upgraded_node(site: Site, release: str, shutdown: str) -> None:
     node = start_node(site, "node", release)
     workload = Workload([node])
     workload.write_everything(node)
@@ -42,19 +42,19 @@ def test_downgrade_of_an_upgraded_node(site: Site, release: str, shutdown: str) 
     downgrade_and_return(workload, node, release, shutdown)
 
 
-def test_downgrade_of_a_node_that_began_new(site: Site, release: str, shutdown: str) -> None:
+def test_downgrade_of_node_created_by_new_version(site: Site, release: str, shutdown: str) -> None:
     node = start_node(site, "node", NEW)
     downgrade_and_return(Workload([node]), node, release, shutdown)
 
 
-def test_downgrade_in_a_mixed_cluster(site: Site, release: str, shutdown: str) -> None:
+def test_downgrade_in_mixed_cluster(site: Site, release: str, shutdown: str) -> None:
     nodes = start_cluster(site, [release] * 3)
     workload = Workload(nodes)
     upgrade(nodes[0])
     downgrade_and_return(workload, nodes[0], release, shutdown)
 
 
-def test_directories_of_format_4_open_whole(site: Site, shutdown: str) -> None:
+def test_format_4_directories_open_without_data_loss(site: Site, shutdown: str) -> None:
     node = start_node(site, "node", FORMAT_4)
     expected = {}
     with table_at(node, b"table") as table:

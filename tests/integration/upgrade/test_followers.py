@@ -1,4 +1,4 @@
-"""Checks that followers keep their state in an upgrade, and work with other versions."""
+"""Checks that follower clusters keep their state in an upgrade, and work with other versions."""
 
 import random
 import re
@@ -67,7 +67,7 @@ def fill(site: Site, node: Daemon, name: bytes) -> None:
 
 
 def caught_up(leader: Daemon, followers: Sequence[Daemon], name: bytes = TABLE) -> Records:
-    """Wait until the followers have the leader's records, and return these."""
+    """Wait until the followers have the leader's records, and return the records."""
     expected = records(leader, name)
     assert expected
     wait_until(
@@ -90,7 +90,7 @@ def promote(site: Site, node: Daemon) -> dict[str, int]:
 
 
 def assert_stopped(site: Site, nodes: Sequence[Daemon], reason: str, expected: Records) -> None:
-    """Assert that the nodes keep the table as it is, report why, and refuse writes."""
+    """Assert that the nodes keep the table unchanged, report why, and reject writes."""
     for node in nodes:
         here = site.client(node)
         wait_until(lambda here=here: not problem_of(here), "a connection to the leader")
@@ -123,14 +123,14 @@ def pair(site: Site) -> Pair:
     return Pair(site)
 
 
-# The directories of an old node in each state.
+# Upgrading the directories of an old node in each replication state.
 
 
-def test_following_table_continues(site: Site, pair: Pair, shutdown: str) -> None:
+def test_followed_table_keeps_replicating(site: Site, pair: Pair, shutdown: str) -> None:
     leader, follower = pair.leader, pair.follower
     before = put(site, follower, "before")
     expected = records(leader, TABLE)
-    shut_down(leader, shutdown)  # so that the follower cannot get anything again
+    shut_down(leader, shutdown)  # so that the follower cannot fetch the data again
     upgrade(follower, shutdown)
     assert records(follower, TABLE) == expected
     leader.start()
@@ -186,7 +186,7 @@ def test_diverged_table_stays_stopped(site: Site, pair: Pair, shutdown: str) -> 
     put_back(leader, copy)
     reason = "changes that the leader has lost"
     wait_for_state(site.client(follower), "table", reason)
-    leader.kill_9()  # so that only the directories can tell the follower its state
+    leader.kill_9()  # so that the follower can only get its state from disk
     upgrade(follower, shutdown)
     wait_for_state(site.client(follower), "table", reason)
     leader.start()
@@ -208,7 +208,7 @@ def test_former_leader_stays_stepped_down(site: Site, pair: Pair, shutdown: str)
     former.start()
     reason = f"which has it up to revision {pair.revision}"
     wait_for_state(site.client(former), "table", reason)
-    promoted.kill_9()  # so that only the directories can tell the former leader its state
+    promoted.kill_9()  # so that the former leader can only get its state from disk
     upgrade(former, shutdown)
     wait_for_state(site.client(former), "table", reason)
     promoted.start()
@@ -223,14 +223,14 @@ def test_former_leader_stays_stepped_down(site: Site, pair: Pair, shutdown: str)
     assert put(site, former, "back") > last
 
 
-def test_unfinished_copies_continue(site: Site, shutdown: str) -> None:
+def test_unfinished_copies_resume(site: Site, shutdown: str) -> None:
     """Interrupt the copy of one table while another table awaits its first copy."""
     leader, names = start_node(site, "leader", OLD, SLOWLY), (b"first", b"second")
     for name in names:
         fill(site, leader, name)
     one_at_a_time = "--replication.max-recovery-in-flight=1"
     follower = start_node(site, "follower", OLD, one_at_a_time, *site.following(leader))
-    wait_until(lambda: data_bytes(follower) > 3 << 20, "a part of a table")
+    wait_until(lambda: data_bytes(follower) > 3 << 20, "a partial copy")
     leader.kill_9()
     assert "copied table" not in follower.stderr
     upgrade(follower, shutdown)
@@ -242,9 +242,9 @@ def test_unfinished_copies_continue(site: Site, shutdown: str) -> None:
     leader.start()
     for name in names:
         caught_up(leader, [follower], name)
-    wait_until(lambda: follower.stderr.count("which sent") == 2, "a line for each copy")
+    wait_until(lambda: follower.stderr.count("which sent") == 2, "a log line for each copy")
     sent = sorted(map(int, re.findall(r"which sent (\d+) bytes", follower.stderr)))
-    assert sent[0] < 8 << 20 < sent[1], "the interrupted copy began again"
+    assert sent[0] < 8 << 20 < sent[1], "the interrupted copy restarted"
     for name in names:
         put(site, follower, "after", name)
         caught_up(leader, [follower], name)
@@ -333,7 +333,7 @@ def test_snapshots_carry_the_state_of_a_follower(site: Site) -> None:
     nodes = start_cluster(site, [OLD] * 3, *SHORT_LOG, *following(site, leader))
     caught_up(leader, nodes)
     group = group_of(nodes[0], TABLE)
-    # First the only new node falls behind, and then the only old one.
+    # First the only new node lags, and then the only old one.
     for upgraded, behind in (nodes[0], nodes[0]), (nodes[1], nodes[2]):
         upgrade(upgraded)
         others = [node for node in nodes if node is not behind]
@@ -408,7 +408,7 @@ def test_chain_of_alternating_versions(site: Site, outer: str, middle: str, rest
 
     last = put(site, edge, "last")
     root.kill_9()
-    if restores and middle == OLD:  # it can't continue above the revisions of a restored table
+    if restores and middle == OLD:  # it cannot continue above the revisions of a restored table
         with pytest.raises(FailedPrecondition, match="revisions"):
             promote(site, region)
         upgrade(region)

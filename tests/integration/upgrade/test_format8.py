@@ -1,4 +1,4 @@
-"""Checks that added TTLs and raised revisions are never dropped silently beside version 0.7."""
+"""Checks that added TTLs and raised revisions are never dropped silently alongside version 0.7."""
 
 import subprocess
 from pathlib import Path
@@ -41,7 +41,7 @@ def is_accepted(table: Table) -> bool:
         return False
 
 
-def test_an_old_node_and_an_old_leader_refuse_to_add_a_ttl(site: Site, release: str) -> None:
+def test_old_node_and_old_leader_reject_adding_ttl(site: Site, release: str) -> None:
     leader = start_node(site, "leader", release)
     there = site.client(leader)
     there.table(TABLE).put("plain", "1")
@@ -52,7 +52,7 @@ def test_an_old_node_and_an_old_leader_refuse_to_add_a_ttl(site: Site, release: 
         assert_refused(here.table(TABLE), FailedPrecondition, "upgrade the leader")
 
 
-def test_a_mixed_cluster_adds_ttls_and_raises_revisions_once_it_is_upgraded(site: Site) -> None:
+def test_mixed_cluster_adds_ttls_and_raises_revisions_once_upgraded(site: Site) -> None:
     nodes = start_cluster(site, [NEW, NEW, OLD])
     Workload(nodes).wait_until_ready(nodes[0])
     table = site.client(nodes[0]).table(TABLE)
@@ -73,7 +73,7 @@ def test_a_mixed_cluster_adds_ttls_and_raises_revisions_once_it_is_upgraded(site
 
 
 @pytest.mark.parametrize("versions", [[OLD], [NEW, NEW, OLD]], ids=["old", "mixed"])
-def test_older_followers_get_the_same_deadlines_and_revisions(
+def test_older_followers_get_same_expiry_times_and_revisions(
     site: Site, versions: list[str]
 ) -> None:
     leader = start_node(site, "leader", NEW)
@@ -109,7 +109,7 @@ def run_released(release: str, command: str, node: Daemon, directory: Path) -> N
     assert done.returncode == 0, done.stderr
 
 
-def test_a_released_command_restores_its_own_backup_above_all_tokens(
+def test_restore_with_released_command_raises_revisions_above_all_tokens(
     site: Site, release: str, tmp_path: Path
 ) -> None:
     old, new = start_node(site, "old", release), start_node(site, "new", NEW)

@@ -13,7 +13,7 @@ from tests.integration.upgrade.releases import FOLDER, FORMAT_6, NEW, install
 pytestmark = pytest.mark.long
 TURNS = 15
 
-# The increment is not atomic, so that two holders at a time would lose a step.
+# The increment is not atomic, so two simultaneous holders would lose an update.
 OLD_CLIENT = f"""
 import sys, time
 from regatta_client import Client

@@ -31,8 +31,8 @@ from tests.integration.upgrade.releases import V0_6, runs
 
 TABLE = b"table"
 HOUR_MS = 3_600_000
-LARGE = b"large"  # the key of a value of 512 KiB
-KEEP = -1  # as Write.hours: the deadline stays as it is
+LARGE = b"large"  # the key of a 512 KiB value
+KEEP = -1  # as Write.hours: the expiry time is unchanged
 # After these errors nothing was written. After all others the outcome is unknown.
 REFUSALS = {"INVALID_ARGUMENT", "FAILED_PRECONDITION", "RESOURCE_EXHAUSTED", "UNIMPLEMENTED"}
 
@@ -46,7 +46,7 @@ class Write(NamedTuple):
     value: bytes | None
     hours: int = 0
     is_in_0_6: bool = True
-    may_be_refused: bool = False  # by every version
+    may_be_refused: bool = False  # any version may reject it
 
 
 def since_0_7(send: Callable[[RawTable, bytes], Any], value: bytes, hours: int = 0) -> Write:
@@ -131,7 +131,7 @@ class Workload:
             wait_until(lambda: self._accepts(table, b"ready", ttl_ms=ttl_ms), "a write")
 
     def write_everything(self, *nodes: Daemon) -> None:
-        """Send every kind of write to each node, and require that it accepts all that it can."""
+        """Send every kind of write to each node, and require success for all supported kinds."""
         for node in nodes:
             self.wait_until_ready(node)
             with table_at(node, TABLE) as table:
@@ -172,7 +172,7 @@ class Workload:
                     writer.result()
 
     def expire_keys(self) -> None:
-        """Put a key with a short TTL at each node, and wait until these have expired."""
+        """Put a key with a short TTL at each node, and wait until the keys have expired."""
         keys = [b"expires %d" % next(self._numbers) for _ in self.nodes]
         for node, key in zip(self.nodes, keys, strict=True):
             with table_at(node, TABLE) as table:

@@ -1,4 +1,4 @@
-"""The daemon, started each way it can listen and be configured, driven with curl and grpcurl."""
+"""Every kind of listen address and configuration source, tested with curl and grpcurl."""
 
 import json
 import os
@@ -23,7 +23,7 @@ RANGE = '{"table":"dGFibGVfMQ==","key":"a2V5XzE="}'
 
 
 def find_grpcurl() -> str | None:
-    """Return where grpcurl is, on the path or where Go installs it."""
+    """Return the path of grpcurl, looking on PATH and in Go's install directory."""
     return shutil.which("grpcurl") or shutil.which("grpcurl", path=Path.home() / "go/bin")
 
 
@@ -37,7 +37,7 @@ def command(directory: Path, *flags: str) -> list[str]:
 
 
 def clean_environment(**variables: str) -> dict[str, str]:
-    """Return an environment in which nothing but *variables* configures a node."""
+    """Return an environment in which only *variables* configure a node."""
     search_path = os.environ.get("PYTHONPATH", str(ROOT))
     return {"PATH": os.environ["PATH"], "PYTHONPATH": search_path, **variables}
 
@@ -46,9 +46,9 @@ def clean_environment(**variables: str) -> dict[str, str]:
 def daemon(
     directory: Path, *flags: str, variables: Mapping[str, str] | None = None, exit_code: int = 0
 ) -> Iterator[tuple[subprocess.Popen[bytes], Path]]:
-    """Run a daemon in *directory*; yield it, ready, and the file with its log.
+    """Run a daemon in *directory*; once it is ready, yield the process and its log file.
 
-    At the end it is told to stop, and must end with *exit_code*.
+    Afterwards the daemon is sent SIGTERM, and must exit with *exit_code*.
     """
     log = directory / "log"
     with log.open("wb") as stderr:
@@ -74,14 +74,14 @@ def daemon(
 
 
 def output(*words: str) -> str:
-    """Run a client to its end and return what it printed."""
+    """Run a client to completion and return its output."""
     done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
 def refusal(directory: Path, *flags: str, **variables: str) -> tuple[int, list[str]]:
-    """Run a daemon that does not start; return its exit code and lines."""
+    """Run a daemon that fails to start; return its exit code and the lines of stderr."""
     done = subprocess.run(
         command(directory, *flags),
         cwd=directory,
@@ -97,7 +97,7 @@ def refusal(directory: Path, *flags: str, **variables: str) -> tuple[int, list[s
 
 @needs_curl
 @pytest.mark.parametrize("scheme", ["", "https", "http", "unix", "unixs"])
-def test_curl_grpcurl_and_our_client_reach_the_daemon(
+def test_curl_grpcurl_and_python_client_connect_with_every_scheme(
     tmp_path: Path, certificate: Certificate, scheme: str
 ) -> None:
     place = f"localhost:{free_port()}"
@@ -110,7 +110,7 @@ def test_curl_grpcurl_and_our_client_reach_the_daemon(
     ]
     where = ["--unix-socket", str(path)] if is_unix else []
     url = f"{'https' if encrypted else 'http'}://{'localhost' if is_unix else place}/v1/kv/"
-    # Without TLS no certificate is there to be looked at.
+    # Without TLS, the daemon must start without a certificate.
     with daemon(tmp_path, f"--api.address={address}", *(files if encrypted else [])):
         put = output("curl", "-sSk", *where, f"{url}put", "-d", PUT)
         assert json.loads(put)["header"]["revision"] == "2"
@@ -135,7 +135,7 @@ def test_curl_grpcurl_and_our_client_reach_the_daemon(
     assert not path.exists()
 
 
-def test_a_socket_file_outlives_kill_9_and_is_taken_over_but_never_stolen(tmp_path: Path) -> None:
+def test_stale_socket_file_is_reused_but_live_one_is_not(tmp_path: Path) -> None:
     path = tmp_path / "api.sock"
     address = f"--api.address=unix://{path}"
     with daemon(tmp_path, address, exit_code=-signal.SIGKILL) as (process, _):
@@ -151,7 +151,7 @@ def test_a_socket_file_outlives_kill_9_and_is_taken_over_but_never_stolen(tmp_pa
     assert not path.exists()
 
 
-def test_flag_environment_and_file_of_a_daemon_count_in_this_order(tmp_path: Path) -> None:
+def test_flag_overrides_environment_which_overrides_file(tmp_path: Path) -> None:
     (tmp_path / "config.yaml").write_text(
         "api: {address: 'unix:///none/file', adress: 1}\nlog-level: INFO\nraft: {node-id: 3}"
     )
@@ -170,7 +170,7 @@ def test_flag_environment_and_file_of_a_daemon_count_in_this_order(tmp_path: Pat
         assert f"serving gRPC and REST on unix://{tmp_path}/flag" in messages
 
 
-def test_every_source_is_named_with_its_mistake(tmp_path: Path) -> None:
+def test_configuration_error_names_its_source(tmp_path: Path) -> None:
     number = "Number the nodes from 1."
     assert refusal(tmp_path, "--raft.node-id=0") == (
         2,
